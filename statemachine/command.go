@@ -24,34 +24,59 @@ import (
 // Argument types must stay compatible across log replays and rolling upgrades. Add fields only at the end of a struct;
 // older commands decode with zero values in the new fields. Renaming a field is safe, but removing it, moving it or
 // changing its type is not. A server fails to start if its types are incompatible with the commands in its log.
-type Command[S, A, R any] struct {
-	declaration *typed.Declaration
-	apply       func(S, Meta, A) (R, error) // nil = it only reads
-	query       func(S, A) (R, error)
-	scratch     sync.Pool // of *scratch[A, R], all of them zero
+type Command[S, A, R any] struct{ untyped untypedCommand }
+
+// untypedCommand implements Command. Generic code is compiled again for each command, in every package that uses the command, so it
+// only converts between types.
+type untypedCommand struct {
+	declaration  *typed.Declaration
+	function     commandFunc
+	args, answer reflect.Type
+	scratch      sync.Pool // of *scratch, all of them zero
 }
 
-// scratch holds the arguments and the answer while they are encoded and decoded. The codec needs addressable values,
+// commandFunc is the function of a command. It is not a closure, because a stack trace may attribute an inlined closure to the service.
+type commandFunc interface {
+	call(state any, meta Meta, s *scratch) error
+}
+
+type (
+	writeFunc[S, A, R any] struct{ apply func(S, Meta, A) (R, error) }
+	readFunc[S, A, R any]  struct{ query func(S, A) (R, error) }
+)
+
+func (f *writeFunc[S, A, R]) call(state any, meta Meta, s *scratch) (err error) {
+	*s.answer.(*R), err = f.apply(as[S](state), meta, *s.args.(*A))
+	return err
+}
+
+func (f *readFunc[S, A, R]) call(state any, _ Meta, s *scratch) (err error) {
+	*s.answer.(*R), err = f.query(as[S](state), *s.args.(*A))
+	return err
+}
+
+// as returns the T in v, or the zero value if v is nil.
+func as[T any](v any) T {
+	t, _ := v.(T)
+	return t
+}
+
+// scratch points to the arguments and the answer while they are encoded and decoded. The codec needs addressable values,
 // and local variables would escape to the heap on every call.
-type scratch[A, R any] struct {
-	args        A
-	answer      R
-	argsValue   reflect.Value
-	answerValue reflect.Value
+type scratch struct {
+	args, answer           any
+	argsValue, answerValue reflect.Value
 }
 
-func newScratch[A, R any]() *scratch[A, R] {
-	s := new(scratch[A, R])
-	s.argsValue, s.answerValue = reflect.ValueOf(&s.args).Elem(), reflect.ValueOf(&s.answer).Elem()
-	return s
+func (c *untypedCommand) newScratch() *scratch {
+	args, answer := reflect.New(c.args), reflect.New(c.answer)
+	return &scratch{args.Interface(), answer.Interface(), args.Elem(), answer.Elem()}
 }
 
 // Write declares a command that changes the state. All nodes call apply with the same arguments in the same order, so
 // it must be deterministic: see [StateMachine].
 func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, error)) *Command[S, A, R] {
-	c := declare[S, A, R](name, false)
-	c.apply, c.declaration.Func = apply, apply
-	return c
+	return declare[S, A, R](name, false, apply, &writeFunc[S, A, R]{apply})
 }
 
 // Read declares a command that only reads the state. Reads are linearizable by default, and are served by the node that
@@ -62,21 +87,26 @@ func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, 
 // expire data at a deadline, use a [Waker]. Package smtest detects reads that break this rule; [Command.Volatile]
 // exempts a read.
 func Read[S, A, R any](name string, query func(state S, args A) (R, error)) *Command[S, A, R] {
-	c := declare[S, A, R](name, true)
-	c.query, c.declaration.Func = query, query
+	return declare[S, A, R](name, true, query, &readFunc[S, A, R]{query})
+}
+
+func declare[S, A, R any](name string, isRead bool, original any, function commandFunc) *Command[S, A, R] {
+	c := new(Command[S, A, R])
+	d := c.untyped.declare(name, isRead, reflect.TypeFor[A](), reflect.TypeFor[R](), function)
+	d.Source, d.Func = c, original
 	return c
 }
 
-func declare[S, A, R any](name string, isRead bool) *Command[S, A, R] {
-	c := &Command[S, A, R]{declaration: typed.Declare(name, isRead, reflect.TypeFor[A](), reflect.TypeFor[R]())}
-	c.declaration.Source = c
-	c.scratch.New = func() any { return newScratch[A, R]() }
-	return c
+func (c *untypedCommand) declare(name string, isRead bool, args, answer reflect.Type, function commandFunc) *typed.Declaration {
+	c.declaration, c.function = typed.Declare(name, isRead, args, answer), function
+	c.args, c.answer = args, answer
+	c.scratch.New = func() any { return c.newScratch() }
+	return c.declaration
 }
 
 // Doc sets the help text that tools such as redis-cli show for the command. Doc returns c.
 func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
-	c.declaration.Summary = summary
+	c.untyped.declaration.Summary = summary
 	return c
 }
 
@@ -84,17 +114,20 @@ func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 // Package smtest does not compare the responses of a volatile read. A watched volatile read is also re-evaluated once
 // per election timeout, and responses from different nodes may be out of order. Volatile returns c.
 func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
-	d := c.declaration
+	declareVolatile(c.untyped.declaration)
+	return c
+}
+
+func declareVolatile(d *typed.Declaration) {
 	if d.IsVolatile = d.IsRead; !d.IsRead {
 		d.Err = errors.Join(d.Err, fmt.Errorf("command %s: only a read can be Volatile: a write must be deterministic", d.Name))
 	}
-	return c
 }
 
 // Frees marks a write that does not grow the state, such as a delete. A cluster that is near its memory limit accepts
 // only writes with this mark. Frees returns c.
 func (c *Command[S, A, R]) Frees() *Command[S, A, R] {
-	c.declaration.Frees = true
+	c.untyped.declaration.Frees = true
 	return c
 }
 
@@ -160,53 +193,61 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 // and an error, Call returns both, and errors.Is matches errors declared with [NewError]. Delivery errors come from the
 // [Caller], and indicate whether the command may have been applied.
 func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, error) {
-	var none R
-	scratch := c.scratch.Get().(*scratch[A, R]) // not returned to the pool after an error
-	command, err := c.encode(scratch, args)
+	s := c.untyped.scratch.Get().(*scratch)
+	*s.args.(*A) = args
+	err := c.untyped.call(ctx, caller, s)
+	return takeAnswer[R](&c.untyped, s), err
+}
+
+func (c *untypedCommand) call(ctx context.Context, caller Caller, s *scratch) error {
+	command, err := c.encode(s)
 	if err != nil {
-		return none, err
+		return err
 	}
 	encoded, err := caller.Call(ctx, c.request(command))
 	if err != nil {
-		return none, err
+		return err
 	}
-	answer, err := c.decode(scratch, encoded)
-	c.scratch.Put(scratch)
-	return answer, err
+	return c.decode(encoded, s.answerValue)
 }
 
 // With encodes the command and its arguments as a request that a [Caller] can send.
-func (c *Command[S, A, R]) With(args A) (Request, error) {
-	scratch := c.scratch.Get().(*scratch[A, R])
-	command, err := c.encode(scratch, args)
-	c.scratch.Put(scratch)
-	if err != nil {
-		return c.request(nil), err // package smtest reports which command it had to leave out
-	}
-	return c.request(command), nil
-}
-
-func (c *Command[S, A, R]) request(command []byte) Request {
-	return Request{Command: command, IsRead: c.declaration.IsRead, declaration: c.declaration}
-}
+func (c *Command[S, A, R]) With(args A) (Request, error) { return encodeRequest(&c.untyped, args) }
 
 // DecodeResponse decodes a response that a [Caller] has returned. Its strings may share the memory of encoded, which must not
 // change afterwards.
 func (c *Command[S, A, R]) DecodeResponse(encoded []byte) (R, error) {
-	scratch := c.scratch.Get().(*scratch[A, R])
-	answer, err := c.decode(scratch, encoded)
-	c.scratch.Put(scratch)
-	return answer, err
+	return decodeResponse[R](&c.untyped, encoded)
 }
 
-func (c *Command[S, A, R]) encode(scratch *scratch[A, R], args A) ([]byte, error) {
-	scratch.args = args
-	command, err := c.declaration.Encode(scratch.argsValue)
-	scratch.args = *new(A)
+func encodeRequest[A any](c *untypedCommand, args A) (Request, error) {
+	s := c.scratch.Get().(*scratch)
+	*s.args.(*A) = args
+	command, err := c.encode(s)
+	c.scratch.Put(s)
+	return c.request(command), err // after an error, package smtest reports which command it had to leave out
+}
+
+// encodeCopy is like encodeRequest, for a pointer to the arguments.
+func (c *untypedCommand) encodeCopy(args any) (Request, error) {
+	s := c.newScratch()
+	s.argsValue.Set(reflect.ValueOf(args).Elem())
+	command, err := c.encode(s)
+	return c.request(command), err
+}
+
+// encode encodes and zeroes s.args.
+func (c *untypedCommand) encode(s *scratch) ([]byte, error) {
+	command, err := c.declaration.Encode(s.argsValue)
+	s.argsValue.SetZero()
 	if err != nil {
-		err = unsentError{err}
+		return nil, unsentError{err}
 	}
-	return command, err
+	return command, nil
+}
+
+func (c *untypedCommand) request(command []byte) Request {
+	return Request{Command: command, IsRead: c.declaration.IsRead, declaration: c.declaration}
 }
 
 // unsentError wraps an error that was found before the command was sent, such as one of Validate.
@@ -217,21 +258,43 @@ func (e unsentError) Unwrap() error { return e.error }
 // Unsent tells node.AdviceOf that the command was not sent.
 func (unsentError) Unsent() {}
 
-func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, error) {
-	failure, err := c.declaration.ParseResponse(encoded, scratch.answerValue)
-	answer := scratch.answer
-	scratch.answer = *new(R)
-	switch {
+func decodeResponse[R any](c *untypedCommand, encoded []byte) (answer R, err error) {
+	s := c.scratch.Get().(*scratch)
+	err = c.decode(encoded, s.answerValue)
+	return takeAnswer[R](c, s), err
+}
+
+// takeAnswer returns the answer in s, and puts s back into the pool.
+func takeAnswer[R any](c *untypedCommand, s *scratch) (answer R) {
+	decoded := s.answer.(*R)
+	answer, *decoded = *decoded, answer
+	c.scratch.Put(s)
+	return answer
+}
+
+// decodeAny is like decodeResponse, but returns the answer in an interface.
+func (c *untypedCommand) decodeAny(encoded []byte) (any, error) {
+	answer := reflect.New(c.answer)
+	err := c.decode(encoded, answer.Elem())
+	return answer.Elem().Interface(), err
+}
+
+// decode decodes a response into answer, which must be zero.
+func (c *untypedCommand) decode(encoded []byte, answer reflect.Value) error {
+	switch failure, err := c.declaration.ParseResponse(encoded, answer); {
 	case err != nil:
-		return answer, fmt.Errorf("statemachine: %w", err)
+		return fmt.Errorf("statemachine: %w", err)
 	case failure != nil:
-		return answer, errorOf(failure)
+		return errorOf(failure)
 	}
-	return answer, nil
+	return nil
 }
 
 // On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Upgrade] or [Oldest].
 type On[S any] interface {
 	Declaration() *typed.Declaration
-	bind() (binding[S], error)
+	bind(stateOf[S]) (binding, error)
 }
+
+// stateOf ties a declaration to its state type, so that a binding only receives states of that type.
+type stateOf[S any] struct{}

@@ -18,7 +18,12 @@ type Commands[S any] struct {
 	// count as part of the command. An error stops the machine.
 	After func(state S) error
 
-	bindings map[string]binding[S]
+	table commandTable
+}
+
+// commandTable implements Commands for any state type.
+type commandTable struct {
+	bindings map[string]binding
 	// streaks counts the consecutive fast executions of each read, by command name. See Quick.
 	streaks map[string]*readStreak
 	// blocks applies transactions (Redis MULTI/EXEC), which package txn encodes as single commands.
@@ -30,30 +35,37 @@ type Commands[S any] struct {
 // NewCommands returns the command table for one state machine. It rejects invalid declarations, such as a name that is
 // declared twice.
 func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
-	c, err := newCommands(commands...)
-	if err == nil && c.usesFields(reflect.TypeFor[S]()) {
+	table, err := newTable(commands)
+	if err != nil {
+		return nil, err
+	}
+	if table.usesFields(reflect.TypeFor[S]()) {
 		return nil, fmt.Errorf("statemachine: %w", errFieldsUnsupported)
 	}
-	return c, err
+	return &Commands[S]{table: *table}, nil
 }
 
-// newCommands is like NewCommands, but also accepts the declarations that only NewMachine supports.
-func newCommands[S any](commands ...On[S]) (*Commands[S], error) {
-	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), streaks: map[string]*readStreak{}}
+// newTable is like NewCommands, but also accepts the declarations that only NewMachine supports.
+func newTable[S any](commands []On[S]) (*commandTable, error) {
+	c := &commandTable{bindings: make(map[string]binding, len(commands)), streaks: map[string]*readStreak{}}
 	var errs []error
+	var valid []*typed.Declaration
 	for _, one := range commands {
 		d := one.Declaration()
 		if c.bindings[d.Name] != nil {
 			errs = append(errs, fmt.Errorf("command %s is declared twice", d.Name))
 		}
-		b, err := one.bind()
+		b, err := one.bind(stateOf[S]{})
 		c.bindings[d.Name] = b
 		if d.IsRead {
 			c.streaks[d.Name] = new(readStreak)
 		}
+		if d.Err == nil {
+			valid = append(valid, d)
+		}
 		errs = append(errs, d.Err, err)
 	}
-	errs = append(errs, c.bindVersions(commands))
+	errs = append(errs, c.bindVersions(valid))
 	if len(commands) == 0 {
 		errs = append(errs, errors.New("a service needs at least one command"))
 	}
@@ -67,21 +79,29 @@ func newCommands[S any](commands ...On[S]) (*Commands[S], error) {
 // error, which stops the replica. Commands are validated before they are proposed, so an unknown command must come from
 // a newer binary, and skipping it would make the replicas diverge.
 func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, err error) {
+	if c.After == nil {
+		return c.table.apply(state, meta, command, nil)
+	}
+	return c.table.apply(state, meta, command, func() error { return c.After(state) })
+}
+
+// apply implements Commands.Apply. after may be nil.
+func (c *commandTable) apply(state any, meta Meta, command []byte, after func() error) (answer []byte, err error) {
 	before := c.blocks.advance(meta)
 	switch {
 	case typed.IsTick(command):
 		return nil, nil
 	case txn.Is(command):
 		return c.blocks.apply(command, before, state, partRunner{
-			apply: func(part []byte) ([]byte, error) { return c.apply(state, meta, part) },
-			query: func(query []byte) ([]byte, error) { return c.Query(state, query) },
+			apply: func(part []byte) ([]byte, error) { return c.write(state, meta, part, after) },
+			query: func(query []byte) ([]byte, error) { return c.query(state, query) },
 		})
 	}
-	return c.apply(state, meta, command)
+	return c.write(state, meta, command, after)
 }
 
-// apply executes a single write, which may be part of a transaction.
-func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, err error) {
+// write executes a single write, which may be part of a transaction.
+func (c *commandTable) write(state any, meta Meta, command []byte, after func() error) (answer []byte, err error) {
 	name, args, err := typed.Split(command)
 	b := c.bindings[string(name)]
 	if err == nil && b == nil {
@@ -92,8 +112,8 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 	}
 	c.running = name
 	answer, err = b.apply(state, meta, args)
-	if err == nil && c.After != nil {
-		err = c.After(state)
+	if err == nil && after != nil {
+		err = after()
 	}
 	c.running = nil
 	return answer, err
@@ -102,7 +122,7 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 // Running returns the name of the write that was executing when Apply panicked, or "" if Apply did not panic. Forward
 // this method from your [Machine] to include the command name in the node's status after a panic. Running must not be
 // called concurrently with Apply.
-func (c *Commands[S]) Running() string { return string(c.running) }
+func (c *Commands[S]) Running() string { return string(c.table.running) }
 
 // unknownCommand returns the error for a committed command that this binary cannot apply.
 func unknownCommand(meta Meta, name string, err error) error {
@@ -113,6 +133,10 @@ func unknownCommand(meta Meta, name string, err error) error {
 // Query implements [Machine.Query] on the given state. It may be called concurrently with itself and with Apply. An
 // unknown query gets an error response and does not stop the replica.
 func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
+	return c.table.query(state, query)
+}
+
+func (c *commandTable) query(state any, query []byte) (answer []byte, err error) {
 	if txn.IsVersionsOf(query) {
 		return txn.Versions(query, versionOf(state)), nil
 	}
@@ -130,24 +154,26 @@ func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 	return b.query(state, args)
 }
 
-// binding decodes and executes one command for one state machine, hiding the command's argument and response types.
+// binding decodes and executes one command for one state machine, hiding the command's state, argument and response types.
 // Calls to apply must not be concurrent; calls to query may be.
-type binding[S any] interface {
-	apply(state S, meta Meta, args []byte) (answer []byte, err error)
-	query(state S, args []byte) (answer []byte, err error)
+type binding interface {
+	apply(state any, meta Meta, args []byte) (answer []byte, err error)
+	query(state any, args []byte) (answer []byte, err error)
 }
 
-func (c *Command[S, A, R]) bind() (binding[S], error) {
-	if c.apply == nil && c.query == nil {
+func (c *Command[S, A, R]) bind(stateOf[S]) (binding, error) { return c.untyped.bind() }
+
+func (c *untypedCommand) bind() (binding, error) {
+	if reflect.ValueOf(c.declaration.Func).IsNil() {
 		return nil, fmt.Errorf("command %s was declared with a nil function", c.declaration.Name)
 	}
-	return &bound[S, A, R]{command: c, scratch: newScratch[A, R]()}, nil
+	return &bound{command: c, scratch: c.newScratch()}, nil
 }
 
 // bound implements binding, with scratch memory that apply reuses.
-type bound[S, A, R any] struct {
-	command *Command[S, A, R]
-	*scratch[A, R]
+type bound struct {
+	command *untypedCommand
+	*scratch
 	// bytes is the size of the last response, used to preallocate the next response.
 	bytes int
 }
@@ -155,20 +181,16 @@ type bound[S, A, R any] struct {
 // responsePreallocMax limits the buffer capacity that is preallocated for a response.
 const responsePreallocMax = 1 << 10
 
-func (b *bound[S, A, R]) parse(args []byte) error {
-	b.args = *new(A)
-	return b.command.declaration.ParseArgs(args, b.argsValue)
-}
-
-func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) {
-	err := b.parse(args)
-	if err == nil && b.command.apply == nil {
+func (b *bound) apply(state any, meta Meta, args []byte) ([]byte, error) {
+	b.argsValue.SetZero()
+	err := b.command.declaration.ParseArgs(args, b.argsValue)
+	if err == nil && b.command.declaration.IsRead {
 		err = errors.New("command is declared as a read")
 	}
 	if err != nil {
 		return nil, unknownCommand(meta, b.command.declaration.Name, err)
 	}
-	b.answer, err = b.command.apply(state, meta, b.args)
+	err = b.command.function.call(state, meta, b.scratch)
 	if fatal := asFatal(err); fatal != nil {
 		return nil, fatal.in(b.command.declaration.Name)
 	}
@@ -188,19 +210,23 @@ func appendResponse(dst []byte, d *typed.Declaration, answer reflect.Value, err 
 	return encoded
 }
 
-// query executes a read. It does not use the scratch memory, so that reads can run concurrently.
-func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
-	d, args, answer := b.command.declaration, new(A), new(R)
-	err := d.ParseArgs(encoded, reflect.ValueOf(args).Elem())
-	if err == nil && b.command.query == nil {
+// query executes a read. It does not use b.scratch, so that reads can run concurrently.
+func (b *bound) query(state any, encoded []byte) ([]byte, error) {
+	d, s := b.command.declaration, b.command.scratch.Get().(*scratch) // not returned to the pool after an error
+	err := d.ParseArgs(encoded, s.argsValue)
+	if err == nil && !d.IsRead {
 		err = errors.New("command is declared as a write")
 	}
 	if err != nil {
 		return typed.AppendFailure(nil, failureOf(err)), nil
 	}
-	*answer, err = b.command.query(state, *args)
+	err = b.command.function.call(state, Meta{}, s)
 	if fatal := asFatal(err); fatal != nil {
 		return nil, fatal.in(b.command.declaration.Name)
 	}
-	return encodeReadResponse(d, reflect.ValueOf(answer).Elem(), err), nil
+	response := encodeReadResponse(d, s.answerValue, err)
+	s.argsValue.SetZero()
+	s.answerValue.SetZero()
+	b.command.scratch.Put(s)
+	return response, nil
 }

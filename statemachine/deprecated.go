@@ -52,7 +52,7 @@ func Typed[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
 func (r Request) Declaration() *typed.Declaration { return private.Of(r).Declaration() }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements [On].
-func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
+func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.untyped.declaration }
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func DurableOf(machine Machine) Durable { return typed.As[Durable](machine) }

@@ -19,8 +19,7 @@ type EffectOf[S, A, R any] struct {
 	outbox func(S) *Outbox[A]
 	done   func(S, Meta, A, R, error)
 	// record and list are the internal write and read. Both have the name of the effect.
-	record *Command[S, effectRecord[R], struct{}]
-	list   *Command[S, typed.Selection, []selectedItem]
+	record, list *untypedCommand
 	// argsType describes A. It is nil if A cannot be stored, in which case NewMachine rejects the state.
 	argsType *value.Type
 
@@ -59,14 +58,16 @@ const (
 // name is part of each item's key, so it must never change.
 func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 	done func(state S, meta Meta, args A, result R, err error)) *EffectOf[S, A, R] {
-	e := &EffectOf[S, A, R]{outbox: outbox, done: done}
-	e.record = Write(name, e.applyRecord).Frees()
+	e := &EffectOf[S, A, R]{outbox: outbox, done: done, record: new(untypedCommand), list: new(untypedCommand)}
 	e.argsType, _ = value.Of(reflect.TypeFor[A]())
-	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem, error) {
+	list := func(state S, s typed.Selection) ([]selectedItem, error) {
 		return outbox(state).selectItems(s, e.encodeItem), nil
-	})
-	d := e.record.declaration
-	d.Source, d.Func, d.IsInternal = e, done, true
+	}
+	e.list.declare(name, true, reflect.TypeFor[typed.Selection](), reflect.TypeFor[[]selectedItem](),
+		&readFunc[S, typed.Selection, []selectedItem]{list}).Func = list
+	d := e.record.declare(name, false, reflect.TypeFor[effectRecord[R]](), reflect.TypeFor[struct{}](),
+		&writeFunc[S, effectRecord[R], struct{}]{e.applyRecord})
+	d.Source, d.Func, d.IsInternal, d.Frees = e, done, true, true
 	d.Effect = &typed.Effect{
 		EffectPolicy: typed.EffectPolicy{Concurrency: effectConcurrency, Timeout: effectTimeout,
 			BackoffMin: effectBackoffMin, BackoffMax: effectBackoffMax},
@@ -78,7 +79,7 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 			return e.encodeResult(key, r, failure)
 		},
 		Resume: func(generation string) ([]byte, error) {
-			request, err := e.record.With(effectRecord[R]{Resume: generation})
+			request, err := encodeRequest(e.record, effectRecord[R]{Resume: generation})
 			return request.Command, err
 		},
 	}
@@ -145,7 +146,7 @@ func (e *EffectOf[S, A, R]) encodeResult(key string, result R, err error) (Reque
 	if failure != nil {
 		failure.Text = strings.ToValidUTF8(failure.Text[:min(len(failure.Text), failureBytesMax)], "")
 	}
-	return e.record.With(effectRecord[R]{Key: key, Result: result, Failure: failure})
+	return encodeRequest(e.record, effectRecord[R]{Key: key, Result: result, Failure: failure})
 }
 
 func (e *EffectOf[S, A, R]) applyRecord(state S, meta Meta, r effectRecord[R]) (struct{}, error) {
@@ -164,7 +165,7 @@ func (e *EffectOf[S, A, R]) applyRecord(state S, meta Meta, r effectRecord[R]) (
 
 // fetch implements typed.Effect.Fetch. The items are encoded and decoded, so they share no memory with the state.
 func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Selection) ([]typed.Item, error) {
-	request, err := e.list.With(s)
+	request, err := encodeRequest(e.list, s)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +173,7 @@ func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Sel
 	if err != nil {
 		return nil, err
 	}
-	selected, err := e.list.DecodeResponse(response)
+	selected, err := decodeResponse[[]selectedItem](e.list, response)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +214,7 @@ func (e *EffectOf[S, A, R]) decodeArgs(item selectedItem) (args A, err error) {
 	return args, nil
 }
 
-func (e *EffectOf[S, A, R]) bind() (binding[S], error) {
+func (e *EffectOf[S, A, R]) bind(stateOf[S]) (binding, error) {
 	d := e.record.declaration
 	if e.outbox == nil || e.done == nil {
 		return nil, fmt.Errorf("effect %s was declared with a nil function", d.Name)
@@ -230,35 +231,35 @@ func (e *EffectOf[S, A, R]) bind() (binding[S], error) {
 	}
 	record, recordErr := e.record.bind()
 	list, listErr := e.list.bind()
-	attach := func(state S) any {
-		o := e.outbox(state)
+	attach := func(state any) any {
+		o := e.outbox(state.(S))
 		if o != nil {
 			o.attach(d.Name, e.tenant)
 		}
 		return o
 	}
-	return &boundEffect[S]{binding: record, list: list, declaration: d, attach: attach}, errors.Join(recordErr, listErr)
+	return &boundEffect{binding: record, list: list, declaration: d, attach: attach}, errors.Join(recordErr, listErr)
 }
 
 // boundEffect applies the internal write of an effect, and serves its internal read.
-type boundEffect[S any] struct {
-	binding[S]
-	list        binding[S]
+type boundEffect struct {
+	binding
+	list        binding
 	declaration *typed.Declaration
 	// attach calls Outbox.attach, and returns a pointer to the outbox.
-	attach func(state S) (outbox any)
+	attach func(state any) (outbox any)
 }
 
 // recountTenants must be called after the state is loaded from a snapshot or from disk.
-func (m *machine[S]) recountTenants() {
+func (m *machine) recountTenants() {
 	for _, e := range m.effects {
 		e.attach(m.state).(interface{ recountTenants() }).recountTenants()
 	}
 }
 
-func (b *boundEffect[S]) query(state S, args []byte) ([]byte, error) {
+func (b *boundEffect) query(state any, args []byte) ([]byte, error) {
 	return b.list.query(state, args)
 }
 
-func (b *boundEffect[S]) declared() *typed.Declaration { return b.declaration }
-func (b *boundEffect[S]) address(state S) any          { return b.attach(state) }
+func (b *boundEffect) declared() *typed.Declaration { return b.declaration }
+func (b *boundEffect) address(state any) any        { return b.attach(state) }

@@ -147,7 +147,7 @@ func (f *Feed[E]) retain(owns func(topic string) bool) {
 }
 
 // cleanFeeds runs before each command, and runs the due cleanups if the command is the first of its log entry.
-func (m *machine[S]) cleanFeeds(meta Meta) {
+func (m *machine) cleanFeeds(meta Meta) {
 	if meta.Index == m.cleanedIndex {
 		return
 	}

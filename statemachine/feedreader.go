@@ -31,9 +31,9 @@ func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S
 		}
 		return field(state).page(args, eventType)
 	}).Key("Topic")
-	r.declaration.Source = feedSource[S]{r.Command, eventType}
+	r.untyped.declaration.Source = feedSource[S]{r.Command, eventType}
 	if field == nil {
-		r.declaration.Err = fmt.Errorf("feed %s was declared with a nil function", name)
+		r.untyped.declaration.Err = fmt.Errorf("feed %s was declared with a nil function", name)
 	}
 	return r
 }
@@ -119,8 +119,8 @@ func (r *FeedReader[S, E]) Pages(ctx context.Context, streamer Streamer, args Fe
 func (r *FeedReader[S, E]) watchHead(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[feed.Head, error] {
 	args.After = FeedEnd
 	return func(yield func(feed.Head, error) bool) {
-		for u, err := range r.updates(ctx, streamer, args, false) {
-			if !errors.Is(err, ErrUnconfirmed) && !yield(feed.Head{Cursor: string(u.Answer.Cursor), Index: u.Index}, err) {
+		for u, err := range r.untyped.updates(ctx, streamer, &args, false) {
+			if !errors.Is(err, ErrUnconfirmed) && !yield(feed.Head{Cursor: string(as[FeedPage[E]](u.Answer).Cursor), Index: u.Index}, err) {
 				return
 			}
 		}
@@ -141,9 +141,9 @@ func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args
 		return r.DecodeResponse(encoded)
 	}
 	// The first response of a watch is linearizable, and the streamer retries it after every transient error.
-	for u, err := range r.updates(ctx, streamer, args, false) {
+	for u, err := range r.untyped.updates(ctx, streamer, &args, false) {
 		if !errors.Is(err, ErrUnconfirmed) {
-			return u.Answer, err
+			return as[FeedPage[E]](u.Answer), err
 		}
 	}
 	return FeedPage[E]{}, err

@@ -14,15 +14,15 @@ var errFieldsUnsupported = errors.New("feeds, outboxes and timers require an in-
 	"without its own Snapshot and Restore methods")
 
 // fieldHandler is the binding of a Timer or an Effect, which handles one field of the state.
-type fieldHandler[S any] interface {
+type fieldHandler interface {
 	// address returns the result of the declaration's accessor.
-	address(state S) any
+	address(state any) any
 }
 
 // usesFields reports whether a service has a Timers, Outbox or Feed field, or a declaration for one.
-func (c *Commands[S]) usesFields(state reflect.Type) bool {
+func (c *commandTable) usesFields(state reflect.Type) bool {
 	for _, b := range c.bindings {
-		if _, ok := b.(fieldHandler[S]); ok {
+		if _, ok := b.(fieldHandler); ok {
 			return true
 		}
 	}
@@ -30,15 +30,15 @@ func (c *Commands[S]) usesFields(state reflect.Type) bool {
 }
 
 // initFields matches the Timers and Outbox fields of a newly created state with their declarations, and finds its Feeds.
-func (m *machine[S]) initFields() error {
+func (m *machine) initFields() error {
 	if !m.commands.usesFields(reflect.TypeOf(m.state)) {
 		return nil
 	}
 	if m.stateType == nil {
 		return errFieldsUnsupported
 	}
-	timers, timersErr := findHandlers[timerOn[S]](m, "Timers", "Timer")
-	effects, effectsErr := findHandlers[*boundEffect[S]](m, "Outbox", "Effect")
+	timers, timersErr := findHandlers[timerOn](m, "Timers", "Timer")
+	effects, effectsErr := findHandlers[*boundEffect](m, "Outbox", "Effect")
 	m.schedule, m.effects = schedule{}, effects
 	for _, timer := range timers {
 		m.schedule.fields = append(m.schedule.fields, timer.locate(m.state))
@@ -53,7 +53,7 @@ func (m *machine[S]) initFields() error {
 
 // findHandlers returns the handler of each state field of the named generic type, in the order of the fields. Each field must have
 // exactly one. constructor names the function that declares a handler.
-func findHandlers[H fieldHandler[S], S any](m *machine[S], generic, constructor string) ([]H, error) {
+func findHandlers[H fieldHandler](m *machine, generic, constructor string) ([]H, error) {
 	fields, err := typed.FindFields(m.state, generic)
 	if err != nil {
 		return nil, err

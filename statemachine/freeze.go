@@ -22,11 +22,11 @@ type Freezer interface {
 func (t *wrapped[C, R]) Freeze() func(io.Writer) error { return typed.FreezeOf(t.machine) }
 
 // Freeze freezes the state by its own method, or by reflection.
-func (m *machine[S]) Freeze() func(io.Writer) error {
+func (m *machine) Freeze() func(io.Writer) error {
 	if write := typed.FreezeOf(m.state); write != nil || m.freezer == nil {
 		return write
 	}
-	if _, hasRefused := any(m.state).(Freezer); hasRefused && !m.stateType.IsFlat() { // a copy of a flat state is always exact
+	if _, hasRefused := m.state.(Freezer); hasRefused && !m.stateType.IsFlat() { // a copy of a flat state is always exact
 		return nil
 	}
 	frozen := m.freezer.Freeze(reflect.ValueOf(m.state).Elem())
@@ -44,8 +44,8 @@ func (m *machine[S]) Freeze() func(io.Writer) error {
 }
 
 // Freezer returns what freezes the state, or nil if the state's own methods write it. It is for package server.
-func (m *machine[S]) Freezer() *value.Freezer {
-	if _, ok := any(m.state).(Freezer); ok {
+func (m *machine) Freezer() *value.Freezer {
+	if _, ok := m.state.(Freezer); ok {
 		return nil
 	}
 	return m.freezer

@@ -23,7 +23,7 @@ func hashOf(state any) uint64 {
 	return 0
 }
 
-func (m *machine[S]) Hash() uint64 {
+func (m *machine) Hash() uint64 {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
 	}
@@ -33,13 +33,13 @@ func (m *machine[S]) Hash() uint64 {
 func (t *wrapped[C, R]) Hash() uint64 { return hashOf(t.machine) }
 
 // StateType returns the type of the service's state. It is for package node.
-func (m *machine[S]) StateType() reflect.Type    { return reflect.TypeOf(m.state) }
+func (m *machine) StateType() reflect.Type       { return reflect.TypeOf(m.state) }
 func (t *wrapped[C, R]) StateType() reflect.Type { return reflect.TypeOf(t.machine) }
 
 // Digest returns the checksum of a state that Connect encodes itself, and no sums for any other: a state with its own Snapshot
 // may have fields that are not replicated. It is for package node.
-func (m *machine[S]) Digest() value.Digest {
-	if _, isHasher := any(m.state).(Hasher); isHasher || m.stateType == nil || m.isBacked {
+func (m *machine) Digest() value.Digest {
+	if _, isHasher := m.state.(Hasher); isHasher || m.stateType == nil || m.isBacked {
 		return value.Digest{}
 	}
 	if m.freezer.LockForRead() {

@@ -10,19 +10,19 @@ import (
 // Package smtest finds the methods in this file by type assertion, to name the field and the line of a mistake.
 
 // State returns the present state.
-func (m *machine[S]) State() any    { return m.state }
+func (m *machine) State() any       { return m.state }
 func (t *wrapped[C, R]) State() any { return t.machine }
 
 // Declared returns the function that makes a new state, and the commands in the order of their names.
-func (m *machine[S]) Declared() (newState any, commands []*typed.Declaration) {
+func (m *machine) Declared() (newState any, commands []*typed.Declaration) {
 	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
 		commands = append(commands, m.commands.bindings[name].(interface{ declared() *typed.Declaration }).declared())
 	}
-	return m.newState, commands
+	return m.constructor, commands
 }
 
 // EffectNames returns the name of each outbox's effect, by typed.Field.Position. It is for package server.
-func (m *machine[S]) EffectNames() map[string]string {
+func (m *machine) EffectNames() map[string]string {
 	fields, _ := typed.FindFields(m.state, "Outbox") // initFields has reported the error
 	names := map[string]string{}
 	for i, e := range m.effects {
@@ -31,4 +31,4 @@ func (m *machine[S]) EffectNames() map[string]string {
 	return names
 }
 
-func (b *bound[S, A, R]) declared() *typed.Declaration { return b.command.declaration }
+func (b *bound) declared() *typed.Declaration { return b.command.declaration }

@@ -15,7 +15,7 @@ import (
 const timerPosition = "%d.%d.%d"
 
 // list serves an operator's listing.Request for the state or the timers.
-func (m *machine[S]) list(encoded []byte) ([]byte, error) {
+func (m *machine) list(encoded []byte) ([]byte, error) {
 	var r listing.Request
 	var page listing.Page
 	err := json.Unmarshal(encoded, &r)

@@ -28,8 +28,8 @@ type Snapshotter interface {
 // Applying a command that this binary does not declare, or that has unknown argument fields, stops the replica; see
 // [Commands.Apply].
 func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
-	table, err := newCommands(commands...)
-	m := &machine[S]{newState: newState, commands: table}
+	table, err := newTable(commands)
+	m := &machine{newState: func() any { return newState() }, constructor: newState, commands: table}
 	if err := errors.Join(err, m.initState()); err != nil {
 		return nil, err
 	}
@@ -40,13 +40,15 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 }
 
 // machine is the [Machine] of a typed service.
-type machine[S any] struct {
+type machine struct {
 	alarm
-	newState func() S
-	state    S
+	newState func() any
+	// constructor is the argument of NewMachine, which newState calls.
+	constructor any
+	state       any
 	// stateType encodes and decodes the state by reflection. It is nil if the state is a Snapshotter.
 	stateType *value.Type
-	commands  *Commands[S]
+	commands  *commandTable
 	// tracker records which keys each command changes, so that unaffected watches are not re-evaluated. It is nil if the
 	// state's type does not support tracking.
 	tracker *footprint.Tracker
@@ -55,7 +57,7 @@ type machine[S any] struct {
 	// schedule holds the Timers fields of the state, if any.
 	schedule schedule
 	// effects has one element for each Outbox field of the state.
-	effects []*boundEffect[S]
+	effects []*boundEffect
 	// feeds holds the Feed fields of the state. cleanedIndex is the last log entry for which their cleanups ran.
 	feeds        []feedField
 	cleanedIndex uint64
@@ -63,17 +65,17 @@ type machine[S any] struct {
 	isBacked bool
 }
 
-var _ Machine = (*machine[*struct{}])(nil)
+var _ Machine = (*machine)(nil)
 
 // initState creates the initial state, and checks that snapshots of it can be written.
-func (m *machine[S]) initState() error {
+func (m *machine) initState() error {
 	m.state = m.newState()
 	v := reflect.ValueOf(m.state)
 	if v.Kind() == reflect.Pointer && v.IsNil() {
 		return fmt.Errorf("statemachine: the initial state is a nil %T: want a non-nil pointer", m.state)
 	}
 	m.reschedule(m.state)
-	if _, ok := any(m.state).(Snapshotter); ok {
+	if _, ok := m.state.(Snapshotter); ok {
 		return nil
 	}
 	if v.Kind() != reflect.Pointer {
@@ -90,7 +92,7 @@ func (m *machine[S]) initState() error {
 
 // Apply fires due timers, calls the state's Wake method if it is due, and then executes the command. A tick is a no-op
 // command that only advances the replicated time; it is unrelated to Raft ticks.
-func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
+func (m *machine) Apply(meta Meta, command []byte) ([]byte, error) {
 	if m.freezer.LockForCommand() {
 		defer m.freezer.Unlock()
 	}
@@ -104,7 +106,7 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	if typed.IsUpgrade(command) {
 		// Timers and Wake wait for the next command. Here they would see the new version with an unconverted state.
 		defer m.reschedule(m.state)
-		return m.commands.Apply(m.state, meta, command)
+		return m.commands.apply(m.state, meta, command, nil)
 	}
 	if typed.IsCleanupTick(command) {
 		m.cleanFeeds(meta)
@@ -128,27 +130,27 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	if m.isWaker {
 		defer m.reschedule(m.state)
 	}
-	return m.commands.Apply(m.state, meta, command)
+	return m.commands.apply(m.state, meta, command, nil)
 }
 
-// Running forwards to [Commands.Running].
-func (m *machine[S]) Running() string { return m.commands.Running() }
+// Running is like [Commands.Running].
+func (m *machine) Running() string { return string(m.commands.running) }
 
 // Query executes a read. An unknown query gets an error response and does not stop the replica.
-func (m *machine[S]) Query(query []byte) ([]byte, error) {
+func (m *machine) Query(query []byte) ([]byte, error) {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
 	}
 	if len(query) > 0 && query[0] == listing.QueryFormat {
 		return m.list(query[1:])
 	}
-	return m.commands.Query(m.state, query)
+	return m.commands.query(m.state, query)
 }
 
 const stateFormat = typed.StateFormat
 
-func (m *machine[S]) Snapshot(w io.Writer) error {
-	if s, ok := any(m.state).(Snapshotter); ok {
+func (m *machine) Snapshot(w io.Writer) error {
+	if s, ok := m.state.(Snapshotter); ok {
 		return s.Snapshot(w)
 	}
 	if m.freezer.LockForRead() {
@@ -161,14 +163,14 @@ func (m *machine[S]) Snapshot(w io.Writer) error {
 }
 
 // SnapshotHeader returns the byte that starts a snapshot of the current state, if it is encoded by reflection.
-func (m *machine[S]) SnapshotHeader() []byte {
+func (m *machine) SnapshotHeader() []byte {
 	if m.schedule.isSuspended {
 		return []byte{typed.SuspendedStateFormat}
 	}
 	return []byte{stateFormat}
 }
 
-func (m *machine[S]) Restore(r io.Reader) error {
+func (m *machine) Restore(r io.Reader) error {
 	if err := m.reset(); err != nil {
 		return err
 	}
@@ -181,7 +183,7 @@ func (m *machine[S]) Restore(r io.Reader) error {
 }
 
 // reset replaces the state with the initial state.
-func (m *machine[S]) reset() error {
+func (m *machine) reset() error {
 	m.state, m.commands.blocks = m.newState(), blocks{}
 	if m.tracker != nil {
 		m.tracker.SetState(reflect.ValueOf(m.state).Elem())
@@ -193,8 +195,8 @@ func (m *machine[S]) reset() error {
 }
 
 // ReadState decodes a snapshot into m.state, which must be newly created.
-func (m *machine[S]) ReadState(r io.Reader) error {
-	if s, ok := any(m.state).(Snapshotter); ok {
+func (m *machine) ReadState(r io.Reader) error {
+	if s, ok := m.state.(Snapshotter); ok {
 		return s.Restore(r)
 	}
 	var format [1]byte

@@ -12,11 +12,11 @@ import (
 
 // This file implements the interfaces of package backing, through which package diskstate stores the Maps of a state on disk.
 var (
-	_ backing.Machine = (*machine[*struct{}])(nil)
+	_ backing.Machine = (*machine)(nil)
 	_ backing.Field   = stored[int, int]{}
 )
 
-func (m *machine[S]) ResetBacked() (*value.Outline, error) {
+func (m *machine) ResetBacked() (*value.Outline, error) {
 	m.isBacked = true
 	if err := m.reset(); err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (m *machine[S]) ResetBacked() (*value.Outline, error) {
 	return m.stateType.Outline(reflect.ValueOf(m.state).Elem()), nil
 }
 
-func (m *machine[S]) Reschedule() {
+func (m *machine) Reschedule() {
 	m.recountTenants()
 	m.reschedule(m.state)
 }

@@ -9,7 +9,7 @@ import (
 // While reads are followed, the Maps of a state report the looks of those reads and the changes of commands to package footprint.
 
 // Tracker returns what knows the reads that cannot have changed, or nil if the state does not allow that. It is for package server.
-func (m *machine[S]) Tracker() *footprint.Tracker { return m.tracker }
+func (m *machine) Tracker() *footprint.Tracker { return m.tracker }
 
 // report tells the notes of a change of a key. keys is how many the map had before.
 func (m *Map[K, V]) report(key K, keys int) {

@@ -46,6 +46,6 @@ func (c *Commands[S]) Quick(query []byte) bool {
 	if err != nil {
 		return false
 	}
-	p := c.streaks[string(name)]
+	p := c.table.streaks[string(name)]
 	return p != nil && p.reads.Load() >= quickReads
 }

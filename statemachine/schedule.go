@@ -50,7 +50,7 @@ func (s *schedule) nextOrder(unixNano int64) (order uint64) {
 }
 
 // fireTimers runs before each command, and fires the due timers if the command is the first of its log entry.
-func (m *machine[S]) fireTimers(meta Meta) {
+func (m *machine) fireTimers(meta Meta) {
 	s := &m.schedule
 	if meta.Index == s.index {
 		return
@@ -79,7 +79,7 @@ func (m *machine[S]) fireTimers(meta Meta) {
 }
 
 // NextTimer returns the earliest deadline, or the zero time if no timer is pending. It is for package server.
-func (m *machine[S]) NextTimer() (next time.Time) {
+func (m *machine) NextTimer() (next time.Time) {
 	for _, f := range m.schedule.fields {
 		if d, ok := f.first(); ok {
 			next = earliest(next, d.time())
@@ -89,7 +89,7 @@ func (m *machine[S]) NextTimer() (next time.Time) {
 }
 
 // TimerStatus returns the number of pending timers, and whether they are suspended. It is for package server.
-func (m *machine[S]) TimerStatus() (pending int, isSuspended bool) {
+func (m *machine) TimerStatus() (pending int, isSuspended bool) {
 	for _, f := range m.schedule.fields {
 		pending += f.count()
 	}
@@ -97,7 +97,7 @@ func (m *machine[S]) TimerStatus() (pending int, isSuspended bool) {
 }
 
 // Deadlines returns when the Waker and the next cleanup of a Feed are due. The zero time means never. It is for package server.
-func (m *machine[S]) Deadlines() (waker, cleanup time.Time) {
+func (m *machine) Deadlines() (waker, cleanup time.Time) {
 	for _, f := range m.feeds {
 		cleanup = earliest(cleanup, f.nextWake())
 	}
@@ -105,7 +105,7 @@ func (m *machine[S]) Deadlines() (waker, cleanup time.Time) {
 }
 
 // NextWake returns when the machine needs a tick, for a timer, a Waker or the cleanup of a Feed.
-func (m *machine[S]) NextWake() time.Time {
+func (m *machine) NextWake() time.Time {
 	next := earliest(m.Deadlines())
 	if len(m.schedule.fields) == 0 {
 		return next
@@ -114,7 +114,7 @@ func (m *machine[S]) NextWake() time.Time {
 }
 
 // PendingTimers reports for the name of each Timer declaration whether it has pending timers. It is for replica comparison.
-func (m *machine[S]) PendingTimers() map[string]bool {
+func (m *machine) PendingTimers() map[string]bool {
 	pending := map[string]bool{}
 	for _, f := range m.schedule.fields {
 		_, pending[f.Declaration().Name] = f.first()

@@ -21,33 +21,32 @@ import (
 //
 // After a command is deployed on a sharded cluster, its key fields can be renamed, but the choice of fields cannot change.
 func (c *Command[S, A, R]) Key(fields ...string) *Command[S, A, R] {
-	return c.declareRouting("Key", func() error { return c.declaration.DeclareKey(fields) })
+	declareRouting(c.untyped.declaration, "Key", fields)
+	return c
 }
 
 // AllShards marks a read that has no key, and that each shard answers separately. Call it with [Command.Each]. On a sharded
 // cluster, Call, Start and Watch fail with the code ALLSHARDS, unless their caller is the group of one shard. AllShards returns c.
 func (c *Command[S, A, R]) AllShards() *Command[S, A, R] {
-	return c.declareRouting("AllShards", func() error {
-		if !c.declaration.IsRead {
-			return errors.New("a write runs on one shard, and needs a Key")
-		}
-		c.declaration.IsAllShards = true
-		return nil
-	})
+	declareRouting(c.untyped.declaration, "AllShards", nil)
+	return c
 }
 
-// declareRouting calls declare, and records its error in the declaration. method is the name for messages.
-func (c *Command[S, A, R]) declareRouting(method string, declare func() error) *Command[S, A, R] {
-	d := c.declaration
-	if d.Err != nil {
-		return c
-	}
-	if d.HasKey() || d.IsAllShards {
+// declareRouting implements the method Key or AllShards, and records any error in d.
+func declareRouting(d *typed.Declaration, method string, fields []string) {
+	switch {
+	case d.Err != nil:
+	case d.HasKey() || d.IsAllShards:
 		d.Err = fmt.Errorf("command %s: want only one call of Key or AllShards", d.Name)
-	} else if err := declare(); err != nil {
-		d.Err = fmt.Errorf("command %s: %s: %w", d.Name, method, err)
+	case method == "Key":
+		if err := d.DeclareKey(fields); err != nil {
+			d.Err = fmt.Errorf("command %s: Key: %w", d.Name, err)
+		}
+	case !d.IsRead:
+		d.Err = fmt.Errorf("command %s: AllShards: a write runs on one shard, and needs a Key", d.Name)
+	default:
+		d.IsAllShards = true
 	}
-	return c
 }
 
 // Each runs an [Command.AllShards] read on one shard after another, and yields each result as [Command.Call] would return it:
@@ -57,14 +56,19 @@ func (c *Command[S, A, R]) declareRouting(method string, declare func() error) *
 // The shards answer at different times, so the results are not a consistent snapshot. After an error from one shard, Each
 // continues with the next. It yields a single result if the cluster is unsharded or unreachable, or if the command has a key.
 func (c *Command[S, A, R]) Each(ctx context.Context, caller Caller, args A) iter.Seq2[R, error] {
-	result := func(encoded []byte, err error) (none R, _ error) {
+	return typedResults[R](c.untyped.each(ctx, caller, &args))
+}
+
+//go:noinline
+func (c *untypedCommand) each(ctx context.Context, caller Caller, args any) iter.Seq2[any, error] {
+	result := func(encoded []byte, err error) (any, error) {
 		if err != nil {
-			return none, err
+			return nil, err
 		}
-		return c.DecodeResponse(encoded)
+		return c.decodeAny(encoded)
 	}
-	return func(yield func(R, error) bool) {
-		request, err := c.With(args)
+	return func(yield func(any, error) bool) {
+		request, err := c.encodeCopy(args)
 		if err != nil {
 			yield(result(nil, err))
 			return
@@ -97,7 +101,7 @@ func shardCountIn(err error) (count int, ok bool) {
 
 // PendingWork calls visit for each timer and outbox item. kind describes the declaration, and id identifies the item within it. It is
 // for shard.Ledger.
-func (m *machine[S]) PendingWork(visit func(kind, id string)) error {
+func (m *machine) PendingWork(visit func(kind, id string)) error {
 	for _, f := range m.schedule.fields {
 		kind := fmt.Sprintf("%q timers", f.Declaration().Name)
 		f.identify(func(id string) { visit(kind, id) })
@@ -116,7 +120,7 @@ func (m *machine[S]) PendingWork(visit func(kind, id string)) error {
 }
 
 // RetainTopics deletes the topics of all Feeds for which owns returns false. It is for shard.Retain and package smtest.
-func (m *machine[S]) RetainTopics(owns func(topic string) bool) {
+func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, f := range m.feeds {
 		f.retain(owns)
 	}

@@ -34,10 +34,10 @@ type timerDeclaration[S any, K cmp.Ordered] struct {
 }
 
 // timerOn is a timerDeclaration with any key type.
-type timerOn[S any] interface {
-	fieldHandler[S]
+type timerOn interface {
+	fieldHandler
 	// locate returns the declared field of a state.
-	locate(state S) timerField
+	locate(state any) timerField
 }
 
 var errIsTimer = errors.New("the name is declared as a timer")
@@ -45,25 +45,25 @@ var errIsTimer = errors.New("the name is declared as a timer")
 func (t *timerDeclaration[S, K]) Declaration() *typed.Declaration { return t.declaration }
 func (t *timerDeclaration[S, K]) declared() *typed.Declaration    { return t.declaration }
 
-func (t *timerDeclaration[S, K]) bind() (binding[S], error) {
+func (t *timerDeclaration[S, K]) bind(stateOf[S]) (binding, error) {
 	if t.field == nil || t.fire == nil {
 		return nil, fmt.Errorf("timer %s was declared with a nil function", t.declaration.Name)
 	}
 	return t, nil
 }
 
-func (t *timerDeclaration[S, K]) apply(_ S, meta Meta, _ []byte) ([]byte, error) {
+func (t *timerDeclaration[S, K]) apply(_ any, meta Meta, _ []byte) ([]byte, error) {
 	return nil, unknownCommand(meta, t.declaration.Name, errIsTimer)
 }
 
-func (t *timerDeclaration[S, K]) query(S, []byte) ([]byte, error) {
+func (t *timerDeclaration[S, K]) query(any, []byte) ([]byte, error) {
 	return typed.AppendFailure(nil, failureOf(errIsTimer)), nil
 }
 
-func (t *timerDeclaration[S, K]) address(state S) any { return t.field(state) }
+func (t *timerDeclaration[S, K]) address(state any) any { return t.field(state.(S)) }
 
-func (t *timerDeclaration[S, K]) locate(state S) timerField {
-	return &boundTimers[S, K]{t.field(state), t, state}
+func (t *timerDeclaration[S, K]) locate(state any) timerField {
+	return &boundTimers[S, K]{t.field(state.(S)), t, state.(S)}
 }
 
 // boundTimers implements timerField.

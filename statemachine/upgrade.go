@@ -62,29 +62,23 @@ func declareVersion[S any](name string, convert func(S, Meta) error) *versionDec
 	return v
 }
 
-func (v *versionDeclaration[S]) Declaration() *typed.Declaration { return v.declaration }
-func (v *versionDeclaration[S]) declared() *typed.Declaration    { return v.declaration }
-func (v *versionDeclaration[S]) bind() (binding[S], error)       { return v, nil }
+func (v *versionDeclaration[S]) Declaration() *typed.Declaration  { return v.declaration }
+func (v *versionDeclaration[S]) declared() *typed.Declaration     { return v.declaration }
+func (v *versionDeclaration[S]) bind(stateOf[S]) (binding, error) { return v, nil }
 
-func (v *versionDeclaration[S]) apply(state S, meta Meta, _ []byte) ([]byte, error) {
-	if err := v.convert(state, meta); err != nil {
+func (v *versionDeclaration[S]) apply(state any, meta Meta, _ []byte) ([]byte, error) {
+	if err := v.convert(as[S](state), meta); err != nil {
 		return nil, applyerror.MarkFatal(err, v.declaration.Name, "")
 	}
 	return nil, nil
 }
 
-func (v *versionDeclaration[S]) query(S, []byte) ([]byte, error) {
+func (v *versionDeclaration[S]) query(any, []byte) ([]byte, error) {
 	return typed.AppendFailure(nil, failureOf(fmt.Errorf("unknown command %q", v.declaration.Name))), nil
 }
 
 // bindVersions checks that the declared versions have no gap, and binds an empty upgrade for each one that Oldest has replaced.
-func (c *Commands[S]) bindVersions(commands []On[S]) error {
-	var valid []*typed.Declaration
-	for _, command := range commands {
-		if d := command.Declaration(); d.Err == nil {
-			valid = append(valid, d)
-		}
-	}
+func (c *commandTable) bindVersions(valid []*typed.Declaration) error {
 	versions := typed.VersionsOf(valid)
 	for version := 2; version <= versions.Newest; version++ {
 		name := typed.UpgradeName(version)
@@ -94,7 +88,7 @@ func (c *Commands[S]) bindVersions(commands []On[S]) error {
 		if version > versions.Oldest {
 			return fmt.Errorf("version %d is missing: declare it with Upgrade, or drop the earlier versions with Oldest", version)
 		}
-		c.bindings[name] = Upgrade[S](version, nil).(binding[S])
+		c.bindings[name] = Upgrade[any](version, nil).(binding)
 	}
 	return nil
 }

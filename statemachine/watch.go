@@ -33,10 +33,24 @@ var ErrWatchLimit = ParseError("FOLLOWLIMIT too many watches")
 // [ErrHistoryReset]. Any other error ends the watch, for example a canceled context, invalid arguments or a missing
 // permission.
 func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A) iter.Seq2[R, error] {
+	return typedResults[R](c.untyped.watch(ctx, streamer, &args))
+}
+
+// typedResults converts the results of an untypedCommand. Like the other functions that return an iterator, it is not inlined, because
+// each caller would compile a copy of its closures.
+//
+//go:noinline
+func typedResults[R any](results iter.Seq2[any, error]) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
-		var none R
+		results(func(answer any, err error) bool { return yield(as[R](answer), err) })
+	}
+}
+
+//go:noinline
+func (c *untypedCommand) watch(ctx context.Context, streamer Streamer, args any) iter.Seq2[any, error] {
+	return func(yield func(any, error) bool) {
 		for u, err := range c.updates(ctx, streamer, args, false) {
-			if u.IsAnew && !yield(none, ErrHistoryReset) || !yield(u.Answer, err) {
+			if u.IsAnew && !yield(nil, ErrHistoryReset) || !yield(u.Answer, err) {
 				return
 			}
 		}
@@ -59,34 +73,44 @@ type Update[R any] struct {
 // Updates is like [Command.Watch], but also reports the log index of each response. While the response is unchanged,
 // Updates yields a progress notification every few seconds.
 func (c *Command[S, A, R]) Updates(ctx context.Context, streamer Streamer, args A) iter.Seq2[Update[R], error] {
-	return c.updates(ctx, streamer, args, true)
+	return typedUpdates[R](c.untyped.updates(ctx, streamer, &args, true))
 }
 
-func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args A, progressNotify bool) iter.Seq2[Update[R], error] {
+//go:noinline
+func typedUpdates[R any](updates iter.Seq2[Update[any], error]) iter.Seq2[Update[R], error] {
 	return func(yield func(Update[R], error) bool) {
-		request, err := c.With(args)
+		updates(func(u Update[any], err error) bool {
+			return yield(Update[R]{as[R](u.Answer), u.Index, u.IsChanged, u.IsAnew}, err)
+		})
+	}
+}
+
+//go:noinline
+func (c *untypedCommand) updates(ctx context.Context, streamer Streamer, args any, progressNotify bool) iter.Seq2[Update[any], error] {
+	return func(yield func(Update[any], error) bool) {
+		request, err := c.encodeCopy(args)
 		if err == nil && !request.IsRead {
 			err = unsentError{fmt.Errorf("statemachine: '%s' is a write: only a read can be watched", c.declaration.Name)}
 		}
 		if err != nil {
-			yield(Update[R]{}, err)
+			yield(Update[any]{}, err)
 			return
 		}
 		var seen history
 		for notice, err := range streamer.Stream(ctx, request, progressNotify) {
 			if err != nil {
-				if seen.isInDoubt = true; !yield(Update[R]{}, err) {
+				if seen.isInDoubt = true; !yield(Update[any]{}, err) {
 					return
 				}
 				continue
 			}
-			u := Update[R]{Index: notice.Index}
+			u := Update[any]{Index: notice.Index}
 			if u.IsChanged, u.IsAnew = seen.add(notice); !u.IsChanged && !progressNotify {
 				continue
 			}
-			u.Answer, err = c.DecodeResponse(bytes.Clone(seen.last.Answer)) // the caller may change what it gets
+			u.Answer, err = c.decodeAny(bytes.Clone(seen.last.Answer)) // the caller may change what it gets
 			if _, isOwn := err.(*Error); err != nil && !isOwn {
-				yield(Update[R]{}, err) // the answer does not fit this program's type
+				yield(Update[any]{}, err) // the answer does not fit this program's type
 				return
 			}
 			if !yield(u, err) {
