@@ -28,6 +28,8 @@ func TestWhatEarlierReleasesNameExists(t *testing.T) {
 		"monitoring", "operations", "redis", "security", "services", "testing-a-service", "tutorial",
 		// Release 0.4 also names these.
 		"admin-api", "changing-a-service", "command-line", "errors", "incidents", "members", "undeclared-changes", "upgrades",
+		// Release 0.5 also names this one.
+		"object-stores",
 	} {
 		mustExist(t, page+".md", "")
 	}
@@ -37,7 +39,7 @@ func TestWhatEarlierReleasesNameExists(t *testing.T) {
 		"errors": {"Errors of your service"},
 		"incidents": {"A leader that does not serve", "A lost majority", "A service that has stopped", "Copy lost data back",
 			"Files changed under a node", "Links that connect and stall", "Recover without the majority", "Split brain",
-			"Two clusters with one id", "What to do about damage"},
+			"Two clusters with one id", "What to do about damage", "A node that has more than its leader", "Recover a sharded cluster"},
 		"members":            {"Replace a machine"},
 		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
 		"security":           {"Locked out", "Replace the CA"},
