@@ -38,6 +38,13 @@ inflight_bytes = "4MiB"
 hold = true
 [access]
 users = "%[2]s/users.toml"
+[access.oidc]
+issuer = "%[3]s"
+audience = "ledger"
+user_claim = "sub"
+roles_claim = "groups"
+[access.oidc.roles]
+visitors = ["tenant"]
 [tls]
 cert = "%[2]s/node-{id}.crt"
 key = "%[2]s/node-{id}.key"
@@ -53,6 +60,8 @@ type run struct {
 	operator *proctest.Operator
 	upgraded string // the binary of the working tree
 	secrets  string // the directory with certificates, users and the operator's token
+	controls string // the directory with the files that shift clocks and pause loading
+	issuer   string // the URL of the identity provider
 	tls      *tls.Config
 	http     *http.Client
 
@@ -63,6 +72,7 @@ type run struct {
 	diskNodes []*proctest.Node // run with state.storage = "disk"; may include the spare
 	samplers  sync.WaitGroup   // the goroutines of sampleAnonymousMemory
 	wipes     int
+	timeAhead time.Duration // how far clock steps have put replicated time ahead
 
 	load       sync.WaitGroup // all goroutines of the load
 	writers    []*writer
@@ -80,11 +90,12 @@ type run struct {
 
 // newRun builds the programs, and configures three members and a spare node.
 func newRun(t *testing.T) *run {
-	r := &run{t: t, random: rand.New(rand.NewPCG(*seed, 0)), secrets: t.TempDir()}
+	r := &run{t: t, random: rand.New(rand.NewPCG(*seed, 0)), secrets: t.TempDir(), controls: t.TempDir()}
+	r.issuer = r.startProvider()
 	r.minVersion.Store(1)
 	r.maxVersion.Store(1)
 	r.operator = proctest.NewOperator(t, "../../../../cmd/connect")
-	r.upgraded = proctest.Build(t, "./testdata/ledger/v2")
+	r.upgraded = buildWithShiftedClock(t, "./testdata/ledger/v2")
 	released := buildRelease(t)
 
 	t.Setenv(ledger.ReceiverVariable, r.startReceiver())
@@ -95,7 +106,7 @@ func newRun(t *testing.T) *run {
 		a := porttest.Addresses(t, 4)
 		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3], Join: i == 3})
 	}
-	r.cluster = proctest.NewWith(t, released, "everything", nodes, fmt.Sprintf(settings, memoryLimit, r.secrets))
+	r.cluster = proctest.NewWith(t, released, "everything", nodes, fmt.Sprintf(settings, memoryLimit, r.secrets, r.issuer))
 	r.members, r.spare = slices.Clone(r.cluster.Nodes[:3]), r.cluster.Nodes[3]
 	r.spare.Program = r.upgraded
 	for _, n := range r.cluster.Nodes {

@@ -23,9 +23,11 @@ var faults = []fault{
 	{"kill a node", (*run).killOne},
 	{"kill all nodes", (*run).killAll},
 	{"kill the backup", (*run).killBackup},
-	{"wipe a disk", (*run).wipe},
+	{"wipe a disk, and restart slowly", (*run).wipe},
 	{"add and remove a node", (*run).moveShards},
 	{"fill the memory", (*run).fillMemory},
+	{"fill a disk", (*run).fillDisk},
+	{"step the clocks", (*run).stepClocks},
 }
 
 // TestEverything runs a service that uses all features through a rolling upgrade and all faults, and then restores its backup.
@@ -57,7 +59,10 @@ func TestEverything(t *testing.T) {
 			r.step(faults[i].name, faults[i].inject)
 		}
 	}
+	r.step("short-lived users, with formats on hold", (*run).admitVisitors)
 	r.step("activate version 2", (*run).activate)
+	r.step("more short-lived users", (*run).admitVisitors)
+	r.step("kill all nodes", (*run).killAll)
 	r.awaitSpans()
 
 	r.startOutage()
@@ -73,6 +78,7 @@ func TestEverything(t *testing.T) {
 	r.step("restore the backup", (*run).restore)
 	r.history.restored = r.readState()
 	r.repeatKeyedWrites()
+	r.repeatVisits()
 	r.kill(r.members...)
 
 	r.mu.Lock()

@@ -2,15 +2,23 @@ package everything
 
 import (
 	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
+	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
 )
 
 func (r *run) start(nodes ...*proctest.Node) {
 	for _, n := range nodes {
 		r.t.Setenv("CONNECT_STATE_STORAGE", r.storage(n))
+		r.t.Setenv(shiftVariable, r.shiftFile(n))
+		r.t.Setenv(ledger.PauseVariable, r.pauseFile(n))
 		r.cluster.Start(n)
 		if r.storage(n) == onDisk {
 			r.sampleAnonymousMemory(n)
@@ -64,13 +72,43 @@ func (r *run) killAll() {
 	r.start(r.members...)
 }
 
-// wipe alternates between disk and memory nodes.
+// wipe alternates between disk and memory nodes. After the node has rejoined, it restarts with a state that loads slowly.
 func (r *run) wipe() {
 	n := r.randomMemberWith([]string{onDisk, inMemory}[r.wipes%2])
 	r.wipes++
 	r.kill(n)
 	r.cluster.Wipe(n)
 	r.start(n)
+	r.settle()
+	r.restartSlowly(n)
+}
+
+func (r *run) pauseFile(n *proctest.Node) string {
+	return filepath.Join(r.controls, fmt.Sprint("pause-", n.ID))
+}
+
+// loadTime is long enough for the periodic tasks of a loading node to run several times.
+const loadTime = 4 * time.Second
+
+// restartSlowly requires that a node is alive but not ready while it loads its state, and that the others keep serving.
+func (r *run) restartSlowly(n *proctest.Node) {
+	r.connect(fmt.Sprint("snapshot --all-groups ", n.ID))
+	r.kill(n)
+	must(r.t, os.WriteFile(r.pauseFile(n), nil, 0o600))
+	r.start(n)
+	r.await(fmt.Sprintf("node %d opens its admin port", n.ID), func() bool {
+		code, _ := n.Get("/healthz")
+		return code == http.StatusOK
+	})
+	probes := map[string]int{"/healthz": http.StatusOK, "/metrics": http.StatusOK, "/readyz": http.StatusServiceUnavailable}
+	for started := time.Now(); time.Since(started) < loadTime; r.awaitWrites() {
+		for path, want := range probes {
+			if code, body := n.Get(path); code != want || strings.Contains(string(body), "lost its log") {
+				r.t.Fatalf("%s of the loading node %d: status %d, want %d: %s", path, n.ID, code, want, body)
+			}
+		}
+	}
+	must(r.t, os.Remove(r.pauseFile(n)))
 }
 
 // moveShards adds the spare node, and kills a member while shards move to it. Then it removes a member, which becomes the spare.
@@ -110,12 +148,35 @@ func (r *run) upgrade() {
 			r.settle()
 		}
 	}
+	r.downgradeOne()
 	r.awaitUpgradedUsers()
 	r.publishing.Store(true)
 }
 
+// downgradeOne runs the release again on one member, which upgrade.hold must allow although all members were upgraded.
+func (r *run) downgradeOne() {
+	r.requireStatus("downgrade: possible")
+	n := r.randomMember()
+	r.connect(fmt.Sprint("snapshot --all-groups ", n.ID))
+	for _, program := range []string{"", r.upgraded} { // the cluster's default is the release
+		r.terminate(n)
+		n.Program = program
+		r.start(n)
+		r.settle()
+		r.awaitWrites()
+	}
+}
+
+func (r *run) requireStatus(want string) {
+	if output := r.connect("status --wait"); !strings.Contains(output, want) {
+		r.t.Fatalf("connect status does not contain %q:\n%s", want, output)
+	}
+}
+
 func (r *run) activate() {
+	r.requireStatus("downgrade: possible")
 	r.maxVersion.Store(2)
 	r.connect("upgrade finalize")
 	r.minVersion.Store(2)
+	r.requireStatus("downgrade: not possible")
 }

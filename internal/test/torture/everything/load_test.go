@@ -32,11 +32,17 @@ const (
 // accounts are shared by all writers, and cover all shards.
 var accounts = []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 
-func (r *run) openClient(user string) *client.Client {
-	options := client.Options{TLS: r.tls, User: user, Password: password(user), Timeout: waittest.Max}
+func (r *run) clientOptions() client.Options {
+	options := client.Options{TLS: r.tls, Timeout: waittest.Max}
 	for _, n := range r.cluster.Nodes {
 		options.Addresses = append(options.Addresses, n.Client)
 	}
+	return options
+}
+
+func (r *run) openClient(user string) *client.Client {
+	options := r.clientOptions()
+	options.User, options.Password = user, password(user)
 	c, err := client.Open(options)
 	must(r.t, err)
 	return c
@@ -71,7 +77,7 @@ func (r *run) postTo(ctx context.Context, n *proctest.Node, user, command string
 	if header != nil {
 		request.Header = header.Clone()
 	}
-	request.Header.Set("Authorization", "Bearer "+token(user))
+	request.Header.Set("Authorization", "Bearer "+r.bearerToken(user))
 	got, err := r.http.Do(request)
 	if err != nil {
 		return response{body: err.Error()}

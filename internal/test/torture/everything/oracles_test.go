@@ -16,6 +16,7 @@ type history struct {
 	writes          []*write              // all are acknowledged
 	deliveries      map[string][]delivery // by the ID of the entry
 	attempts        []attempt             // of ordered effects, in the order of their arrival
+	visits          []visit               // by the number of the visitor
 	consumed        topics
 	listed          listings
 	watches         []*watch
@@ -133,6 +134,7 @@ func compare[E comparable](v *violations, what string, got, want []E) {
 // oracles check the guarantees of one feature each.
 var oracles = map[string]func(*history) violations{
 	"writes":     checkWrites,
+	"visitors":   checkVisitors,
 	"versions":   checkVersions,
 	"timers":     checkTimers,
 	"effects":    checkEffects,
@@ -286,6 +288,7 @@ func validHistory() *history {
 		return s
 	}
 	return &history{
+		visits: []visit{{"v", []int{2}}, {"v", []int{1, 1}}},
 		writes: []*write{
 			{args: x, isPublished: true, minVersion: 1, maxVersion: 1, responses: []int{1, 1}},
 			{args: y, isPublished: true, minVersion: 2, maxVersion: 2, responses: []int{2}},
@@ -330,6 +333,8 @@ func TestOraclesDetectViolations(t *testing.T) {
 		{"writes", "got the responses", func(h *history) { h.writes[0].responses[1] = 3 }},
 		{"writes", "3 entries", func(h *history) { h.final.entries["z"] = ledger.Entry{} }},
 		{"writes", "counts 3 of 2", func(h *history) { h.final.counts["a"]++ }},
+		{"visitors", "got the responses", func(h *history) { h.visits[1].responses[1] = 3 }},
+		{"visitors", "element 1 is 3", func(h *history) { h.visits[0].responses[0] = 3 }},
 		{"versions", "by version 2", entry("x", func(e *ledger.Entry) { e.Version = 2 })},
 		{"versions", "by version 1", entry("y", func(e *ledger.Entry) { e.Version = 1 })},
 		{"timers", "early", entry("x", func(e *ledger.Entry) { e.FiredAt-- })},

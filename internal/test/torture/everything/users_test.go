@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
 )
 
-// user is an entry of the users file. The release supports neither the role tenant nor custom roles.
+// user is an entry of the users file. The upgrade changes its roles.
 type user struct {
 	name               string
 	role, upgradedRole string
@@ -43,7 +43,7 @@ func (r *run) createUsers() {
 	r.t.Setenv("CONNECT_TOKEN", token("reader")) // for the nodes
 }
 
-// upgradeUsers assigns the new roles. No node may run the release.
+// upgradeUsers assigns the new roles.
 func (r *run) upgradeUsers() {
 	r.writeUsers(func(u user) string {
 		if u.isPublisher {

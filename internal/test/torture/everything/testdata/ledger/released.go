@@ -11,4 +11,5 @@ type State struct {
 	Deadlines statemachine.Timers[string]
 	Notices   statemachine.Outbox[string]
 	Ballast   statemachine.Map[int, []byte]
+	Slow      SlowLoad
 }

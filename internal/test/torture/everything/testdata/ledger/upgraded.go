@@ -20,6 +20,7 @@ type State struct {
 	Deadlines statemachine.Timers[string]
 	Notices   statemachine.Outbox[string]
 	Ballast   statemachine.Map[int, []byte]
+	Slow      SlowLoad
 
 	Feed       statemachine.Feed[string] // the IDs of published entries, with a topic per account
 	Queue      statemachine.Outbox[AppendArgs]
@@ -56,12 +57,23 @@ func (s *State) dispatches(struct{}) (map[string]Dispatch, error) {
 
 func (s *State) queued(struct{}) (int, error) { return s.Queue.Len(), nil }
 
+// visit increments a counter, and stores nothing about the user.
+func (s *State) visit(_ statemachine.Meta, counter string) (int, error) {
+	s.Counts.Set(counter, s.Counts.At(counter)+1)
+	return s.Counts.At(counter), nil
+}
+
+// now returns the replicated time of an account's shard.
+func (*State) now(m statemachine.Meta, _ string) (time.Time, error) { return m.Time, nil }
+
 // Commands that the upgrade adds. New commands need no new version, so they work while version 2 is on hold.
 var (
 	Publish    = statemachine.Write("publish", (*State).publish).Key("Account").Requires(Role)
 	Feed       = statemachine.ReadFeed("feed", func(s *State) *statemachine.Feed[string] { return &s.Feed }).Requires(Role)
 	Dispatches = statemachine.Read("dispatches", (*State).dispatches).AllShards()
 	Queued     = statemachine.Read("queued", (*State).queued).AllShards()
+	Visit      = statemachine.Write("visit", (*State).visit).Key()
+	Now        = statemachine.Write("now", (*State).now).Key()
 )
 
 // Version2 returns the declarations of version 2 of the service.
@@ -70,5 +82,5 @@ func Version2() []statemachine.On[*State] {
 		OrderBy(func(a AppendArgs) string { return a.Account }).
 		Tenant(func(a AppendArgs) string { return a.User }).
 		Backoff(50*time.Millisecond, 200*time.Millisecond)
-	return append(Version1(), Publish, Feed, Dispatches, Queued, ordered.Bind(dispatch), statemachine.Upgrade[*State](2, nil))
+	return append(Version1(), Publish, Feed, Dispatches, Queued, Visit, Now, ordered.Bind(dispatch), statemachine.Upgrade[*State](2, nil))
 }

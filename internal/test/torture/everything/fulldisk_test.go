@@ -1,0 +1,55 @@
+package everything
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// fillDisk moves a memory node to a small file system, and lets another file take all free space. The cluster must keep accepting
+// writes, and the node must recover without a restart when the file is deleted.
+func (r *run) fillDisk() {
+	n, disk := r.randomMemberWith(inMemory), r.t.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=512m", "connect-test", disk).CombinedOutput(); err != nil {
+		r.t.Logf("  skipped: a small file system needs root on Linux to mount it: %v: %s", err, out)
+		return
+	}
+	r.t.Cleanup(func() {
+		r.cluster.Kill(n)
+		must(r.t, exec.Command("umount", "-l", disk).Run())
+	})
+	r.terminate(n)
+	must(r.t, os.CopyFS(filepath.Join(disk, "data"), os.DirFS(n.Dir)))
+	must(r.t, os.RemoveAll(n.Dir))
+	n.Dir = filepath.Join(disk, "data")
+	r.start(n)
+	r.settle()
+
+	filler, err := os.Create(filepath.Join(disk, "filler"))
+	must(r.t, err)
+	r.await(fmt.Sprintf("node %d rejects commands for lack of space", n.ID), func() bool {
+		must(r.t, writeUntilFull(filler)) // again in each round, because the node frees space
+		status := n.Report()
+		return status.Log.Full || status.Disk.Shortage == admin.ShortageNoCommands
+	})
+	r.awaitWrites()
+	must(r.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
+}
+
+func writeUntilFull(f *os.File) error {
+	block := make([]byte, 1<<20)
+	for {
+		_, err := f.Write(block)
+		if errors.Is(err, syscall.ENOSPC) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
