@@ -66,9 +66,8 @@ type Retention struct {
 func (f *Feed[E]) Append(meta Meta, topic string, event E, keep Retention) (offset uint64) {
 	t, now := f.topic(topic), max(clampedUnixNano(meta.Time), 0)
 	// Cursors tell the events of a reused name from the deleted ones by their times, so these must differ even if no time has passed.
-	now = max(now, t.LastAt)
-	if t.Last == 0 {
-		now = max(now, t.CleanupAt)
+	if f.isPurging(topic) {
+		now = max(now, t.LastAt, t.CleanupAt)
 	}
 	t.Last++
 	t.LastAt, t.MaxAge = now, keep.Age

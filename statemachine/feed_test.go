@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -287,5 +288,23 @@ func TestFeedHidesDeletedEventsFromCommands(t *testing.T) {
 	f.Delete("a")
 	if event, found := f.Get("a", 1); found {
 		t.Errorf("got the deleted event %d", event)
+	}
+}
+
+// A service may pass an earlier time than that of the last event. Release 0.5 stored it, so a replay must do the same.
+func TestFeedKeepsTheTimeOfABackdatedEvent(t *testing.T) {
+	var f sm.Feed[uint64]
+	want := []int64{100, 50}
+	for _, at := range want {
+		f.Append(sm.Meta{Time: time.Unix(0, at)}, "a", 7, sm.Retention{})
+	}
+	var got []int64
+	f.Stored().Each(func(key, entry reflect.Value) {
+		if strings.HasPrefix(key.String(), "e/") {
+			got = append(got, entry.FieldByName("UnixNano").Int())
+		}
+	})
+	if !slices.Equal(got, want) {
+		t.Errorf("the events have the times %v, want %v", got, want)
 	}
 }
