@@ -48,10 +48,15 @@ func (g *Group) mayBecomeInitialVoter() bool {
 // that has not started it yet. If another voter then loses its disk, no leader can be elected without the late one.
 //
 // Voting is safe if the replica has forgotten no vote and no acknowledged entry: Raft then sees a follower that has missed all
-// messages. A replica ID belongs to one WAL (see nodeLog), and only groups of the catalog are ever deleted from a WAL. The exception
-// is a member whose ID does not fit into a random replica ID, because all its WALs have the same replica ID.
+// messages. A replica ID belongs to one WAL (see nodeLog), and only groups of the catalog are ever deleted from a WAL. There are two
+// exceptions. A member whose ID does not fit into a random replica ID has the same replica ID in all its WALs. So does an initial
+// member of a cluster with a derived UUID, if its directory is rebuilt in the same generation.
 func (g *Group) votesWhileEmpty() bool {
-	return g.mayBecomeInitialVoter() && g.Node.Member <= replicaid.RandomMemberMax
+	n := g.Node
+	if !g.mayBecomeInitialVoter() || n.Member > replicaid.RandomMemberMax {
+		return false
+	}
+	return replicaid.JoinedAfterBootstrap(n.ID()) || !n.AdvertisedIdentity().Cluster.IsDerived()
 }
 
 // decideEmptyLog reports whether a group that is new to the log can start.
