@@ -53,8 +53,14 @@ func (n rolloutNode) ActivateFormat(ctx context.Context, group uint64, f rollout
 }
 
 func (n rolloutNode) RequireFormat(ctx context.Context, group uint64, f rollout.Format) error {
+	if g := n.Group(group); g != nil && g.drive.Uses(f) {
+		return nil
+	}
 	if err := n.drive.Formats.Check(f); err != nil {
 		return fmt.Errorf("this needs the data format of release %v, but %w", f, err)
+	}
+	if f < rollout.Format06 { // earlier levels have no activation
+		return nil
 	}
 	return n.ActivateFormat(ctx, group, f)
 }

@@ -57,7 +57,6 @@ func (r *Rejoin) tryCompleteBootstrap() bool {
 
 func (r *Rejoin) storeUUID(record clusterid.Record) {
 	record.Members = r.record.Members
-	r.node.Formats.IsNewCluster.Store(true)
 	r.writeDisk(func() error { return r.node.storeUUID(record) })
 }
 

@@ -5,8 +5,11 @@ import "github.com/connectraft/connect/internal/raft/rollout"
 // MayUse reports whether the leader may propose a command of format level f. A group that has reached the level keeps using it,
 // even while members are down.
 func (g *Group) MayUse(f rollout.Format) bool {
-	return f <= g.Applier.format.Level() || g.Node.Formats.Check(f) == nil
+	return g.Uses(f) || g.Node.Formats.Check(f) == nil
 }
+
+// Uses reports whether the group has reached format level f.
+func (g *Group) Uses(f rollout.Format) bool { return f <= g.Applier.format.Level() }
 
 // recordFormat must be called when the group's state or log starts to need format level f.
 func (a *Applier) recordFormat(f rollout.Format) {

@@ -37,7 +37,7 @@ type Node interface {
 	HasCaughtUp() bool
 	// ActivateFormat replicates apply.ActivateFormat despite any hold. The node needs no replica of a shard.
 	ActivateFormat(ctx context.Context, group uint64, f Format) error
-	// RequireFormat calls ActivateFormat if the Gate allows it, and otherwise returns the reason.
+	// RequireFormat returns nil if the group may use level f, which it activates if necessary. Otherwise it returns the reason.
 	RequireFormat(ctx context.Context, group uint64, f Format) error
 }
 

@@ -63,13 +63,15 @@ func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 }
 
 func TestNewClusterIgnoresTheHold(t *testing.T) {
-	nettest.Virtual(t, func(t *testing.T) {
-		service := board.Service("memory", 1, 1)
-		c := servertest.Start(t, service, 3, hold)
-		settle()
-		for i := range c.Servers {
-			deploy(c, i, service, hold)
-		}
-		wantFormat(t, c, 6)
-	})
+	for _, nodes := range []int{1, 3} {
+		nettest.Virtual(t, func(t *testing.T) {
+			service := board.Service("memory", 1, 1)
+			c := servertest.Start(t, service, nodes, hold)
+			settle()
+			for i := range c.Servers {
+				deploy(c, i, service, hold)
+			}
+			wantFormat(t, c, 6)
+		})
+	}
 }

@@ -56,11 +56,12 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 		}
 		mustSuspend = pending.count.Load() > 0
 	}
-	switch {
-	case !mustSuspend:
+	if !mustSuspend {
 		return typed.Tick()
-	case b.Rollout.Node.Formats().Check(rollout.Format05) == nil:
-		return typed.SuspendingTick()
 	}
-	return nil // timers fire only with other commands
+	if err := b.Rollout.Node.RequireFormat(ctx, g.ID(), rollout.Format05); err != nil {
+		b.Logger.Warn("cannot suspend timers, so timers and feed retention run only with other commands", "group", g.ID(), "error", err)
+		return nil
+	}
+	return typed.SuspendingTick()
 }
