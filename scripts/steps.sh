@@ -108,6 +108,9 @@ limit=${limit:-20m}
 # By default the race detector maps new shadow memory for each large allocation, which costs page faults. Clearing it is faster.
 export GORACE="clear_shadow_mmap_threshold=$((64 << 20)) ${GORACE:-}"
 
+# Advice of connect vet and smtest is a warning for users, but an error for the examples.
+export CONNECT_ADVICE=fail
+
 # releases has the commits of all releases, the oldest first.
 releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b09adde0c3193 b827db0d1d8cb669638f66cd39a98bf81434a085
 	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41)
