@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,4 +79,5 @@ func (r *run) stepClocks() {
 	r.cluster.Ready()
 	r.awaitWrites()
 	r.shiftClocks(0)
+	r.await("connect status reports the offset", func() bool { return strings.Contains(r.connect("status --wait"), "ahead of the wall clocks") })
 }
