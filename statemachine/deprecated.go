@@ -64,20 +64,16 @@ func (e *EffectOf[S, A, R]) Declaration() *typed.Declaration { return e.record.d
 func FreezeOf(state any) (write func(w io.Writer) error) { return typed.FreezeOf(state) }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
-func (m *Map[K, V]) Stored() value.Sorted { return stored[K, V]{m} }
+func (m *Map[K, V]) Stored() value.Sorted { return stored{m, m} }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
-func (o *Outbox[A]) Stored() value.Sorted {
-	return storedOutbox[A]{stored[int64, outboxEntry[A]]{&o.entries}}
-}
+func (o *Outbox[A]) Stored() value.Sorted { return stored{&o.entries, o} }
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func (r Request) Shard() uint64 { return private.Of(r).Shard() }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
-func (t *Timers[K]) Stored() value.Sorted { return storedTimers[K]{stored[K, deadline]{&t.byKey}, t} }
+func (t *Timers[K]) Stored() value.Sorted { return storedTimers{stored{&t.byKey, t}, t} }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
-func (f *Feed[E]) Stored() value.Sorted {
-	return storedFeed[E]{stored[string, feedEntry[E]]{&f.entries}, f}
-}
+func (f *Feed[E]) Stored() value.Sorted { return storedFeed{stored{&f.entries, f}, f} }

@@ -161,28 +161,23 @@ func eventKey(topic string, offset uint64) string {
 }
 
 // storedFeed makes a Feed encode, freeze and track reads like its Map, and rebuilds Feed.nextCleanup when it is loaded.
-type storedFeed[E any] struct {
-	stored[string, feedEntry[E]]
-	feed *Feed[E]
+type storedFeed struct {
+	stored
+	feed interface{ reschedule() }
 }
 
-func (s storedFeed[E]) Types() (of, key, elem reflect.Type) {
-	_, key, elem = s.stored.Types()
-	return reflect.TypeFor[Feed[E]](), key, elem
-}
+func (s storedFeed) Clear() { reflect.ValueOf(s.feed).Elem().SetZero() }
 
-func (s storedFeed[E]) Clear() { *s.feed = Feed[E]{} }
-
-func (s storedFeed[E]) Attach(b backing.Binding) {
+func (s storedFeed) Attach(b backing.Binding) {
 	s.stored.Attach(b)
 	s.feed.reschedule()
 }
 
-func (s storedFeed[E]) Entry() (key, elem reflect.Value, put func()) {
+func (s storedFeed) Entry() (key, elem reflect.Value, put func()) {
 	key, elem, set := s.stored.Entry()
 	return key, elem, func() {
 		set()
-		if s.count() == 1 { // the earliest cleanup has the first key
+		if s.Len() == 1 { // the earliest cleanup has the first key
 			s.feed.reschedule()
 		}
 	}

@@ -48,14 +48,13 @@ func (m *machine) Digest() value.Digest {
 	return m.stateType.Digest(reflect.ValueOf(m.state).Elem())
 }
 
-var _ value.Indexed = stored[int, int]{}
+var _ value.Indexed = stored{}
 
 // Entries implements value.Indexed.
-func (s stored[K, V]) Entries() (count int, at func(i int) (key, elem reflect.Value)) {
-	key, elem := new(K), new(V)
-	return s.tree.Len(), func(i int) (reflect.Value, reflect.Value) {
-		k, box, _ := s.tree.GetAt(i)
-		*key, *elem = k, box.elem
-		return reflect.ValueOf(key).Elem(), reflect.ValueOf(elem).Elem()
+func (s stored) Entries() (count int, at func(i int) (key, elem reflect.Value)) {
+	entry, key, elem := s.newEntry()
+	return s.Len(), func(i int) (reflect.Value, reflect.Value) {
+		s.loadEntry(entry, i)
+		return key, elem
 	}
 }

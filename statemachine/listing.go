@@ -65,10 +65,11 @@ func (t *Timers[K]) ascend(from deadline, yield func(key string, d deadline) boo
 }
 
 // EachFrom implements value.Sorted.
-func (s stored[K, V]) EachFrom(first reflect.Value, yield func(key, elem reflect.Value) bool) {
-	entries := s.All()
+func (s stored) EachFrom(first reflect.Value, yield func(key, elem reflect.Value) bool) {
+	var from any
 	if first.IsValid() {
-		entries = s.From(first.Interface().(K))
+		from = first.Interface()
 	}
-	entries(func(key K, elem V) bool { return yield(reflect.ValueOf(&key).Elem(), reflect.ValueOf(&elem).Elem()) })
+	entry, key, elem := s.newEntry()
+	s.scanInto(entry, from, func() bool { return yield(copyOf(key), copyOf(elem)) })
 }

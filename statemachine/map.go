@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"iter"
-	"maps"
-	"reflect"
-
-	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/typed/tree"
 )
 
 // Map is an ordered map for use in a replicated state. The zero value is empty and ready to use. It has three
@@ -39,31 +36,35 @@ import (
 // A Map has the same encoding as a Go map, so a field can be changed from one type to the other. Do not copy a Map,
 // because the copies share their contents; pass a pointer.
 type Map[K cmp.Ordered, V any] struct {
-	tree    btree.Map[K, boxed[V]]
-	changes uint64              // counts Set and Delete, so that a running loop notices them
-	notes   *footprint.Index[K] // nil until a read is watched: see mapfootprint.go
-	frozen  *frozenMap[K, V]    // nil until elements with references are frozen: see mapfreeze.go
-	// disk replaces tree in a state on disk: see mapdisk.go. It belongs to the value, so it follows a Map that a command moves.
-	disk *backing.Map[K, V] `digest:"-"`
+	_    [0]mapForm[K, V] `digest:"form"`
+	tree tree.Tree[K, V]
+	mapState
 }
 
-// boxed hides the methods of an element. After a freeze the tree would replace elements by what their method Copy returns, and
-// a command that holds a pointer to one would change the wrong value.
-type boxed[V any] struct{ elem V }
+// mapState holds the fields of a Map that do not depend on its types.
+type mapState struct {
+	changes uint64           // counts Set and Delete, so that a running loop notices them
+	notes   *footprint.Index // nil until a read is watched: see mapfootprint.go
+	frozen  *frozenMap       // nil until elements with references are frozen: see mapfreeze.go
+	// disk replaces tree in a state on disk: see mapdisk.go. It belongs to the value, so it follows a Map that a command moves.
+	disk *backing.Map
+}
 
 // Get returns the element stored under key, and reports whether key is present.
 func (m *Map[K, V]) Get(key K) (V, bool) {
 	if m.notes != nil {
 		m.notes.Key(key)
 	}
-	if m.frozen != nil {
+	if m.frozen.isGuarding() {
 		m.frozen.beforeAccess(key)
 	}
-	if m.disk != nil {
-		return m.disk.Get(key)
+	if m.disk == nil {
+		return tree.Get(&m.tree, key)
 	}
-	box, ok := m.tree.Get(key)
-	return box.elem, ok
+	if entry, ok := m.disk.Get(key).(*tree.Entry[K, V]); ok {
+		return entry.Elem, true
+	}
+	return *new(V), false
 }
 
 // At returns the element stored under key, or the zero value if key is absent.
@@ -73,30 +74,26 @@ func (m *Map[K, V]) At(key K) V {
 }
 
 // Set stores an element under a key.
-func (m *Map[K, V]) Set(key K, elem V) {
-	m.changes++
-	keys := m.count()
-	if m.disk != nil {
-		m.disk.Set(key, elem)
-	} else {
-		m.tree.Set(key, boxed[V]{elem})
-	}
-	if m.notes != nil {
-		m.report(key, keys)
-	}
-}
+func (m *Map[K, V]) Set(key K, elem V) { updateMap(m, key, &elem) }
 
 // Delete removes key from the map, if it is present.
-func (m *Map[K, V]) Delete(key K) {
+func (m *Map[K, V]) Delete(key K) { updateMap(m, key, nil) }
+
+// updateMap stores *elem under key, or deletes key if elem is nil.
+func updateMap[K cmp.Ordered, V any](m *Map[K, V], key K, elem *V) {
 	m.changes++
 	keys := m.count()
-	if m.disk != nil {
+	switch {
+	case m.disk == nil:
+		tree.Update(&m.tree, key, elem)
+	case elem == nil:
 		m.disk.Delete(key)
-	} else {
-		m.tree.Delete(key)
+	default:
+		m.disk.Set(key, &tree.Entry[K, V]{Key: key, Elem: *elem})
 	}
 	if m.notes != nil {
-		m.report(key, keys)
+		m.notes.Changes++
+		m.notes.Changed(key, m.count() != keys)
 	}
 }
 
@@ -113,107 +110,108 @@ func (m *Map[K, V]) count() int {
 	if m.disk != nil {
 		return m.disk.Table.Len()
 	}
-	return m.tree.Len()
+	return m.tree.Len
 }
 
 // All yields the keys and elements in ascending key order. The loop body may modify the map, and the iteration reflects
 // changes to keys that it has not reached yet.
-func (m *Map[K, V]) All() iter.Seq2[K, V] { return m.iterate(footprint.Range[K]{}) }
+func (m *Map[K, V]) All() iter.Seq2[K, V] { return iterate(m, keyRange[K]{}) }
 
 // From is like All, but starts at the smallest key that is greater than or equal to first.
 func (m *Map[K, V]) From(first K) iter.Seq2[K, V] {
-	return m.iterate(footprint.Range[K]{From: first, HasFrom: true})
+	return iterate(m, keyRange[K]{from: first, hasFrom: true})
 }
 
 // Range is like All, but yields only the keys with from <= key < to.
 func (m *Map[K, V]) Range(from, to K) iter.Seq2[K, V] {
-	return m.iterate(footprint.Range[K]{From: from, HasFrom: true, To: to, HasTo: true})
+	return iterate(m, keyRange[K]{from: from, hasFrom: true, to: to, hasTo: true})
 }
 
 // Backward is like All, in descending key order.
 func (m *Map[K, V]) Backward() iter.Seq2[K, V] {
-	return m.iterate(footprint.Range[K]{IsBackward: true})
+	return iterate(m, keyRange[K]{isBackward: true})
 }
 
 // RangeBackward yields the same keys as Range, in descending order. To get the next page of a result, pass the last key
 // of the previous page as to.
 func (m *Map[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
-	return m.iterate(footprint.Range[K]{From: from, HasFrom: true, To: to, HasTo: true, IsBackward: true})
+	return iterate(m, keyRange[K]{from: from, hasFrom: true, to: to, hasTo: true, isBackward: true})
 }
 
-func (m *Map[K, V]) iterate(r footprint.Range[K]) iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { m.walk(r, yield) }
+// keyRange describes an iteration over from <= key < to. The zero value covers all keys in ascending order.
+type keyRange[K cmp.Ordered] struct {
+	from, to       K
+	hasFrom, hasTo bool
+	isBackward     bool
+}
+
+func iterate[K cmp.Ordered, V any](m *Map[K, V], r keyRange[K]) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { walk(m, r, yield) }
 }
 
 // walk yields the entries in r. When the loop changes the map, walk starts a new scan after the last key. What a running scan
 // shows of a change depends on the layout of the tree and on when it was copied, and both differ between nodes.
-func (m *Map[K, V]) walk(r footprint.Range[K], yield func(K, V) bool) {
+func walk[K cmp.Ordered, V any](m *Map[K, V], r keyRange[K], yield func(K, V) bool) {
 	var noted footprint.Scan
 	if m.notes != nil {
-		noted = m.notes.Range(r)
+		noted = m.notes.Range(optional(r.from, r.hasFrom), optional(r.to, r.hasTo))
 	}
-	var last K
-	isChanged := false
-	frozen := m.frozen // belongs to the tree that is scanned, even if the loop assigns another Map to m
-	visit := func(key K, box boxed[V]) bool {
-		if r.EndsBefore(key) {
-			return false
-		}
-		if frozen != nil {
-			frozen.beforeAccess(key)
-		}
-		before, disk := m.changes, m.disk
-		if !yield(key, box.elem) {
-			if noted != 0 && m.notes != nil {
-				m.notes.Stop(noted, key, r.IsBackward)
+	start, hasStart, skipsStart := r.from, r.hasFrom, false
+	if r.isBackward {
+		start, hasStart, skipsStart = r.to, r.hasTo, r.hasTo
+	}
+	for isChanged := true; isChanged; hasStart, skipsStart = true, true {
+		isChanged = false
+		frozen := m.frozen // belongs to the tree that is scanned, even if the loop assigns another Map to m
+		visit := func(key K, elem V) bool {
+			switch {
+			case skipsStart && cmp.Compare(key, start) == 0:
+				return true
+			case r.isBackward && r.hasFrom && key < r.from, !r.isBackward && r.hasTo && key >= r.to:
+				return false
+			case frozen.isGuarding():
+				frozen.beforeAccess(key)
 			}
-			return false
+			skipsStart = false
+			before, disk := m.changes, m.disk
+			if !yield(key, elem) {
+				if noted != 0 && m.notes != nil {
+					m.notes.Stop(noted, key, r.isBackward)
+				}
+				return false
+			}
+			if m.changes != before || m.disk != disk {
+				start, isChanged = key, true
+			}
+			return !isChanged
 		}
-		last, isChanged = key, m.changes != before || m.disk != disk
-		return !isChanged
-	}
-	m.scan(r, visit)
-	for isChanged {
-		isChanged, frozen = false, m.frozen
-		m.scanAfter(last, r.IsBackward, visit)
-	}
-}
-
-// scan visits the entries from the start of r, until visit returns false.
-func (m *Map[K, V]) scan(r footprint.Range[K], visit func(K, boxed[V]) bool) {
-	switch {
-	case m.disk != nil:
-		m.scanDisk(r, visit)
-	case r.IsBackward && r.HasTo:
-		m.scanAfter(r.To, r.IsBackward, visit)
-	case r.IsBackward:
-		m.tree.Reverse(visit)
-	case r.HasFrom:
-		m.tree.Ascend(r.From, visit)
-	default:
-		m.tree.Scan(visit)
+		switch {
+		case m.disk != nil:
+			m.disk.Scan(diskBound(optional(start, hasStart), skipsStart, r.isBackward), r.isBackward, func(pair any) bool {
+				entry := pair.(*tree.Entry[K, V])
+				return visit(entry.Key, entry.Elem)
+			})
+		case hasStart:
+			tree.Scan(&m.tree, &start, r.isBackward, visit)
+		default:
+			tree.Scan(&m.tree, nil, r.isBackward, visit)
+		}
 	}
 }
 
-// scanAfter visits the entries that follow pivot in the given direction, until visit returns false.
-func (m *Map[K, V]) scanAfter(pivot K, isBackward bool, visit func(K, boxed[V]) bool) {
-	if m.disk != nil {
-		m.scanDiskAfter(pivot, isBackward, visit)
-		return
+// optional returns key if it is set, and otherwise nil.
+func optional(key any, isSet bool) any {
+	if !isSet {
+		return nil
 	}
-	skipPivot := func(key K, box boxed[V]) bool { return cmp.Compare(key, pivot) == 0 || visit(key, box) }
-	if isBackward {
-		m.tree.Descend(pivot, skipPivot)
-	} else {
-		m.tree.Ascend(pivot, skipPivot)
-	}
+	return key
 }
 
 // DeleteFunc removes the entries for which del returns true. del may modify its element in place, but must not keep it to
 // modify it after returning: a Map on disk would lose that change. Keep the key instead, and look it up again.
 func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 	var keys []K
-	for key, elem := range m.All() {
+	walk(m, keyRange[K]{}, func(key K, elem V) bool {
 		disk := m.disk
 		if del(key, elem) {
 			keys = append(keys, key)
@@ -221,7 +219,8 @@ func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 		if disk != nil && disk.Release(key) {
 			m.changes++
 		}
-	}
+		return true
+	})
 	for _, key := range keys {
 		m.Delete(key)
 	}
@@ -229,7 +228,14 @@ func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 
 // MarshalJSON encodes the map as a JSON object, for states that write their snapshots with encoding/json. Do not embed
 // a Map in such a state: this method would be promoted, and the struct's other fields would be omitted.
-func (m Map[K, V]) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(m.All())) }
+func (m Map[K, V]) MarshalJSON() ([]byte, error) {
+	all := map[K]V{}
+	walk(&m, keyRange[K]{}, func(key K, elem V) bool {
+		all[key] = elem
+		return true
+	})
+	return json.Marshal(all)
+}
 
 // UnmarshalJSON replaces the contents of the map with the given JSON object.
 func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
@@ -237,39 +243,9 @@ func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 	if err := json.Unmarshal(src, &read); err != nil {
 		return err
 	}
-	m.clear()
+	stored{m, m}.Clear()
 	for key, elem := range read {
 		m.Set(key, elem)
 	}
 	return nil
-}
-
-// clear removes all keys. It reports none of them and drops its notes, so a followed state takes it for a change of everything.
-func (m *Map[K, V]) clear() {
-	m.changes++
-	m.notes, m.disk = nil, nil
-	m.tree.Clear()
-}
-
-// stored adapts a Map to value.Sorted.
-type stored[K cmp.Ordered, V any] struct{ *Map[K, V] }
-
-func (stored[K, V]) Types() (of, key, elem reflect.Type) {
-	return reflect.TypeFor[Map[K, V]](), reflect.TypeFor[K](), reflect.TypeFor[V]()
-}
-
-func (s stored[K, V]) Clear() { s.clear() }
-
-func (s stored[K, V]) Each(f func(key, elem reflect.Value)) {
-	key, elem := new(K), new(V)
-	keyValue, elemValue := reflect.ValueOf(key).Elem(), reflect.ValueOf(elem).Elem()
-	for k, v := range s.All() {
-		*key, *elem = k, v
-		f(keyValue, elemValue)
-	}
-}
-
-func (s stored[K, V]) Entry() (key, elem reflect.Value, put func()) {
-	k, v := new(K), new(V)
-	return reflect.ValueOf(k).Elem(), reflect.ValueOf(v).Elem(), func() { s.Set(*k, *v) }
 }

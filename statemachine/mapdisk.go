@@ -6,14 +6,13 @@ import (
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/backing"
-	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/internal/value"
 )
 
 // This file implements the interfaces of package backing, through which package diskstate stores the Maps of a state on disk.
 var (
 	_ backing.Machine = (*machine)(nil)
-	_ backing.Field   = stored[int, int]{}
+	_ backing.Field   = stored{}
 )
 
 func (m *machine) ResetBacked() (*value.Outline, error) {
@@ -29,55 +28,53 @@ func (m *machine) Reschedule() {
 	m.reschedule(m.state)
 }
 
-func (s stored[K, V]) Table() backing.Table {
-	if s.disk == nil {
-		return nil
+func (s stored) Table() backing.Table {
+	if m, _, _ := s.untyped(); m.disk != nil {
+		return m.disk.Table
 	}
-	return s.disk.Table
+	return nil
 }
 
-func (s stored[K, V]) CanAttach(b backing.Binding) bool {
-	return (&backing.Map[K, V]{Binding: b}).IsSorted()
+func (s stored) CanAttach(b backing.Binding) bool {
+	_, _, entryType := s.untyped()
+	return (&backing.Map{Binding: b, Pair: entryType}).IsSorted()
 }
 
-func (s stored[K, V]) Attach(b backing.Binding) { s.disk = &backing.Map[K, V]{Binding: b} }
+func (s stored) Attach(b backing.Binding) {
+	m, _, entryType := s.untyped()
+	m.disk = &backing.Map{Binding: b, Pair: entryType}
+}
 
 // Attach also rebuilds the firing order, which stays in memory.
-func (s storedTimers[K]) Attach(b backing.Binding) {
+func (s storedTimers) Attach(b backing.Binding) {
 	s.stored.Attach(b)
-	for key, d := range s.All() {
-		s.timers.enqueue(key, d)
-	}
+	s.timers.enqueueAll()
 }
 
-func (s stored[K, V]) MoveTo(b backing.Binding) {
-	disk := &backing.Map[K, V]{Binding: b}
-	for key, elem := range s.All() {
-		disk.Set(key, elem)
-	}
-	s.tree.Clear()
-	s.disk = disk
+func (s stored) MoveTo(b backing.Binding) {
+	m, entries, entryType := s.untyped()
+	disk := &backing.Map{Binding: b, Pair: entryType}
+	s.Each(func(key, elem reflect.Value) {
+		entry, k, v := s.newEntry()
+		k.Set(key)
+		v.Set(elem)
+		disk.Set(key.Interface(), entry)
+	})
+	reflect.ValueOf(entries).Elem().SetZero()
+	m.disk = disk
 }
 
-func (m *Map[K, V]) scanDisk(r footprint.Range[K], visit func(K, boxed[V]) bool) {
-	bound := backing.Start
+// diskBound returns the bound for a scan that starts at a key, or at one end if start is nil. A backward scan always skips start.
+func diskBound(start any, skipsStart, isBackward bool) string {
 	switch {
-	case r.IsBackward && r.HasTo:
-		bound = backing.SortKey(r.To)
-	case r.IsBackward:
-		bound = backing.End
-	case r.HasFrom:
-		bound = backing.SortKey(r.From)
+	case start == nil && isBackward:
+		return backing.End
+	case start == nil:
+		return backing.Start
+	case skipsStart && !isBackward:
+		return backing.Successor(backing.SortKey(start))
 	}
-	m.disk.Scan(bound, r.IsBackward, func(key K, elem V) bool { return visit(key, boxed[V]{elem}) })
-}
-
-func (m *Map[K, V]) scanDiskAfter(pivot K, isBackward bool, visit func(K, boxed[V]) bool) {
-	bound := backing.SortKey(pivot)
-	if !isBackward {
-		bound = backing.Successor(bound)
-	}
-	m.disk.Scan(bound, isBackward, func(key K, elem V) bool { return visit(key, boxed[V]{elem}) })
+	return backing.SortKey(start)
 }
 
 // backlogOnDisk caches its result, because the server requests the backlog after every command.

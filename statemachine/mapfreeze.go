@@ -1,56 +1,45 @@
 package statemachine
 
 import (
-	"cmp"
 	"reflect"
 	"sync"
-
-	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/value"
 )
 
 // frozenMap is the copy of a Map that a snapshot writes, if the elements have references: see value.Freezer. The Map points to it,
 // so it follows the tree when a command moves the Map to another variable. The lock of the Freezer guards it.
-type frozenMap[K cmp.Ordered, V any] struct {
+type frozenMap struct {
 	guard   *value.Guard
-	earlier *frozenMap[K, V]       // of an earlier freeze that was open at this one
-	tree    btree.Map[K, boxed[V]] // empty once the copy is closed
+	earlier *frozenMap // of an earlier freeze that was open at this one
+	tree    anyMap     // nil once the copy is closed
 
-	isBegun bool
-	passed  K // if isBegun: the writer has encoded the keys up to this one
+	passed any // unless nil, the writer has encoded the keys up to this one
 
-	mu   sync.Mutex            // a command may read a Map from several goroutines
-	kept map[K]value.Preserved // the elements that commands have got; nil once the copy is closed
+	mu   sync.Mutex              // a command may read a Map from several goroutines
+	kept map[any]value.Preserved // the elements that commands have got; nil once the copy is closed
 }
 
 // Copy implements value.Sorted.
-func (s stored[K, V]) Copy() value.Sorted { return stored[K, V]{&Map[K, V]{tree: s.copyTree()}} }
+func (s stored) Copy() value.Sorted { return stored{s.cloneTree(), s.field} }
 
 // Guard implements value.Sorted.
-func (s stored[K, V]) Guard(g *value.Guard) value.Guarded {
-	s.frozen = &frozenMap[K, V]{guard: g, earlier: s.frozen, tree: s.copyTree(), kept: map[K]value.Preserved{}}
-	for f := s.frozen; f != nil; f = f.earlier {
+func (s stored) Guard(g *value.Guard) value.Guarded {
+	m, _, _ := s.untyped()
+	m.frozen = &frozenMap{guard: g, earlier: m.frozen, tree: s.cloneTree(), kept: map[any]value.Preserved{}}
+	for f := m.frozen; f != nil; f = f.earlier {
 		for f.earlier != nil && f.earlier.kept == nil {
 			f.earlier = f.earlier.earlier
 		}
 	}
-	return s.frozen
+	return m.frozen
 }
 
-// copyTree returns a copy of the tree that shares its nodes until the Map changes them. The Map gets a root of its own at once.
-// Otherwise a command that replaces an element through a copy of the Map would store the new root only in that copy.
-func (m *Map[K, V]) copyTree() btree.Map[K, boxed[V]] {
-	tree := m.tree.Copy()
-	m.tree.MinMut()
-	return *tree
-}
+// isGuarding reports whether the Map must call beforeAccess. f may be nil.
+func (f *frozenMap) isGuarding() bool { return f != nil && f.guard.IsCommand() }
 
 // beforeAccess is called before the Map hands out an element. A command may change the element in place, so the copies keep theirs.
-func (f *frozenMap[K, V]) beforeAccess(key K) {
-	if !f.guard.IsCommand() {
-		return
-	}
+func (f *frozenMap) beforeAccess(key any) {
 	for ; f != nil; f = f.earlier {
 		if elem := f.claim(key); elem != nil {
 			kept := f.guard.Preserve(reflect.ValueOf(elem).Elem()) // without mu: a marshal method may look at the Map
@@ -61,41 +50,36 @@ func (f *frozenMap[K, V]) beforeAccess(key K) {
 	}
 }
 
-// claim returns the element with a key if the caller has to keep it, and otherwise nil. An element that the writer has passed is kept
-// too, because a later one may share its memory.
-func (f *frozenMap[K, V]) claim(key K) *V {
+// claim returns a pointer to a copy of an element if the caller has to keep it, and otherwise nil. An element that the writer has
+// passed is kept too, because a later one may share its memory.
+func (f *frozenMap) claim(key any) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, isKept := f.kept[key]; isKept {
+	if _, isKept := f.kept[key]; isKept || f.tree == nil {
 		return nil
 	}
-	box, ok := f.tree.Get(key)
-	if !ok {
-		return nil
+	elem := f.tree.copyElem(key)
+	if elem != nil {
+		f.kept[key] = nil
 	}
-	f.kept[key] = nil
-	return new(box.elem)
+	return elem
 }
 
 // Next implements value.Guarded.
-func (f *frozenMap[K, V]) Next(yield func(key, elem reflect.Value, kept value.Preserved) bool) (isEnded bool) {
-	key, elem := new(K), new(V)
-	keyValue, elemValue := reflect.ValueOf(key).Elem(), reflect.ValueOf(elem).Elem()
-	visit := func(k K, box boxed[V]) bool {
-		if f.isBegun && k <= f.passed {
+func (f *frozenMap) Next(yield func(key, elem reflect.Value, kept value.Preserved) bool) (isEnded bool) {
+	entry, key, elem := stored{anyMap: f.tree}.newEntry()
+	skips := f.passed != nil
+	f.tree.scanInto(entry, f.passed, func() bool {
+		if skips {
+			skips = false
 			return true
 		}
-		*key, *elem, f.passed, f.isBegun = k, box.elem, k, true
-		isEnded = !yield(keyValue, elemValue, f.kept[k])
+		f.passed = key.Interface()
+		isEnded = !yield(key, elem, f.kept[f.passed])
 		return !isEnded
-	}
-	if f.isBegun {
-		f.tree.Ascend(f.passed, visit)
-	} else {
-		f.tree.Scan(visit)
-	}
+	})
 	return isEnded
 }
 
 // Close implements value.Guarded.
-func (f *frozenMap[K, V]) Close() { f.tree, f.kept = btree.Map[K, boxed[V]]{}, nil }
+func (f *frozenMap) Close() { f.tree, f.kept = nil, nil }

@@ -3,10 +3,10 @@ package statemachine
 import (
 	"fmt"
 	"iter"
-	"reflect"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/tree"
 )
 
 // Outbox holds pending calls to another system, with arguments of type A. A command adds an item, the leader makes the call,
@@ -198,20 +198,17 @@ func (o *Outbox[A]) backlog() typed.Backlog {
 	if o.entries.disk != nil {
 		return o.backlogOnDisk()
 	}
-	tree := &o.entries.tree
-	_, header, _ := tree.Min()
-	b := typed.Backlog{Resumed: header.elem.Resumed}
-	if oldest, _, ok := tree.GetAt(1); ok {
-		b.Len, b.Oldest = tree.Len()-1, time.Unix(0, oldest)
-		b.NewestID, _, _ = tree.Max()
+	var b typed.Backlog
+	entries := &o.entries.tree
+	if entries.Len > 0 {
+		b.Resumed = tree.At(entries, 0).Elem.Resumed
+	}
+	if entries.Len > 1 {
+		b.Len, b.Oldest = entries.Len-1, time.Unix(0, tree.At(entries, 1).Key)
+		tree.Scan(entries, nil, true, func(id int64, _ outboxEntry[A]) bool {
+			b.NewestID = id
+			return false
+		})
 	}
 	return b
-}
-
-// storedOutbox makes an Outbox encode, freeze and track reads like its Map.
-type storedOutbox[A any] struct{ stored[int64, outboxEntry[A]] }
-
-func (s storedOutbox[A]) Types() (of, key, elem reflect.Type) {
-	_, key, elem = s.stored.Types()
-	return reflect.TypeFor[Outbox[A]](), key, elem
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/internal/typed/tree"
 )
 
 // Timers holds at most one pending timer per key. The zero value is empty and ready to use. Each Timers must be a field
@@ -154,18 +156,28 @@ func (t *Timers[K]) first() (deadline, bool) {
 }
 
 // storedTimers encodes a Timers as a map from keys to deadlines, and rebuilds the queue during decoding.
-type storedTimers[K cmp.Ordered] struct {
-	stored[K, deadline]
-	timers *Timers[K]
+type storedTimers struct {
+	stored
+	timers interface {
+		putEntry(entry any)
+		enqueueAll()
+	}
 }
 
-func (storedTimers[K]) Types() (of, key, elem reflect.Type) {
-	return reflect.TypeFor[Timers[K]](), reflect.TypeFor[K](), reflect.TypeFor[deadline]()
+func (s storedTimers) Clear() { reflect.ValueOf(s.timers).Elem().SetZero() }
+
+func (s storedTimers) Entry() (key, elem reflect.Value, put func()) {
+	entry, key, elem := s.newEntry()
+	return key, elem, func() { s.timers.putEntry(entry) }
 }
 
-func (s storedTimers[K]) Clear() { *s.timers = Timers[K]{} }
+func (t *Timers[K]) putEntry(entry any) {
+	e := entry.(*tree.Entry[K, deadline])
+	t.put(e.Key, e.Elem)
+}
 
-func (s storedTimers[K]) Entry() (key, elem reflect.Value, put func()) {
-	k, d := new(K), new(deadline)
-	return reflect.ValueOf(k).Elem(), reflect.ValueOf(d).Elem(), func() { s.timers.put(*k, *d) }
+func (t *Timers[K]) enqueueAll() {
+	for key, d := range t.byKey.All() {
+		t.enqueue(key, d)
+	}
 }

@@ -256,6 +256,9 @@ func formOf(t reflect.Type, seen map[reflect.Type]uint64) uint64 {
 	}
 	switch t.Kind() {
 	case reflect.Struct:
+		if t.NumField() > 0 && t.Field(0).Tag.Get("digest") == "form" { // an empty array of the struct as earlier releases declared it
+			t = t.Field(0).Type.Elem()
+		}
 		for f := range t.Fields() {
 			if f.Tag.Get("digest") != "-" { // marks an internal field that earlier releases lack
 				sum = Mix(sum, formOf(f.Type, seen))

@@ -1,7 +1,6 @@
 package backing
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"reflect"
@@ -23,7 +22,7 @@ const (
 
 // SortKey returns a non-empty string that sorts as cmp.Compare sorts key. It does not depend on the size or signedness of an integer
 // type, so changing those requires no conversion.
-func SortKey[K cmp.Ordered](key K) string {
+func SortKey(key any) string {
 	switch v := reflect.ValueOf(key); {
 	case v.Kind() == reflect.String:
 		return string(tagString) + v.String()

@@ -2,31 +2,32 @@ package backing
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"reflect"
 
 	"github.com/connectraft/connect/internal/system/errcode"
+	"github.com/connectraft/connect/internal/typed/tree"
 )
 
-// Map is the typed view of a table.
+// Map is the decoded view of a table. Its methods pass a key with its element as a pair, which is a pointer to a tree.Entry.
 //
 // A command may modify an element in place at any time after it has obtained or set it. Such an element stays live until
 // [Scope.Flush]: every access returns the same value, and the table has the right key but a stale encoding.
-type Map[K cmp.Ordered, V any] struct {
+type Map struct {
 	Binding
+	// Pair is the type that a pair points to.
+	Pair reflect.Type
 	// Summary caches a value that the owner derives from the entries. Set and Delete reset it.
 	Summary any
 
-	live      map[string]*element[K, V] // by sort key
-	isPending bool                      // the Map is in Scope.pending
+	live      map[string]element // by sort key
+	isPending bool               // the Map is in Scope.pending
 	// buffer is reused for encoding.
 	buffer []byte
 }
 
-type element[K cmp.Ordered, V any] struct {
-	key   K
-	value V
+type element struct {
+	pair any
 	// isPinned is set if the element was set, or obtained more than once. Release then keeps it live.
 	isPinned bool
 }
@@ -41,26 +42,26 @@ const (
 	bufferBytesReused = 16 << 10
 )
 
-// Get returns the element stored under key, and reports whether key is present.
-func (m *Map[K, V]) Get(key K) (elem V, ok bool) {
+// Get returns the pair stored under key, or nil.
+func (m *Map) Get(key any) (pair any) {
 	sortKey := SortKey(key)
 	encoded := m.Table.Get(sortKey)
 	if encoded == nil {
-		return elem, false
+		return nil
 	}
-	return m.load(Entry{sortKey, encoded}).value, true
+	return m.load(Entry{sortKey, encoded})
 }
 
-// Set stores an element under a key.
-func (m *Map[K, V]) Set(key K, elem V) {
+// Set stores a pair under its key, and retains the pair.
+func (m *Map) Set(key, pair any) {
 	sortKey := SortKey(key)
 	m.Table.Put(sortKey, []byte{})
-	m.retain(sortKey, &element[K, V]{key: key, value: elem, isPinned: true})
+	m.retain(sortKey, element{pair: pair, isPinned: true})
 	m.Summary = nil
 }
 
 // Delete removes key, if it is present.
-func (m *Map[K, V]) Delete(key K) {
+func (m *Map) Delete(key any) {
 	sortKey := SortKey(key)
 	m.Table.Delete(sortKey)
 	delete(m.live, sortKey)
@@ -68,14 +69,14 @@ func (m *Map[K, V]) Delete(key K) {
 }
 
 // Scan visits the entries in the order of [Table.Scan], until visit returns false. visit must return false after a Set or Delete.
-func (m *Map[K, V]) Scan(bound string, isBackward bool, visit func(K, V) bool) {
+func (m *Map) Scan(bound string, isBackward bool, visit func(pair any) bool) {
 	for limit := 1; ; limit = min(4*limit, scanEntriesMax) {
 		batch := m.Table.Scan(bound, isBackward, limit)
 		if len(batch) == 0 {
 			return
 		}
 		for _, entry := range batch {
-			if e := m.load(entry); !visit(e.key, e.value) {
+			if !visit(m.load(entry)) {
 				return
 			}
 		}
@@ -88,7 +89,7 @@ func (m *Map[K, V]) Scan(bound string, isBackward bool, visit func(K, V) bool) {
 
 // IsSorted reports whether the first entries still have the sort keys with which they were stored. One entry reveals a change of the
 // key's kind. More are needed for an enum that is stored by name, because a new binary may number some of its values differently.
-func (m *Map[K, V]) IsSorted() bool {
+func (m *Map) IsSorted() bool {
 	count, bound := 1, Start
 	if m.Field.HasCustomKeys {
 		count = customKeysChecked
@@ -98,7 +99,7 @@ func (m *Map[K, V]) IsSorted() bool {
 		if len(batch) == 0 {
 			break
 		}
-		if SortKey(m.decode(batch[0].Encoded).key) != batch[0].Key {
+		if key, _ := tree.Fields(m.decode(batch[0].Encoded)); SortKey(key.Interface()) != batch[0].Key {
 			return false
 		}
 		bound = Successor(batch[0].Key)
@@ -106,34 +107,35 @@ func (m *Map[K, V]) IsSorted() bool {
 	return true
 }
 
-// load returns the live element of an entry, or else decodes the entry.
-func (m *Map[K, V]) load(entry Entry) *element[K, V] {
+// load returns the live pair of an entry, or else decodes the entry.
+func (m *Map) load(entry Entry) (pair any) {
 	m.Scope.mu.Lock()
 	defer m.Scope.mu.Unlock()
-	e := m.live[entry.Key]
-	if e == nil {
-		e = m.decode(entry.Encoded)
+	e, isLive := m.live[entry.Key]
+	if !isLive {
+		e.pair = m.decode(entry.Encoded)
 		if m.Field.HasReferences && !m.Scope.IsReadOnly {
 			m.retain(entry.Key, e)
 		}
-	} else {
-		e.isPinned = true
+	} else if !e.isPinned {
+		m.live[entry.Key] = element{pair: e.pair, isPinned: true}
 	}
-	return e
+	return e.pair
 }
 
-func (m *Map[K, V]) decode(encoded []byte) *element[K, V] {
-	e := new(element[K, V])
-	if err := m.Field.ParseEntry(encoded, reflect.ValueOf(&e.key).Elem(), reflect.ValueOf(&e.value).Elem()); err != nil {
+func (m *Map) decode(encoded []byte) (pair any) {
+	pair = reflect.New(m.Pair).Interface()
+	key, elem := tree.Fields(pair)
+	if err := m.Field.ParseEntry(encoded, key, elem); err != nil {
 		m.Scope.Abort(errcode.IncompatibleBinary.Errorf("statemachine: this program cannot decode an element of %s; "+
 			"run the version that wrote it: %w", m.Field.Name, err))
 	}
-	return e
+	return pair
 }
 
-func (m *Map[K, V]) retain(sortKey string, e *element[K, V]) {
+func (m *Map) retain(sortKey string, e element) {
 	if m.live == nil {
-		m.live = map[string]*element[K, V]{}
+		m.live = map[string]element{}
 	}
 	if !m.isPending {
 		m.isPending = true
@@ -144,10 +146,10 @@ func (m *Map[K, V]) retain(sortKey string, e *element[K, V]) {
 
 // Release stores an element that the caller has obtained and will not modify again, so that it need not stay live. It reports whether
 // the table has changed, which invalidates running scans.
-func (m *Map[K, V]) Release(key K) (isChanged bool) {
+func (m *Map) Release(key any) (isChanged bool) {
 	sortKey := SortKey(key)
-	e := m.live[sortKey]
-	if e == nil || e.isPinned {
+	e, isLive := m.live[sortKey]
+	if !isLive || e.isPinned {
 		return false
 	}
 	isChanged, err := m.store(sortKey, e)
@@ -157,8 +159,9 @@ func (m *Map[K, V]) Release(key K) (isChanged bool) {
 	return isChanged
 }
 
-func (m *Map[K, V]) store(sortKey string, e *element[K, V]) (isChanged bool, err error) {
-	encoded, err := m.Field.AppendEntry(m.buffer[:0], reflect.ValueOf(&e.key).Elem(), reflect.ValueOf(&e.value).Elem())
+func (m *Map) store(sortKey string, e element) (isChanged bool, err error) {
+	key, elem := tree.Fields(e.pair)
+	encoded, err := m.Field.AppendEntry(m.buffer[:0], key, elem)
 	if cap(encoded) <= bufferBytesReused {
 		m.buffer = encoded
 	}
@@ -169,7 +172,7 @@ func (m *Map[K, V]) store(sortKey string, e *element[K, V]) (isChanged bool, err
 	return true, nil
 }
 
-func (m *Map[K, V]) flush() {
+func (m *Map) flush() {
 	m.isPending = false
 	for sortKey, e := range m.live {
 		if _, err := m.store(sortKey, e); err != nil {

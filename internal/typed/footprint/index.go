@@ -1,26 +1,44 @@
 package footprint
 
-import "cmp"
+import (
+	"cmp"
+	"reflect"
+	"strings"
+)
 
 // Index stores the footprints of all reads on one Map. The methods that record an access do nothing outside [Tracker.Run].
-type Index[K cmp.Ordered] struct {
+type Index struct {
 	// Changes is the map's modification count at its last call to Changed.
 	Changes uint64
 
 	tracker  *Tracker
-	root     *span[K]
-	accesses []interval[K] // accesses by the running read
+	root     *span
+	accesses []interval // accesses by the running read
 }
 
 // NewIndex returns an empty Index.
-func NewIndex[K cmp.Ordered](t *Tracker) *Index[K] { return &Index[K]{tracker: t} }
+func NewIndex(t *Tracker) *Index { return &Index{tracker: t} }
 
 // point is a key or a sentinel position.
-type point[K cmp.Ordered] struct {
+type point struct {
 	place place
 	// offset is -1 for the point just below key, which is the end of a range that excludes key. Otherwise it is 0.
 	offset int8
-	key    K
+	// The key is either text or number.
+	text   string
+	number uint64
+}
+
+// pointAt returns the point of a key, which must be a string or an integer.
+func pointAt(key any) point {
+	switch v := reflect.ValueOf(key); {
+	case v.CanInt():
+		return point{number: uint64(v.Int()) ^ 1<<63} // negative keys sort first
+	case v.CanUint():
+		return point{number: v.Uint()}
+	default:
+		return point{text: v.String()}
+	}
 }
 
 type place int8
@@ -32,48 +50,38 @@ const (
 	atLength // a pseudo-key for the map's length
 )
 
-func (p point[K]) compare(q point[K]) int {
+func (p point) compare(q point) int {
 	if p.place != q.place {
 		return int(p.place - q.place)
 	}
-	return cmp.Or(cmp.Compare(p.key, q.key), int(p.offset-q.offset))
+	return cmp.Or(strings.Compare(p.text, q.text), cmp.Compare(p.number, q.number), int(p.offset-q.offset))
 }
 
 // interval includes both ends.
-type interval[K cmp.Ordered] struct{ from, to point[K] }
+type interval struct{ from, to point }
 
 // Key records a lookup of key, whether or not it exists.
-func (x *Index[K]) Key(key K) { x.record(point[K]{key: key}, point[K]{key: key}) }
+func (x *Index) Key(key any) {
+	if x.tracker.running.Load() != nil {
+		x.record(pointAt(key), pointAt(key))
+	}
+}
 
 // Length records an access to the map's length.
-func (x *Index[K]) Length() { x.record(point[K]{place: atLength}, point[K]{place: atLength}) }
+func (x *Index) Length() { x.record(point{place: atLength}, point{place: atLength}) }
 
 // Scan identifies a recorded iteration. The zero value means that the iteration is not tracked.
 type Scan int
 
-// Range describes an iteration over From <= key < To. The zero value covers all keys in ascending order.
-type Range[K cmp.Ordered] struct {
-	From, To       K
-	HasFrom, HasTo bool
-	IsBackward     bool
-}
-
-// EndsBefore reports whether the iteration ends before reaching key.
-func (r *Range[K]) EndsBefore(key K) bool {
-	if r.IsBackward {
-		return r.HasFrom && key < r.From
+// Range records an iteration over first <= key < end. A nil bound sets no limit.
+func (x *Index) Range(first, end any) Scan {
+	from, to := point{place: beforeAll}, point{place: afterAll}
+	if first != nil {
+		from = pointAt(first)
 	}
-	return r.HasTo && key >= r.To
-}
-
-// Range records an iteration over r.
-func (x *Index[K]) Range(r Range[K]) Scan {
-	from, to := point[K]{place: beforeAll}, point[K]{place: afterAll}
-	if r.HasFrom {
-		from = point[K]{key: r.From}
-	}
-	if r.HasTo {
-		to = point[K]{key: r.To, offset: -1}
+	if end != nil {
+		to = pointAt(end)
+		to.offset = -1
 	}
 	if from.compare(to) > 0 {
 		return 0 // no write can affect an empty range
@@ -82,7 +90,7 @@ func (x *Index[K]) Range(r Range[K]) Scan {
 }
 
 // Stop shrinks the recorded range of an iteration that ended early, at the key last.
-func (x *Index[K]) Stop(s Scan, last K, isBackward bool) {
+func (x *Index) Stop(s Scan, last any, isBackward bool) {
 	if s == 0 {
 		return
 	}
@@ -91,13 +99,13 @@ func (x *Index[K]) Stop(s Scan, last K, isBackward bool) {
 	switch {
 	case int(s) > len(x.accesses): // an iter.Pull iterator may outlive its read
 	case isBackward:
-		x.accesses[s-1].from = point[K]{key: last}
+		x.accesses[s-1].from = pointAt(last)
 	default:
-		x.accesses[s-1].to = point[K]{key: last}
+		x.accesses[s-1].to = pointAt(last)
 	}
 }
 
-func (x *Index[K]) record(from, to point[K]) Scan {
+func (x *Index) record(from, to point) Scan {
 	t := x.tracker
 	if t.running.Load() == nil {
 		return 0
@@ -107,14 +115,14 @@ func (x *Index[K]) record(from, to point[K]) Scan {
 	if len(x.accesses) == 0 {
 		t.mu.accessed = append(t.mu.accessed, x)
 	}
-	x.accesses = append(x.accesses, interval[K]{from, to})
+	x.accesses = append(x.accesses, interval{from, to})
 	return Scan(len(x.accesses))
 }
 
 // spansMax limits a read's footprint on one map. Beyond it, the accesses are merged into one covering span.
 const spansMax = 32
 
-func (x *Index[K]) commit(r *Read) {
+func (x *Index) commit(r *Read) {
 	accesses := x.accesses
 	if x.accesses = accesses[:0]; len(accesses) > spansMax {
 		all := &accesses[0]
@@ -135,20 +143,20 @@ func (x *Index[K]) commit(r *Read) {
 }
 
 // Changed invalidates the reads that accessed key and, if isResized is set, those that accessed the map's length.
-func (x *Index[K]) Changed(key K, isResized bool) {
+func (x *Index) Changed(key any, isResized bool) {
 	t := x.tracker
 	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	x.invalidateAt(point[K]{key: key})
+	x.invalidateAt(pointAt(key))
 	if isResized {
-		x.invalidateAt(point[K]{place: atLength})
+		x.invalidateAt(point{place: atLength})
 	}
 }
 
-func (x *Index[K]) invalidateAt(p point[K]) {
+func (x *Index) invalidateAt(p point) {
 	for s := x.root.find(p); s != nil; s = x.root.find(p) {
 		x.tracker.invalidateLocked(s.read)
 	}

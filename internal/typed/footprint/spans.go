@@ -7,30 +7,30 @@ import (
 
 // span is one interval of a footprint, and a node in an interval tree. The tree is a treap ordered by interval start and
 // augmented with each subtree's maximum end, so a write finds an affected read in logarithmic time.
-type span[K cmp.Ordered] struct {
-	interval[K]
-	maxEnd      point[K] // maximum end in this subtree
-	left, right *span[K]
+type span struct {
+	interval
+	maxEnd      point // maximum end in this subtree
+	left, right *span
 	priority    uint64 // random max-heap priority; also breaks ties between equal starts
 	read        *Read
-	index       *Index[K]
+	index       *Index
 }
 
-func (x *Index[K]) insert(i interval[K], r *Read) *span[K] {
-	s := &span[K]{interval: i, maxEnd: i.to, priority: rand.Uint64(), read: r, index: x}
+func (x *Index) insert(i interval, r *Read) *span {
+	s := &span{interval: i, maxEnd: i.to, priority: rand.Uint64(), read: r, index: x}
 	before, after := x.root.split(s)
 	x.root = before.join(s).join(after)
 	return s
 }
 
-func (s *span[K]) remove() { s.index.root = s.index.root.without(s) }
+func (s *span) remove() { s.index.root = s.index.root.without(s) }
 
-func (s *span[K]) precedes(other *span[K]) bool {
+func (s *span) precedes(other *span) bool {
 	return cmp.Or(s.from.compare(other.from), cmp.Compare(s.priority, other.priority)) < 0
 }
 
 // find returns any span that contains p, or nil.
-func (s *span[K]) find(p point[K]) *span[K] {
+func (s *span) find(p point) *span {
 	for s != nil && (s.from.compare(p) > 0 || s.to.compare(p) < 0) {
 		// If a span on the left ends at or after p without containing it, it starts after p, as do all spans on the right.
 		if s.left != nil && s.left.maxEnd.compare(p) >= 0 {
@@ -43,7 +43,7 @@ func (s *span[K]) find(p point[K]) *span[K] {
 }
 
 // split divides the tree into the spans that precede at, and the others.
-func (s *span[K]) split(at *span[K]) (before, after *span[K]) {
+func (s *span) split(at *span) (before, after *span) {
 	switch {
 	case s == nil:
 		return nil, nil
@@ -56,7 +56,7 @@ func (s *span[K]) split(at *span[K]) (before, after *span[K]) {
 }
 
 // join merges s with a tree whose spans all sort after it.
-func (s *span[K]) join(after *span[K]) *span[K] {
+func (s *span) join(after *span) *span {
 	switch {
 	case s == nil || after == nil:
 		return cmp.Or(s, after)
@@ -69,7 +69,7 @@ func (s *span[K]) join(after *span[K]) *span[K] {
 }
 
 // without removes target, which must be in the tree.
-func (s *span[K]) without(target *span[K]) *span[K] {
+func (s *span) without(target *span) *span {
 	switch {
 	case s == target:
 		return s.left.join(s.right)
@@ -82,9 +82,9 @@ func (s *span[K]) without(target *span[K]) *span[K] {
 }
 
 // updated recomputes maxEnd after a child has changed.
-func (s *span[K]) updated() *span[K] {
+func (s *span) updated() *span {
 	s.maxEnd = s.to
-	for _, child := range [...]*span[K]{s.left, s.right} {
+	for _, child := range [...]*span{s.left, s.right} {
 		if child != nil && child.maxEnd.compare(s.maxEnd) > 0 {
 			s.maxEnd = child.maxEnd
 		}

@@ -25,7 +25,7 @@ type Read struct {
 	spans     []anySpan // the footprint; guarded by the tracker's lock
 }
 
-// anySpan is a span with its key type erased.
+// anySpan is a span. Replacing this interface or recorder would change the value.Form of every Map.
 type anySpan interface{ remove() }
 
 // Map is implemented by the value.Sorted of a statemachine.Map.
@@ -59,7 +59,7 @@ type Tracker struct {
 	}
 }
 
-// recorder is an Index with its key type erased.
+// recorder is an Index.
 type recorder interface{ commit(*Read) }
 
 // plainBytesMax bounds the plain fields that are compared after each command.

@@ -1,0 +1,241 @@
+// Package tree implements the copy-on-write B+ tree of a statemachine.Map.
+//
+// The tree stores its entries unboxed, so it is compiled for each Map type, in every package that uses a service. It therefore has
+// only the operations that a Map needs, and they are functions: the compiler emits a method three times, even if it is never called.
+package tree
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"sync/atomic"
+)
+
+// Between operations, every node but the root has at least minSize and fewer than splitSize entries or children.
+const (
+	splitSize = 63 // 64 entries and the allocator's header would exceed a size class
+	minSize   = splitSize/2 - 1
+)
+
+// Tree is an ordered map. The zero value is empty.
+type Tree[K cmp.Ordered, V any] struct {
+	// Len is the number of entries.
+	Len int
+
+	root *node[K, V]
+	id   uint64
+}
+
+// Entry is a key with its element. Elem is first, because an empty last field would be padded.
+type Entry[K cmp.Ordered, V any] struct {
+	Elem V
+	Key  K
+}
+
+// Fields returns the fields of the Entry that entry points to.
+func Fields(entry any) (key, elem reflect.Value) {
+	v := reflect.ValueOf(entry).Elem()
+	return v.Field(1), v.Field(0)
+}
+
+// node has entries if it is a leaf, and otherwise children. The key of a child is greater than all keys to the left of that child,
+// and not greater than any in it. The keys along the left edge of the tree are unused.
+type node[K cmp.Ordered, V any] struct {
+	owner    uint64 // the ID of the tree that may modify the node
+	count    int    // the number of entries in the subtree
+	entries  []Entry[K, V]
+	children []Entry[K, *node[K, V]]
+}
+
+var lastID atomic.Uint64
+
+// Clone returns a copy that shares its nodes with t until either tree changes them. t gets a root of its own at once. Otherwise a
+// command that replaces an element through a copy of the Map would store the new root only in that copy.
+func Clone[K cmp.Ordered, V any](t *Tree[K, V]) Tree[K, V] {
+	clone := *t
+	t.id, clone.id = lastID.Add(1), lastID.Add(1)
+	if t.root != nil {
+		own(&t.root, t.id)
+	}
+	return clone
+}
+
+// own returns the node at link, after replacing it with a copy if it has another owner.
+func own[K cmp.Ordered, V any](link **node[K, V], owner uint64) *node[K, V] {
+	if n := *link; n.owner != owner {
+		*link = &node[K, V]{owner, n.count, insert(nil, 0, n.entries...), insert(nil, 0, n.children...)}
+	}
+	return *link
+}
+
+// Get returns the element stored under key, and reports whether key is present.
+func Get[K cmp.Ordered, V any](t *Tree[K, V], key K) (elem V, ok bool) {
+	n := t.root
+	if n == nil {
+		return elem, false
+	}
+	for n.children != nil {
+		n = n.children[upperBound(n.children[1:], key)].Elem
+	}
+	if i, ok := search(n.entries, key); ok {
+		return n.entries[i].Elem, true
+	}
+	return elem, false
+}
+
+// At returns the entry at position i in key order. It panics unless 0 <= i < t.Len.
+func At[K cmp.Ordered, V any](t *Tree[K, V], i int) Entry[K, V] {
+	n := t.root
+	for n.children != nil {
+		rest := n.children
+		for ; i >= rest[0].Elem.count; rest = rest[1:] {
+			i -= rest[0].Elem.count
+		}
+		n = rest[0].Elem
+	}
+	return n.entries[i]
+}
+
+// Scan visits the entries from the key *start, or all if start is nil, until visit returns false. visit must return false after it
+// has changed the tree.
+func Scan[K cmp.Ordered, V any](t *Tree[K, V], start *K, isBackward bool, visit func(K, V) bool) {
+	if t.root != nil {
+		scan(t.root, start, isBackward, visit)
+	}
+}
+
+func scan[K cmp.Ordered, V any](n *node[K, V], start *K, isBackward bool, visit func(K, V) bool) bool {
+	i, step := 0, 1
+	if isBackward {
+		i, step = size(n)-1, -1
+	}
+	switch {
+	case start == nil:
+	case n.children != nil:
+		i = upperBound(n.children[1:], *start)
+	case isBackward:
+		i = upperBound(n.entries, *start) - 1
+	default:
+		i, _ = search(n.entries, *start)
+	}
+	more := true
+	for ; more && 0 <= i && i < len(n.children); i, start = i+step, nil {
+		more = scan(n.children[i].Elem, start, isBackward, visit)
+	}
+	for ; more && 0 <= i && i < len(n.entries); i += step {
+		more = visit(n.entries[i].Key, n.entries[i].Elem)
+	}
+	return more
+}
+
+// Update stores *elem under key, or deletes key if elem is nil.
+func Update[K cmp.Ordered, V any](t *Tree[K, V], key K, elem *V) {
+	if t.root == nil {
+		if elem == nil {
+			return
+		}
+		t.root = &node[K, V]{owner: t.id}
+	}
+	root := own(&t.root, t.id)
+	t.Len += update(root, key, elem)
+	switch {
+	case t.Len == 0:
+		t.root = nil
+	case len(root.children) == 1:
+		t.root = root.children[0].Elem
+	case size(root) >= splitSize:
+		t.root = &node[K, V]{owner: t.id, count: root.count, children: []Entry[K, *node[K, V]]{{Elem: root}}}
+		rebalance(t.root, 0)
+	}
+}
+
+// update returns the change in the number of entries. The caller must own n, and rebalance it afterwards.
+func update[K cmp.Ordered, V any](n *node[K, V], key K, elem *V) (added int) {
+	if n.children != nil {
+		i := upperBound(n.children[1:], key)
+		if added = update(own(&n.children[i].Elem, n.owner), key, elem); added != 0 {
+			n.count += added
+			rebalance(n, i)
+		}
+		return added
+	}
+	switch i, ok := search(n.entries, key); {
+	case ok && elem != nil:
+		n.entries[i] = Entry[K, V]{*elem, key}
+	case ok:
+		n.entries, added = slices.Delete(n.entries, i, i+1), -1
+	case elem != nil:
+		n.entries, added = insert(n.entries, i, Entry[K, V]{*elem, key}), 1
+	}
+	n.count += added
+	return added
+}
+
+// rebalance merges child i with a sibling if it is too small, and splits the result if it is too large. The caller must own the child.
+func rebalance[K cmp.Ordered, V any](parent *node[K, V], i int) {
+	n := parent.children[i].Elem
+	if size(n) < minSize && len(parent.children) > 1 {
+		i = max(i-1, 0)
+		n = own(&parent.children[i].Elem, parent.owner)
+		right := parent.children[i+1].Elem
+		n.count += right.count
+		n.entries = insert(n.entries, len(n.entries), right.entries...)
+		n.children = insert(n.children, len(n.children), right.children...)
+		parent.children = slices.Delete(parent.children, i+1, i+2)
+	}
+	if size(n) < splitSize {
+		return
+	}
+	// The halves use disjoint parts of one array until they grow.
+	left, half := &node[K, V]{owner: n.owner}, size(n)/2
+	right := Entry[K, *node[K, V]]{Elem: n}
+	if n.children == nil {
+		left.entries, right.Key = n.entries[:half:half], n.entries[half].Key
+		n.entries, left.count = n.entries[half:], half
+	} else {
+		left.children, right.Key = n.children[:half:half], n.children[half].Key
+		n.children = n.children[half:]
+		for _, child := range left.children {
+			left.count += child.Elem.count
+		}
+	}
+	n.count -= left.count
+	parent.children[i].Elem = left
+	parent.children = insert(parent.children, i+1, right)
+}
+
+func size[K cmp.Ordered, V any](n *node[K, V]) int { return len(n.entries) + len(n.children) }
+
+// search returns the position that key has or would have, and reports whether it is present. NaN is equal to every key.
+func search[K cmp.Ordered, V any](entries []Entry[K, V], key K) (int, bool) {
+	i := upperBound(entries, key)
+	if i == 0 || entries[i-1].Key < key {
+		return i, false
+	}
+	return i - 1, true
+}
+
+// upperBound returns the number of entries whose key is not greater than key.
+func upperBound[K cmp.Ordered, V any](entries []Entry[K, V], key K) (low int) {
+	for high := len(entries); low < high; {
+		if middle := (low + high) >> 1; key < entries[middle].Key {
+			high = middle
+		} else {
+			low = middle + 1
+		}
+	}
+	return low
+}
+
+// insert is like slices.Insert, but requests no spare capacity beyond splitSize. It is not inlined, to save compile time.
+//
+//go:noinline
+func insert[E any](s []E, i int, added ...E) []E {
+	length := len(s) + len(added)
+	if length > cap(s) {
+		s = append(slices.Grow([]E(nil), max(length, min(2*len(s), splitSize))), s...)
+	}
+	copy(s[i+len(added):length], s[i:])
+	copy(s[i:length], added)
+	return s[:length]
+}

@@ -1,0 +1,68 @@
+package statemachine
+
+import (
+	"cmp"
+	"sync"
+
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// Replicas compare their states only if the types have the same value.Form, which includes unexported fields. These types give a Map
+// the form that it has in earlier releases, so that the comparison continues during a rolling upgrade. They must not change, and are
+// never allocated. They also make a Map comparable exactly if its elements are.
+type (
+	mapForm[K cmp.Ordered, V any] struct {
+		_ treeForm[K, V]
+		_ uint64
+		_ *indexForm[K]
+		_ *frozenForm[K, V]
+	}
+	treeForm[K, V any] struct {
+		_    uint64
+		_    *nodeForm[K, V]
+		_    int
+		_    pairForm[K, V]
+		_, _ int
+		_, _ bool
+	}
+	nodeForm[K, V any] struct {
+		_ uint64
+		_ int
+		_ []pairForm[K, V]
+		_ *[]*nodeForm[K, V]
+	}
+	pairForm[K, V any] struct {
+		_ struct{ _ V }
+		_ K
+	}
+	frozenForm[K cmp.Ordered, V any] struct {
+		_ *value.Guard
+		_ *frozenForm[K, V]
+		_ treeForm[K, V]
+		_ bool
+		_ K
+		_ sync.Mutex
+		_ map[K]value.Preserved
+	}
+	indexForm[K any] struct {
+		_ uint64
+		_ *footprint.Tracker
+		_ *spanForm[K]
+		_ []struct{ _, _ pointForm[K] }
+	}
+	spanForm[K any] struct {
+		_    struct{ _, _ pointForm[K] }
+		_    pointForm[K]
+		_, _ *spanForm[K]
+		_    uint64
+		_    *footprint.Read
+		_    *indexForm[K]
+	}
+	pointForm[K any] struct {
+		_ placeForm
+		_ int8
+		_ K
+	}
+	placeForm int8
+)

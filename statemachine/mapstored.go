@@ -1,0 +1,100 @@
+package statemachine
+
+import (
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed/tree"
+)
+
+// anyMap is a Map with any key and element types. An entry is a pointer to a tree.Entry with those types.
+type anyMap interface {
+	Len() int
+	// untyped returns the Map's state, a pointer to its tree, and the type that an entry points to.
+	untyped() (state *mapState, tree any, entry reflect.Type)
+	// cloneTree returns a Map that has only a copy-on-write clone of the tree.
+	cloneTree() anyMap
+	// scanInto copies each entry from the key first, or each if first is nil, to entry and calls yield, until that returns false.
+	scanInto(entry, first any, yield func() bool)
+	// loadEntry copies the entry at a position in the tree to entry.
+	loadEntry(entry any, i int)
+	setEntry(entry any)
+	// copyElem returns a pointer to a copy of the tree's element for key, or nil.
+	copyElem(key any) any
+}
+
+func (m *Map[K, V]) untyped() (*mapState, any, reflect.Type) {
+	return &m.mapState, &m.tree, reflect.TypeFor[tree.Entry[K, V]]()
+}
+
+func (m *Map[K, V]) cloneTree() anyMap { return &Map[K, V]{tree: tree.Clone(&m.tree)} }
+
+func (m *Map[K, V]) scanInto(entry, first any, yield func() bool) {
+	e := entry.(*tree.Entry[K, V])
+	from, hasFrom := first.(K)
+	walk(m, keyRange[K]{from: from, hasFrom: hasFrom}, func(key K, elem V) bool {
+		e.Key, e.Elem = key, elem
+		return yield()
+	})
+}
+
+func (m *Map[K, V]) loadEntry(entry any, i int) { *entry.(*tree.Entry[K, V]) = tree.At(&m.tree, i) }
+
+func (m *Map[K, V]) setEntry(entry any) {
+	e := entry.(*tree.Entry[K, V])
+	updateMap(m, e.Key, &e.Elem)
+}
+
+func (m *Map[K, V]) copyElem(key any) any {
+	if elem, ok := tree.Get(&m.tree, key.(K)); ok {
+		return new(elem)
+	}
+	return nil
+}
+
+// stored adapts a Map to value.Sorted.
+type stored struct {
+	anyMap
+	// field points to the Map, or to the Timers, Outbox or Feed that is stored like it.
+	field any
+}
+
+func (s stored) Types() (of, key, elem reflect.Type) {
+	_, k, v := s.newEntry()
+	return reflect.TypeOf(s.field).Elem(), k.Type(), v.Type()
+}
+
+// newEntry returns a zero entry and its fields.
+func (s stored) newEntry() (entry any, key, elem reflect.Value) {
+	_, _, entryType := s.untyped()
+	entry = reflect.New(entryType).Interface()
+	key, elem = tree.Fields(entry)
+	return entry, key, elem
+}
+
+// Clear removes all keys. It reports none of them and drops the notes, so that all watched reads are re-evaluated.
+func (s stored) Clear() {
+	m, entries, _ := s.untyped()
+	m.changes++
+	m.notes, m.disk = nil, nil
+	reflect.ValueOf(entries).Elem().SetZero()
+}
+
+func (s stored) Each(f func(key, elem reflect.Value)) {
+	entry, key, elem := s.newEntry()
+	s.scanInto(entry, nil, func() bool {
+		f(key, elem)
+		return true
+	})
+}
+
+func (s stored) Entry() (key, elem reflect.Value, put func()) {
+	entry, key, elem := s.newEntry()
+	return key, elem, func() { s.setEntry(entry) }
+}
+
+// copyOf returns an addressable copy of v.
+func copyOf(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
+}
