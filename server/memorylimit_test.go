@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"runtime"
 	"strings"
@@ -88,9 +89,16 @@ func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
 				t.Errorf("over HTTP: %d %s", status, body)
 			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := depotGrow.Call(ctx, openClient(t, nodes[0].ClientAddr().String()), depotArgs{})
+		// End the call during the client's backoff. A deadline could fall into a retry, whose outcome would be unknown.
+		dialer := rejectionDialer{nettest.Dialer(t), func() { time.AfterFunc(time.Microsecond, cancel) }}
+		goClient, err := client.Open(client.Options{Addresses: []string{nodes[0].ClientAddr().String()}, Dialer: dialer})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer goClient.Close()
+		_, err = depotGrow.Call(ctx, goClient, depotArgs{})
 		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "MEMORYFULL") {
 			t.Errorf("with the Go client: %v", err)
 		}
@@ -245,4 +253,31 @@ func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
 			})
 		})
 	}
+}
+
+// rejectionDialer calls onRejection whenever one of its connections receives MEMORYFULL.
+type rejectionDialer struct {
+	client.Dialer
+	onRejection func()
+}
+
+func (d rejectionDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := d.Dialer.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return &rejectionConn{conn, d.onRejection}, nil
+}
+
+type rejectionConn struct {
+	net.Conn
+	onRejection func()
+}
+
+func (c *rejectionConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if strings.Contains(string(b[:n]), "MEMORYFULL") {
+		c.onRejection()
+	}
+	return n, err
 }

@@ -84,6 +84,7 @@ func TestStrictCheck(t *testing.T) {
 }
 
 func TestStrictVet(t *testing.T) {
+	t.Setenv("CONNECT_ADVICE", "") // the default, which CI overrides
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{ // a stand-in for Connect, so that little has to be compiled
 		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.26\n")},
