@@ -296,7 +296,10 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
-	private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)
+	// A delete from an on-disk state rewrites pages, which the reserve does not cover, and a commit without space stops the group.
+	if !s.hasMapsOnDisk() && !s.service.isDurable {
+		private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)
+	}
 	private.Of(&o).SetTracer(b.Tracer)
 	private.Of(&o).SetRollout(&b.Rollout)
 	private.Of(&o).SetShards(s.shardConfig())
