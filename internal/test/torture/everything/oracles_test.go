@@ -131,7 +131,21 @@ func compare[E comparable](v *violations, what string, got, want []E) {
 	}
 }
 
-// oracles check the guarantees of one feature each.
+// oracles check the guarantees of one feature each. The service deduplicates nothing, so it exposes every repeated step.
+//
+//   - writes: Each was applied once, as its user. Its response matches the state, also when its key is resent after the restore.
+//   - visitors: Each short-lived user's write was applied once. Returning users get the same response, even after the restore.
+//   - versions: Version 2 applies no write before finalize starts, and every write after it returns.
+//   - timers: Each due timer fired once, and none early by replicated time. Distant timers are still pending.
+//   - effects: All attempts of an item share a unique key. The item has one result, from one of those attempts.
+//   - order: An ordered item first arrives after the attempt that completed the previous item with its tenant and order key.
+//     Late duplicates are allowed.
+//   - feeds: Consumers get each event once, in write order. The restored feed has the same events and cursors.
+//   - inspection: The commands print each undelivered item, pending timer and event once.
+//   - watches: Go watches and long polls never regress, and reach the final value.
+//   - memory: Growth is rejected between a quarter of the limit and the limit. On Linux, neither a memory node's peak resident
+//     set nor a disk node's sampled anonymous memory exceeds the limit.
+//   - backup: The restored state equals the final one.
 var oracles = map[string]func(*history) violations{
 	"writes":     checkWrites,
 	"visitors":   checkVisitors,
