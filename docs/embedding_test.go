@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file holds the code of embedding.md.
+// This file holds the code of embedding.md and migrating.md.
 
 func run(ctx context.Context, clusterFile string, application func(*server.Server) error) error {
 	cfg, err := config.Load(clusterFile, config.Overrides{Environ: os.Getenv})
