@@ -16,6 +16,8 @@
 // [Client.Write] or [Client.Read], and decode the response with [Result.Value]. The methods of Client use Raft group 1;
 // [Client.Group] selects another.
 //
+// To call a state machine that server.New serves, pass the client to [For].
+//
 // # Errors and retries
 //
 // A write has one of three outcomes:

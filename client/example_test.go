@@ -2,8 +2,10 @@ package client_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"time"
@@ -123,27 +125,35 @@ func ExampleClient_Stream() {
 	}
 }
 
-// A client writes and watches. The cluster here is one node in the same process.
-func Example() {
+// startExampleCluster runs a service on one node in this process, and returns a client of it.
+func startExampleCluster(service server.Service) (c *client.Client, stop func()) {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
 	cfg := config.Default()
 	cfg.Cluster.ID, cfg.Node = "example", config.Node{ID: 1, Data: dir}
+	cfg.Raft.Tick, cfg.Log.Segment = 10*time.Millisecond, 2<<20 // for a fast start
 	cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
-	s, err := server.Open(cfg, server.Typed(seats.New, seats.Reserve, seats.Holder), nil)
+	s, err := server.Open(cfg, service, nil)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer s.Close()
+	c, err = client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}, Timeout: time.Minute})
+	if err != nil {
+		log.Fatal(err)
+	}
+	return c, func() {
+		if err := errors.Join(c.Close(), s.Close(), os.RemoveAll(dir)); err != nil {
+			log.Fatal(err)
+		}
+	}
+}
 
-	c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer c.Close()
+// A client writes and watches.
+func Example() {
+	c, stop := startExampleCluster(server.Typed(seats.New, seats.Reserve, seats.Holder))
+	defer stop()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for _, who := range []string{"ann", "bob"} {
@@ -161,4 +171,80 @@ func Example() {
 	// ann <nil>
 	// bob somebody else holds the seat
 	// held by ann <nil>
+}
+
+// Sum is a statemachine.StateMachine[int, int].
+type Sum struct{ total int }
+
+func newSum() *Sum { return new(Sum) }
+
+func (s *Sum) Apply(_ statemachine.Meta, n int) (int, error) {
+	s.total += n
+	return s.total, nil
+}
+func (s *Sum) Query(int) (int, error)     { return s.total, nil }
+func (s *Sum) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(s.total) }
+func (s *Sum) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(&s.total) }
+
+func ExampleMachine() {
+	c, stop := startExampleCluster(server.New(newSum))
+	defer stop()
+	ctx := context.Background()
+
+	sum := client.For[int, int](c)
+	fmt.Println(sum.Apply(ctx, 2))
+	fmt.Println(sum.Apply(ctx, 3))
+	fmt.Println(sum.Query(ctx, 0))
+	// Output:
+	// 2 <nil>
+	// 5 <nil>
+	// 5 <nil>
+}
+
+func ExampleClient() {
+	c, stop := startExampleCluster(server.Typed(seats.New, seats.Reserve, seats.Holder))
+	defer stop()
+
+	hold, err := seats.Reserve.Call(context.Background(), c, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Hour})
+	fmt.Println(hold.Who, err)
+	// Output: ann <nil>
+}
+
+// A Group sends commands to one Raft group. Group 1 always exists.
+func ExampleGroup() {
+	c, stop := startExampleCluster(server.New(newSum))
+	defer stop()
+
+	fmt.Println(client.For[int, int](c.Group(1)).Apply(context.Background(), 2))
+	// Output: 2 <nil>
+}
+
+// AtLeast reads your own write from any node, without a round trip to the leader.
+func ExampleReadLevel() {
+	c, stop := startExampleCluster(server.New(newSum))
+	defer stop()
+	ctx := context.Background()
+
+	written, err := c.Write(ctx, client.Command("apply", "2"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	reader := c.Group(1).At(client.AtLeast(written.Index))
+	fmt.Println(client.For[int, int](reader).Query(ctx, 0))
+	// Output: 2 <nil>
+}
+
+// A Client manages sessions for typed commands itself, but you can also use your own.
+func ExampleSession_typed() {
+	c, stop := startExampleCluster(server.New(newSum))
+	defer stop()
+	ctx := context.Background()
+
+	session, err := c.OpenSession(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer session.Close(ctx)
+	fmt.Println(client.For[int, int](session).Apply(ctx, 2))
+	// Output: 2 <nil>
 }

@@ -2,15 +2,19 @@
 // admin port, all described by one configuration file. A cluster can run several Raft groups. Group 1 always exists, and
 // is the default for all commands.
 //
-// # Typed services
+// # Running a service
 //
-// Declare a state and its commands with package statemachine, and pass them to [Typed] and [Main]:
+// Pass the constructor of a [statemachine.StateMachine] to [New], and the result to [Main]:
+//
+//	func main() { server.Main(server.New(NewTally)) }
+//
+// For timers, effects, feeds, shards or disk storage, declare commands with package statemachine, and pass them to [Typed]:
 //
 //	func main() { server.Main(server.Typed(seats.New, seats.Reserve, seats.Holder)) }
 //
 // Main parses the flags, loads the cluster file (see package config) and serves until it gets a signal. Run the same
-// binary on every node, each with its own -id and -data. example/seats is a complete service. For a state on disk, use
-// [OnDisk] in place of Typed.
+// binary on every node, each with its own -id and -data. example/tally and example/seats are complete services. To keep the
+// Maps of a typed service on disk, set state.storage = "disk" in the cluster file.
 //
 // # Embedding
 //

@@ -101,11 +101,11 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 			o.closeListeners()
 		}
 	}()
-	if service.machines == nil {
-		return nil, errors.New("server: the service is empty: create one with Typed, RESP or RESPGroups")
-	}
 	if service.err != nil {
 		return nil, service.err
+	}
+	if service.machines == nil {
+		return nil, errors.New("server: the service is empty: create one with New, Typed, RESP or RESPGroups")
 	}
 	if err := service.checkEffectsBound(); err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Service combines a state machine constructor with the commands that clients can call. Create one with [Typed], [OnDisk]
-// or [RESP]. A Service must not be shared between servers.
+// Service combines a state machine constructor with the commands that clients can call. Create one with [New], [Typed],
+// [OnDisk] or [RESP]. A Service must not be shared between servers.
 type Service struct {
 	// machines creates the machine of a group. For a RESP service, state is the user's state machine inside it. The machine responds
 	// with a commands.Wait only if mayBlock is true, so tests and tools never see one.
@@ -35,6 +35,8 @@ type Service struct {
 
 	// internal holds the declarations that clients cannot use. They are not in commands, so no port can find them.
 	internal []*typed.Declaration
+	// isStateMachine is set by New.
+	isStateMachine bool
 	// isDurable is set by OnDisk. Such a service manages its own storage.
 	isDurable bool
 	// whileLeader is the function passed to WhileLeader, or nil.

@@ -21,6 +21,9 @@ func (s Service) checkKeys(cfg *config.Config) error {
 	if s.stateTypes == nil {
 		return errors.New("server: [shards] requires a typed service: create the service with Typed or OnDisk")
 	}
+	if s.isStateMachine {
+		return errors.New("server: a service created with New does not support [shards]: declare commands with keys, and use Typed")
+	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(s.commands)) {
 		if d := s.commands[name].Declaration; !d.HasKey() && !d.IsAllShards {

@@ -20,7 +20,10 @@ func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 	return typedService(create, func() stored.Types { return typesOfState(newState()) }, commands)
 }
 
-// OnDisk is like [Typed], for a state that is stored on disk. newMachine creates a [statemachine.Durable] machine;
+// OnDisk is like [Typed], for a service that accesses a storage engine directly. Most services should use Typed with
+// state.storage = "disk" instead.
+//
+// newMachine creates a [statemachine.Durable] machine;
 // bolt.Buckets returns such a function. newMachine is called for each group and must not access any files, because the node
 // opens the machine later, in the data directory.
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {

@@ -68,6 +68,9 @@ func (e *Error) Code() string { return e.code }
 
 // Is reports whether target is an error with the same code.
 func (e *Error) Is(target error) bool {
+	if target == ErrNoQuery { // it has no code of its own
+		return e.text == ErrNoQuery.Error()
+	}
 	if target == ErrHistoryReset {
 		target = errCursorReset
 	}

@@ -1,9 +1,18 @@
 // Package statemachine defines the state and the commands of a replicated service.
 //
+// # State machines
+//
+// Implement [StateMachine] with your own command and response types, and [Querier] for reads. Package server runs it on each
+// node, and package client calls it:
+//
+//	func main() { server.Main(server.New(NewTally)) }
+//
+//	votes, err := client.For[Vote, int](c).Apply(ctx, Vote{Name: "ann"})
+//
 // # Typed services
 //
-// A typed service is a Go struct with methods. [Write] and [Read] turn the methods into commands, which the service and
-// its clients share:
+// Declare commands separately to give each its own types, and to let Connect store the state. [Write] and [Read] turn the
+// methods of a struct into commands, which the service and its clients share:
 //
 //	type Counter struct{ Value int }
 //
@@ -36,6 +45,15 @@
 // [NewError], so that errors.Is works in clients. Returning an error does not roll back a write: check first, then
 // modify the state.
 //
+// A typed service can also use:
+//
+//   - [Timers] and [Timer] to run code at a deadline;
+//   - [Outbox] and [Effect] to call other systems after a write;
+//   - [Feed] and [ReadFeed] to publish ordered events;
+//   - [Upgrade] to change its behavior at the same log position on every replica;
+//   - [Command.Key] to partition the state into shards;
+//   - the setting state.storage = "disk" to keep its Maps on disk.
+//
 // # Determinism
 //
 // Every replica applies the same writes in the same order, and must reach the same state and responses. A command must
@@ -44,19 +62,19 @@
 //
 // # Optional interfaces
 //
-// A state can implement:
+// A StateMachine, or the state of a typed service, can implement:
 //
-//   - [Waker] to run code at a chosen time, for example to expire leases;
+//   - [Waker] to run code at a chosen time, where Timers are not available;
 //   - [Snapshotter] to encode its own snapshots, and [Freezer] to write them without blocking writes;
 //   - [Hasher] to let replicas compare their entire state;
 //   - [Versioner] to support the Redis command WATCH per key.
 //
 // # Other kinds of state machine
 //
-// Package bolt stores the state of a typed service on disk; [Durable] and [Commands] let you use another storage
-// engine. A RESP service defines its own commands in the Redis protocol (RESP): it implements [StateMachine] and runs
-// with server.RESP. Package node works with the byte-level [Machine] interface. [NewMachine] builds a Machine from
-// typed commands, and [FromStateMachine] builds one from a StateMachine.
+// A RESP service defines its own commands in the Redis protocol (RESP): it implements [StateMachine] and runs with server.RESP.
+// Package node works with the byte-level [Machine] interface. [NewMachine] builds a Machine from typed commands, and
+// [FromStateMachine] builds one from a StateMachine. Package bolt, [Durable] and [Commands] are for services that need direct
+// access to a storage engine.
 package statemachine
 
 import (
@@ -80,7 +98,7 @@ type Meta struct {
 	Group uint64
 }
 
-// StateMachine is a state machine with commands of type C and responses of type R.
+// StateMachine is a state machine with commands of type C and responses of type R. Serve it with server.New.
 //
 // All methods of one machine are called by one goroutine at a time. An error from Apply or Query is the service's
 // response to the client. It is part of the replicated behaviour, not a failure of the node.
@@ -94,7 +112,7 @@ type StateMachine[C, R any] interface {
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
 	// Restore replaces the whole state with the snapshot in r. Release any existing state before reading, or the node
-	// needs memory for both states.
+	// needs memory for both states. With server.New, Restore is always called on a new machine.
 	Restore(r io.Reader) error
 }
 
@@ -106,7 +124,7 @@ type Querier[C, R any] interface {
 	// [Waker], or check the lease against Meta.Time in a write.
 	//
 	// A RESP service may call time.Now in Query, but the result is correct only if the nodes' clocks have always been
-	// accurate. A typed read must not call time.Now; see [Read].
+	// accurate. With server.New, Query must not call time.Now; see [Read].
 	Query(command C) (R, error)
 }
 

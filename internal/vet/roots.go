@@ -49,6 +49,8 @@ func (p *program) findRoots() {
 			p.roots = append(p.roots, &root{kind: read, title: "the authorization of a feed", entry: c.Args[len(c.Args)-1]})
 		case matches(name, "statemachine.EffectOf.Bind server.Service.WhileLeader"):
 			p.roots = append(p.roots, &root{kind: local, entry: c.Args[len(c.Args)-1]})
+		case matches(name, "server.New statemachine.Methods") && p.typeArguments(c).Len() == 3: // a user's module may be named server
+			p.addStateMachine(c)
 		case matches(name, "server.Typed statemachine.NewMachine server.OnDisk"):
 			p.served = append(p.served, p.typeArguments(c).At(0))
 			if name != "server.OnDisk" {
@@ -85,6 +87,37 @@ func (p *program) addHandlers(c *ast.CallExpr) {
 	for _, handler := range c.Args[1:] {
 		p.roots = append(p.roots, &root{kind: write, title: title, entry: handler})
 	}
+}
+
+// addStateMachine adds the constructor that a call of server.New or statemachine.Methods receives, and the methods of its result.
+// If that is an interface, it adds the methods of every implementation.
+func (p *program) addStateMachine(c *ast.CallExpr) {
+	typeArgs := p.typeArguments(c)
+	p.roots = append(p.roots, &root{kind: write, title: "the constructor of the state", entry: c.Args[0]})
+	p.addMethods(typeArgs.At(1), volatile, "Validate")
+	machine := typeArgs.At(0)
+	if !types.IsInterface(machine) {
+		p.addApplyAndQuery(machine)
+		return
+	}
+	for _, f := range p.declared() {
+		if f.name != "Apply" || len(f.params) != 3 {
+			continue
+		}
+		if receiver := types.NewPointer(pointee(f.params[0].Type())); types.AssignableTo(receiver, machine) {
+			p.addApplyAndQuery(receiver)
+		}
+	}
+}
+
+func (p *program) addApplyAndQuery(machine types.Type) {
+	if f := p.method(machine, nil, "Apply"); f != nil {
+		p.roots = append(p.roots, &root{kind: write, title: `the write "apply"`, entry: f.node, fn: f, state: machine})
+	}
+	if f := p.method(machine, nil, "Query"); f != nil {
+		p.roots = append(p.roots, &root{kind: read, title: `the read "query"`, entry: f.node, fn: f, state: machine})
+	}
+	p.addMethods(machine, write, stateMethods...)
 }
 
 // stateMethods are the optional methods of a state that must do the same on every node.

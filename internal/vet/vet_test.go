@@ -17,7 +17,8 @@ var wantMark = regexp.MustCompile(`/[/*] want (.+?)( \*/.*)?$`)
 func TestFindingsAreTheMarkedLines(t *testing.T) {
 	t.Parallel()
 	want := map[string]string{}
-	for _, name := range []string{"testdata/shop/shop.go", "testdata/shop/workflow.go", "testdata/shop/leader.go", "testdata/till/main.go"} {
+	for _, name := range []string{"testdata/shop/shop.go", "testdata/shop/workflow.go", "testdata/shop/leader.go",
+		"testdata/till/main.go", "testdata/till/machine.go"} {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

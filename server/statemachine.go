@@ -1,0 +1,69 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// New creates a service from a [statemachine.StateMachine]. The type arguments are inferred:
+//
+//	func main() { server.Main(server.New(NewTally)) }
+//
+// The service is a typed service with the write "apply" and the read "query"; see [statemachine.Methods]. Go programs call it
+// through client.For, and others over HTTP. [statemachine.Command] lists the types that C and R may contain. To use your own
+// encoding, make both []byte. extra adds further declarations, such as a [statemachine.Upgrade].
+//
+// newMachine must return a new machine in its initial state, and have no side effects. It is called to validate the service, for
+// each Raft group, and before each Restore.
+//
+// The machine may implement Querier, Waker, Freezer, Hasher and Versioner of package statemachine. The server fails to start if
+// a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, on-disk state, timers, effects
+// and feeds, which require [Typed].
+func New[M statemachine.StateMachine[C, R], C, R any](newMachine func() M, extra ...statemachine.On[M]) Service {
+	if newMachine == nil {
+		return Service{err: errors.New("server: New requires a function that creates the state machine")}
+	}
+	apply, query := statemachine.Methods[M, C, R](newMachine)
+	service := Typed(newMachine, append([]statemachine.On[M]{apply, query}, extra...)...)
+	service.isStateMachine = true
+	if service.err == nil {
+		service.err = checkOptionalMethods(newMachine(), reflect.TypeFor[statemachine.Querier[C, R]]())
+	}
+	return service
+}
+
+// checkOptionalMethods returns an error if a machine passed to New has optional methods that would never be called.
+func checkOptionalMethods(machine any, querier reflect.Type) error {
+	switch machine.(type) {
+	case statemachine.Durable:
+		return fmt.Errorf("server: %T implements statemachine.Durable, which New does not support: use OnDisk", machine)
+	case Publisher, Invalidator:
+		return fmt.Errorf("server: %T implements Publisher or Invalidator, which New does not support: use RESP", machine)
+	}
+	actual := reflect.TypeOf(machine)
+	pointer := actual // its method set includes the methods with either kind of receiver
+	if actual.Kind() != reflect.Pointer {
+		pointer = reflect.PointerTo(actual)
+	}
+	// The names must be constants, or the linker keeps every exported method of the program.
+	query, _ := pointer.MethodByName("Query")
+	wake, _ := pointer.MethodByName("Wake")
+	freeze, _ := pointer.MethodByName("Freeze")
+	hash, _ := pointer.MethodByName("Hash")
+	check := func(method reflect.Method, optional reflect.Type) error {
+		if method.Name == "" || actual.Implements(optional) {
+			return nil
+		}
+		return fmt.Errorf("server: method %s would never be called, because %v does not implement %v: "+
+			"implement that interface, or rename the method", method.Name, actual, optional)
+	}
+	return errors.Join(
+		check(query, querier),
+		check(wake, reflect.TypeFor[statemachine.Waker]()),
+		check(freeze, reflect.TypeFor[statemachine.Freezer]()),
+		check(hash, reflect.TypeFor[statemachine.Hasher]()),
+	)
+}
