@@ -101,6 +101,9 @@ func (d *Driver) startCore() error {
 	d.Commit.Store(state.Commit)
 	d.commitAtStart.Store(state.Commit)
 	d.raftAppliedIndex.Store(applied)
+	if !isNewGroup && !d.HasEmptyLog() {
+		d.logReplay(applied, state.Commit)
+	}
 	d.Logger.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.RaftLog().LastIndex())
 	d.Observer.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
@@ -109,6 +112,19 @@ func (d *Driver) startCore() error {
 	d.Events.Post(Event{Kind: EventStart, Core: core})
 	d.markRunning()
 	return nil
+}
+
+// logReplay logs the state that recoverState has loaded, and how many entries follow it. Those after the persisted commit index
+// are applied only once a leader confirms them.
+func (g *Group) logReplay(applied, commit uint64) {
+	source, index := "snapshot_index", uint64(0)
+	if g.diskStateAtStart.Load() != nil {
+		source, index = "disk_state_index", applied
+	} else if snapshot := g.Snapshots.newest.Load(); snapshot != nil {
+		index = snapshot.Index
+	}
+	g.Logger.Info("replaying the WAL", source, index, "entries", max(commit, applied)-applied,
+		"unconfirmed_entries", g.RaftLog().LastIndex()-commit)
 }
 
 // isRecoveringState reports whether the group has yet to load its state or to replay the committed part of its log. Until then the
