@@ -20,7 +20,7 @@
 #   CLUSTER_SHARDS number of shards; the commands of the service must declare keys, as in example/bank (no shards)
 #   CLUSTER_DIR    directory for binaries, configuration, logs and data (.cluster)
 #   CLUSTER_TLS    1 enables TLS between nodes and optional TLS for clients; certificates are in CLUSTER_DIR/certs
-#   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200 (7000)
+#   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200, HTTP port +300 (7000)
 set -euo pipefail
 export LC_ALL=C
 
@@ -32,7 +32,8 @@ base=${CLUSTER_BASE:-7000}
 shards=${CLUSTER_SHARDS:-0}
 patience=20 # seconds for which nothing may move before a wait fails
 
-# A program has one name from everywhere too.
+# Make the path absolute, so that later commands work from any directory.
+[[ $app != . && $app != ./ ]] || app=$PWD
 if [[ $app == */* && -e $app ]]; then
 	app=$(cd "$(dirname "$app")" && pwd -P)/$(basename "$app")
 	CLUSTER_APP=$app
@@ -65,6 +66,10 @@ now() {
 client_port() { echo $((base + $1)); }
 peer_port() { echo $((base + 100 + $1)); }
 admin_port() { echo $((base + 200 + $1)); }
+http_port() { echo $((base + 300 + $1)); }
+
+# serves_http succeeds if the nodes can have HTTP ports. A RESP service cannot, and its flag -types fails.
+serves_http() { (($(http_port 32) <= 65535)) && "$dir/bin/${app##*/}" -types >/dev/null 2>&1; }
 
 # every_node prints the numbers of the nodes that have not left.
 every_node() {
@@ -114,11 +119,16 @@ need_node() {
 	[[ ! -e $dir/$1.left ]] || fail "node $1 has left the cluster"
 }
 
-# create writes the settings and the configuration of a new cluster.
+# create writes the settings of a new cluster.
 create() {
 	check_settings
 	mkdir -p "$dir/bin"
 	one_name
+	save_settings
+}
+
+# configure writes the cluster file. The service must have been built.
+configure() {
 	{
 		printf '[cluster]\nid = "local-%04x%04x"\n' $RANDOM $RANDOM
 		printf '\n[log]\nsegment = "4MiB"\n' # each node preallocates several segments
@@ -126,7 +136,6 @@ create() {
 		local n
 		for n in $(every_node); do describe "$n"; done
 	} >"$dir/cluster.toml"
-	save_settings
 }
 
 # describe prints a node's part of the configuration.
@@ -135,6 +144,7 @@ describe() {
 	printf 'peer = "127.0.0.1:%d"\n' "$(peer_port "$1")"
 	printf 'client = "127.0.0.1:%d"\n' "$(client_port "$1")"
 	printf 'admin = "127.0.0.1:%d"\n' "$(admin_port "$1")"
+	if serves_http; then printf 'http = "127.0.0.1:%d"\n' "$(http_port "$1")"; fi
 }
 
 save_settings() { printf 'nodes=%s\napp=%s\nbase=%s\nshards=%s\n' "$nodes" "$app" "$base" "$shards" >"$dir/settings"; }
@@ -321,10 +331,12 @@ secure() {
 }
 
 start() {
-	local is_new=
-	load_settings || { create && is_new=1; }
+	load_settings || create
 	build
-	[[ -z $is_new || ${CLUSTER_TLS:-0} != 1 ]] || secure
+	if [[ ! -f $dir/cluster.toml ]]; then
+		configure
+		[[ ${CLUSTER_TLS:-0} != 1 ]] || secure
+	fi
 	local n started=()
 	for n in $(every_node); do
 		if pid_of "$n" >/dev/null; then
@@ -359,8 +371,11 @@ start() {
 		  printf '$incr\r\n' | nc -q1 127.0.0.1 $(client_port "$first")
 		  redis-cli -p $(client_port "$last") $incr
 		Monitor it:       http://127.0.0.1:$(admin_port "$first")/status and /metrics
-		Try to break it:  scripts/cluster.sh kill $first; scripts/cluster.sh restart $first
+		Try to break it:  $0 kill $first; $0 restart $first
 	TEXT
+	if grep -q '^http = ' "$dir/cluster.toml"; then
+		echo "HTTP commands:    http://127.0.0.1:$(http_port "$first")/openapi.json"
+	fi
 }
 
 status() {

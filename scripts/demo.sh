@@ -89,6 +89,7 @@ demo_start() {
 	for attempt in 1 2 3 4 5 6 7 8; do
 		if ports_free; then
 			create
+			configure
 			for n in $(every_node); do launch "$n"; done
 			wait_serving && return
 			all_run && demo_fail "no leader is ready"
