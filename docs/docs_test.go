@@ -143,7 +143,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// TestTheFirstServiceIsShort holds the service of the README to a length that is read at a glance.
+// TestTheFirstServiceIsShort limits the length of the README and of the first typed service.
 func TestTheFirstServiceIsShort(t *testing.T) {
 	lines := 0
 	for _, file := range []string{"../example/seats/main.go", "../example/seats/seats/seats.go"} {

@@ -1,0 +1,46 @@
+package docs_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/guidetest"
+)
+
+// readmePrelude removes the cluster if a command fails. Its curl retries safely, because a starved machine may hold an election.
+const readmePrelude = `
+trap '"$connect/scripts/cluster.sh" clean' EXIT
+curl() { command curl -fsS --retry 8 -H "Idempotency-Key: $BASHPID" "$@"; }
+expect() { [[ $1 == "$2" ]] || { echo "got $1, want $2"; exit 1; }; }
+`
+
+// TestReadme follows the numbered sections of the README in a module outside the checkout.
+func TestReadme(t *testing.T) {
+	if !*tutorial {
+		t.Skip("only with -docs.tutorial: it needs the default ports")
+	}
+	page, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, sections, hasStart := strings.Cut(string(page), "\n## 1. ")
+	sections, _, hasEnd := strings.Cut(sections, "\n## Declared commands\n")
+	if !hasStart || !hasEnd {
+		t.Fatal("the headings of README.md have changed")
+	}
+	dir := t.TempDir()
+	steps := []string{readmePrelude}
+	for _, block := range codeBlock.FindAllStringSubmatch(sections, -1) {
+		language, code := block[1], block[2]
+		if language == "go" {
+			steps = append(steps, "printf %s "+quote(code)+" > main.go")
+			continue
+		}
+		for line := range strings.Lines(strings.ReplaceAll(code, "../tally", quote(filepath.Join(dir, "tally")))) {
+			steps = append(steps, commandStep(line))
+		}
+	}
+	t.Log(guidetest.Run(t, "..", strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster")))
+}

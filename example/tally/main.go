@@ -1,0 +1,35 @@
+// Tally counts votes. It is the StateMachine of the README.
+package main
+
+import (
+	"encoding/gob"
+	"io"
+
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Vote is the command. Its fields must be exported.
+type Vote struct{ Name string }
+
+// Tally implements statemachine.StateMachine[Vote, int].
+type Tally struct{ votes map[string]int }
+
+func newTally() *Tally { return &Tally{votes: map[string]int{}} }
+
+// Apply runs on every node, in log order. It must be deterministic.
+func (t *Tally) Apply(_ statemachine.Meta, v Vote) (int, error) {
+	t.votes[v.Name]++
+	return t.votes[v.Name], nil
+}
+
+// Query serves linearizable reads. It is optional, and uses Apply's types.
+func (t *Tally) Query(v Vote) (int, error) { return t.votes[v.Name], nil }
+
+// Snapshot writes the state.
+func (t *Tally) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(t.votes) }
+
+// Restore loads a snapshot into a new Tally.
+func (t *Tally) Restore(r io.Reader) error { return gob.NewDecoder(r).Decode(&t.votes) }
+
+func main() { server.Main(server.New(newTally)) }
