@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/snap"
@@ -257,6 +258,11 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	if state.IsDurable() {
 		g.state, g.queries = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.DiskState = g.state
+		if maps, ok := apply.DurableOf(machine).(*diskstate.Machine); ok {
+			store := &mapsState{diskState: g.state, node: n, maps: maps}
+			maps.SetHost(store)
+			shared.DiskState = store
+		}
 	}
 	var observed drive.ReplicatedState = timedState{state, &g.timer}
 	if m, ok := machine.(linker); ok && n.options.tracer != nil {

@@ -118,7 +118,9 @@ func (s *diskState) replace(aside string) error {
 func (s *diskState) Commit() error {
 	err := s.state.Commit()
 	if err == nil && !s.hasClusterFile {
-		err = s.writeClusterFile()
+		if err = s.writeClusterFile(); errors.Is(err, vfs.ErrNoSpace) {
+			err = nil // as after a crash at this point, the next commit writes the file
+		}
 	}
 	if err == nil && s.aside {
 		s.aside = false

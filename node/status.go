@@ -137,6 +137,9 @@ func (g *Group) Ready() error {
 	if d.Node.Disk.IsWaitingForSpace() && !d.IsLeader() { // it cannot append, so its reads would fall behind
 		return fmt.Errorf("group %d: the WAL is waiting for free disk space", g.id)
 	}
+	if d.Applier.IsPaused() {
+		return fmt.Errorf("group %d: the on-disk state is waiting for free disk space", g.id)
+	}
 	if since := d.Applier.StalledFor(); since != 0 {
 		return fmt.Errorf("group %d: the state machine has been blocked for %v", g.id, since)
 	}

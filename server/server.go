@@ -296,8 +296,8 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
-	// A delete from an on-disk state rewrites pages, which the reserve does not cover, and a commit without space stops the group.
-	if !s.hasMapsOnDisk() && !s.service.isDurable {
+	// The machine of an OnDisk service cannot retry a commit, so a delete that finds no space for its pages would stop the group.
+	if !s.service.isDurable {
 		private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)
 	}
 	private.Of(&o).SetTracer(b.Tracer)

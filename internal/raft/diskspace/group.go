@@ -49,7 +49,7 @@ func (g *Group) addTo(u *usage) {
 	log := d.RaftLog().Bytes()
 	u.live, u.largest = u.live+log, max(u.largest, g.host.PendingSize())
 	if d.DiskState != nil {
-		u.growth += 2 * max(0, log-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
+		g.addStateTo(u)
 		return
 	}
 	size := g.sizes()
@@ -60,6 +60,18 @@ func (g *Group) addTo(u *usage) {
 	if time.Since(g.seenAt) < 2*measureInterval {
 		u.live, u.covered = u.live-size.covered, u.covered+size.covered
 	}
+}
+
+// addStateTo adds an on-disk state to a measurement. A drive.RetryingStore needs no budget for the pages that a commit copies, because
+// it adapts its transactions to the free space.
+func (g *Group) addStateTo(u *usage) {
+	d := g.drive
+	growth := 2 * max(0, d.RaftLog().Bytes()-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
+	if s, ok := d.DiskState.(drive.RetryingStore); ok {
+		growth -= s.ReusableBytes()
+	}
+	u.growth += max(0, growth)
+	u.reusable += max(0, -growth)
 }
 
 // groupSizes is the disk usage of a group with an in-memory state, in bytes.

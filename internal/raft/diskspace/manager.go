@@ -30,7 +30,7 @@ const RetiredDir = "ended"
 
 // Options describes the storage of a node.
 type Options struct {
-	// WALDir, SnapDir and StateDir may be on different file systems. The Manager plans for the file system of SnapDir.
+	// WALDir, SnapDir and StateDir may be on different file systems. The Manager plans for those of SnapDir and StateDir.
 	WALDir, SnapDir, StateDir string
 	// SegmentBytes is the size of a WAL segment.
 	SegmentBytes int64
@@ -51,9 +51,10 @@ type Manager struct {
 	// last is the latest measurement. Invariant: it is set before wakeReclaim is signaled.
 	last atomic.Pointer[usage]
 
-	mu       sync.Mutex // held during a measurement
-	plan     plan
-	previous usage // the last periodic measurement
+	mu        sync.Mutex // held during a measurement
+	plan      plan
+	statePlan plan  // for StateDir, if it has its own file system
+	previous  usage // the last periodic measurement
 }
 
 // New measures the disk and sets the initial allowance. The node's WAL must be open.
@@ -113,6 +114,7 @@ func (m *Manager) check(isPeriodic bool) {
 	exempt := m.plan.exemptAllowance(&u)
 	n.Disk.Limit.Set(finished+m.plan.allowance(&u), finished+exempt)
 	isExhausted := level == drive.NoCommands && exempt == 0
+	level = max(level, m.stateShortage())
 	if was := n.Disk.Exhausted.Swap(isExhausted); was != isExhausted {
 		n.Logger.Warn("disk reserve for timers, effect results and deletes changed", "exhausted", isExhausted, "free", u.free)
 	}
@@ -130,10 +132,39 @@ func (m *Manager) check(isPeriodic bool) {
 	}
 }
 
+// stateShortage returns the shortage of the on-disk states that measure does not see: a commit has found no space, or the states are
+// filling a file system of their own.
+func (m *Manager) stateShortage() (level drive.Shortage) {
+	o := &m.options
+	disk, isKnown := o.SpaceOf(o.StateDir)
+	u := usage{free: disk.Free, total: disk.Total}
+	o.EachGroup(func(g *Group) {
+		if g.drive.DiskState == nil || g.drive.Failure() != nil {
+			return
+		}
+		g.addStateTo(&u)
+		if g.drive.Applier.RejectsCommands() {
+			level = drive.NoCommands
+		} else if g.drive.StateLacksSpace() {
+			level = max(level, drive.OnlySmall)
+		}
+	})
+	if snapshots, _ := o.SpaceOf(o.SnapDir); !isKnown || snapshots.Device == disk.Device {
+		return level
+	}
+	if u.free < sharedFree {
+		u.states = DirSize(o.StateDir)
+	}
+	if own := m.statePlan.shortage(&u); own > drive.Tight {
+		return max(level, own)
+	}
+	return level
+}
+
 // ReleaseReserve resets the plan, so that commands may use half of the remaining headroom.
 func (m *Manager) ReleaseReserve() {
 	m.mu.Lock()
-	m.plan = plan{}
+	m.plan, m.statePlan = plan{}, plan{}
 	m.mu.Unlock()
 	m.check(false)
 }
@@ -178,6 +209,8 @@ func (m *Manager) measure() usage {
 	}
 	if isSameDevice(o.StateDir) {
 		u.states = DirSize(o.StateDir)
+	} else {
+		u.reusable = 0
 	}
 	return u
 }

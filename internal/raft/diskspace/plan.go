@@ -29,6 +29,8 @@ type usage struct {
 	growth  int64 // how much larger the next snapshots or commits of all groups may be
 	live    int64 // the entries in the log, without covered
 	covered int64 // the entries that a new snapshot has just made unnecessary
+	// reusable is the size of the free pages in on-disk states that their next commits do not need.
+	reusable int64
 	// excess is the size of the segments beyond their entries and logSegmentsMin: spare segments, and compacted entries in
 	// segments that an idle group still pins. Early snapshots free it, so it is no reason to reject commands.
 	excess  int64
@@ -37,8 +39,12 @@ type usage struct {
 }
 
 // headroom is the space that is left while the groups replace their only snapshots, one after the other.
+//
+// State files do not shrink, so their free pages must count, or writes would not resume after deletes. They replace only part of the
+// reserve, because the log and the other groups cannot use them.
 func (u *usage) headroom() int64 {
-	return u.free + u.files - u.newest - u.largest - u.growth - u.live - logSegmentsMin*u.segment
+	reusable := min(u.reusable, u.reserve()-u.reserve()/8)
+	return u.free + reusable + u.files - u.newest - u.largest - u.growth - u.live - logSegmentsMin*u.segment
 }
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }

@@ -25,6 +25,8 @@ func TestShortage(t *testing.T) {
 		"headroom for two snapshots":                 {state(10*gib, 12*gib, 23*gib), drive.Tight},
 		"the state nears half of its own disk":       {state(10*gib, 10*gib+100*mib, 21*gib), drive.OnlySmall},
 		"a state on disk nears the end of its disk":  {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
+		"the same, after deletes":                    {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.Tight},
+		"free pages, but no space for the log":       {usage{free: mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.OnlySmall},
 		"a file system that does not tell":           {usage{free: unlimited}, drive.NoShortage},
 		"the same, and the log cannot get a segment": {usage{free: unlimited, logFull: true}, drive.Tight},
 	} {

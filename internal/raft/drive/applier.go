@@ -120,6 +120,8 @@ type Applier struct {
 	Proposed atomic.Uint64
 
 	state ReplicatedState
+	// unapplied holds the entries that are being applied, or are paused; see applyInOrder.
+	unapplied []unappliedEntries
 	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
 	batch *replica.Batch
 	// completed counts the calls in batch that have finished.
@@ -211,10 +213,8 @@ func (a *Applier) perform(t *Task) error {
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // after Post, so that later acknowledgements cannot overtake the snapshot's
 	}
-	if t.apply != nil {
-		if err := a.apply(t.apply, t.enqueuedAt); err != nil {
-			return err
-		}
+	if err := a.applyInOrder(t); err != nil {
+		return err
 	}
 	if err := a.serveReads(t); err != nil {
 		return err
@@ -238,9 +238,9 @@ func (a *Applier) perform(t *Task) error {
 }
 
 // apply applies committed entries and acknowledges them to the event loop, which continues in Driver.handleAcks.
-func (a *Applier) apply(task *replica.Apply, enqueuedAt clocks.Moment) error {
-	g, hasConfChange := a.group, len(task.Members) > 0
-	if err := a.applyEntries(task); err != nil {
+func (a *Applier) apply(task unappliedEntries) error {
+	g := a.group
+	if err := a.applyEntries(task.Apply); err != nil {
 		return err
 	}
 	a.observeCatalog()
@@ -248,8 +248,8 @@ func (a *Applier) apply(task *replica.Apply, enqueuedAt clocks.Moment) error {
 		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
 	}
 	now := g.Node.Clock.Now()
-	g.replicatedClock.Observe(a.state.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
-	if hasConfChange {
+	g.replicatedClock.Observe(a.state.Position().Clock, task.enqueuedAt) // so that queueing delay does not set the replicated clock back
+	if task.hasConfChange {
 		// Wake the event loop, because the next membership change may be waiting for this one.
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
 	} else {
@@ -275,6 +275,9 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			failBatch(batch, "the entry was superseded by a snapshot")
 			task.Members = completeChanges(task.Members, index)
 			continue
+		}
+		if a.hasBacklog(pauseCommands) && len(e.GetData()) > 0 { // reads need the empty entry of a new leader
+			return errPaused
 		}
 		if err := a.applyEntry(e, state, batch); err != nil {
 			return err
@@ -429,18 +432,26 @@ func (a *Applier) Reject(t Task) {
 		t.snapshotWaiter(0, err)
 	}
 	a.notifyWaiters(err)
+	for _, task := range a.unapplied {
+		rejectEntries(task.Apply, err)
+	}
+	a.unapplied = nil
 	if t.apply != nil {
-		for _, m := range t.apply.Members {
-			if m.Change != nil {
-				m.Change.(ConfCall).End(err, true)
-			}
-		}
-		for _, b := range t.apply.Batches {
-			failBatch(b, err.Error())
-		}
+		rejectEntries(t.apply, err)
 	}
 	for _, round := range t.Reads {
 		failReads(round.Reads, err)
+	}
+}
+
+func rejectEntries(task *replica.Apply, err error) {
+	for _, m := range task.Members {
+		if m.Change != nil {
+			m.Change.(ConfCall).End(err, true)
+		}
+	}
+	for _, b := range task.Batches {
+		failBatch(b, err.Error())
 	}
 }
 

@@ -362,11 +362,11 @@ func (d *Driver) skipsElection() bool {
 		d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks))
 }
 
-// hasSnapshotWork reports whether the group needs ticks for a snapshot, and so must not quiesce.
+// hasSnapshotWork reports whether the group needs ticks for a snapshot or a postponed commit, and so must not quiesce.
 func (d *Driver) hasSnapshotWork() bool {
 	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
 	isWaiting := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.respondedAt) < 2*timeout+2
 	isNew := c.dueAt == 0 && d.blockingSnapshot.phase.Load() == phaseDue && !d.canKeepLeading() // not yet seen by a tick
 	needsCleanup := d.DiskState != nil && d.Snapshots.newest.Load() != nil                      // see dropSnapshot
-	return d.inBlockingSnapshot() || isWaiting || isNew || needsCleanup
+	return d.inBlockingSnapshot() || isWaiting || isNew || needsCleanup || d.StateLacksSpace() || d.Applier.IsPaused()
 }

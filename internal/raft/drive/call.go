@@ -87,8 +87,10 @@ var (
 func (g *Group) Check(c *Call, command bool) error {
 	// A leader that is low on disk space reserves the remainder for admitted commands, votes and compaction. A follower still
 	// forwards commands.
-	if command && g.IsLeader() && g.Node.Disk.rejectsCommand(c) {
-		return ErrDiskFull
+	if command && g.IsLeader() {
+		if g.Node.Disk.rejectsCommand(c) || g.Applier.RejectsCommands() {
+			return ErrDiskFull
+		}
 	}
 	if g.GroupRemoved.Load() {
 		return apply.ErrGroupRemoved

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,9 @@ type stateCommits struct {
 	first         atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
 	last          atomic.Int64  // the tick of the last entry
 	requested     atomic.Bool   // a task that asks for a commit is queued
+	attempted     atomic.Int64  // the tick at which the last commit ended, or was postponed
+	isRejecting   atomic.Bool   // see rejectCommands
+	isPaused      atomic.Bool   // see pauseCommands
 	bytes         int64         // applied since the last commit
 	tail          uint64        // the log is truncated up to here next
 	minMatch      uint64        // the last replica.Apply.MinMatch
@@ -65,35 +69,53 @@ func (a *Applier) recordApplied(bytes int) error {
 	if c.first.Load() == 0 {
 		c.first.Store(now)
 	}
+	if a.group.StateLacksSpace() { // tickDiskState retries the commit
+		c.isRejecting.Store(a.hasBacklog(rejectCommands))
+		return nil
+	}
 	if a.state.Uncommitted() < commitCommands && c.bytes < commitBytes {
 		return nil
 	}
 	return a.commit()
 }
 
-// commit makes the state durable and truncates the log. While the disk is full it postpones the commit, up to
-// commitCommandsMax, because a commit that finds no space would stop the group. It then truncates the log up to the last
-// commit, which may make space.
+// commit makes the state durable and truncates the log. While the disk is full it first truncates the log up to the last commit, which
+// may make space. Only a RetryingStore then commits before commitCommandsMax, because a failed commit of any other stops the group.
 func (a *Applier) commit() error {
-	if a.group.Node.Disk.logIsFull() && a.state.Uncommitted() < commitCommandsMax {
+	if a.group.Node.Disk.logIsFull() {
 		if c := &a.stateCommits; c.tail < c.index.Load() {
 			c.tail = c.index.Load()
 			a.trimTo(c.tail)
 		}
+		if _, canRetry := a.group.DiskState.(RetryingStore); !canRetry && a.state.Uncommitted() < commitCommandsMax {
+			return nil
+		}
+	}
+	isRetry := a.group.StateLacksSpace()
+	err := a.commitState()
+	if errors.Is(err, ErrCommitPostponed) {
+		if !isRetry {
+			a.group.Logger.Warn("disk full: keeping changes of the on-disk state in memory and in the log", "error", err)
+		}
+		a.reclaimLog()
 		return nil
 	}
-	if err := a.commitState(); err != nil {
-		return err
+	if err == nil {
+		a.trim()
 	}
-	a.trim()
-	return nil
+	return err
 }
 
 func (a *Applier) commitState() error {
 	c, index := &a.stateCommits, a.state.Index()
-	if a.group.DiskState == nil || c.index.Load() == index {
+	isCurrent := c.index.Load() == index && !a.group.StateLacksSpace()
+	if a.group.DiskState == nil || isCurrent {
 		return nil
 	}
+	defer func() {
+		c.attempted.Store(a.group.Node.Peers.Ticks())
+		c.isRejecting.Store(a.hasBacklog(rejectCommands))
+	}()
 	if err := a.group.DiskState.Commit(); err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
@@ -193,6 +215,7 @@ func (a *Applier) maintainDiskState(t *Task) error {
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
 	startsSnapshot := t.snapshotForPeer && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().ConfState) == nil
+	startsSnapshot = startsSnapshot && !a.group.StateLacksSpace() // nor repeat a failed commit that often
 	if t.commit || startsSnapshot || t.snapshotWaiter != nil {
 		if err := a.commit(); err != nil {
 			return err
@@ -230,10 +253,17 @@ func (d *Driver) tickDiskState() {
 	}
 	c, now := &d.Applier.stateCommits, d.Node.Peers.Ticks()
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
-	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) {
-		if c.requested.CompareAndSwap(false, true) {
-			d.ApplyStage.Enqueue(Task{commit: true})
-		}
+	var isDue bool
+	switch first := c.first.Load(); {
+	case d.StateLacksSpace():
+		isDue = isOver(c.attempted.Load(), commitTime)
+	case c.isPaused.Load():
+		isDue = true // any task resumes the paused entries
+	case first != 0:
+		isDue = isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)
+	}
+	if isDue && c.requested.CompareAndSwap(false, true) {
+		d.ApplyStage.Enqueue(Task{commit: true})
 	}
 	s := &d.Snapshots
 	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.

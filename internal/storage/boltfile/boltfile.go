@@ -29,8 +29,8 @@ const (
 	suspectFile = "doubted"
 	// lockTimeout bounds the wait for another process that holds the file's lock, such as one that is exiting.
 	lockTimeout = 5 * time.Second
-	// pageBytes is fixed, so that a state costs the same on every machine.
-	pageBytes = 4096
+	// PageBytes is fixed, so that a state costs the same on every machine.
+	PageBytes = 4096
 )
 
 // Open opens or creates a file in dir. The caller must release it with [Close]. After [MarkSuspect], Open also verifies every page,
@@ -44,7 +44,8 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		}
 	}
 	path := filepath.Join(dir, name)
-	options := bbolt.Options{PageSize: pageBytes, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes(path), NoStatistics: true}
+	options := bbolt.Options{PageSize: PageBytes, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes(path)}
+	options.NoStatistics = name != MapsFile // package diskstate counts its free pages
 	db, err := open(path, options)
 	if errors.Is(err, syscall.ENOMEM) { // the address space may still suffice for the file alone
 		options.InitialMmapSize = 0

@@ -14,12 +14,16 @@
 //	"\x00connect"   the records of statemachine.Durable, as in package bolt
 //	"root"          the key "root"; a file without it is incomplete, and is never used
 //	"map" u64       the entries of the table with that ID; may be absent if the table is empty
+//	"journal"       one value, in chunks whose keys are their u64 offsets; see journal.go
 //
 // Every value outside the records starts with a u32, the CRC-32C of its bbolt key and the rest of the value. The rest is:
 //
-//	root:    u8 format = 1 │ uvarint sum of the records' CRCs │ uvarint count │ table × count │ bytes suffix
+//	root:    u8 format │ uvarint sum of the records' CRCs │ uvarint count │ table × count │ bytes suffix
 //	table:   bytes prefix │ bytes position │ uvarint ID │ uvarint number of entries
 //	entry:   bytes overflow │ key and element, as in a snapshot
+//	journal: for each change: uvarint table ID │ bytes sort key │ bytes key and element, which are empty for a delete
+//
+// The format is 2 while the file has a journal, and otherwise 1. Release 0.5 rejects format 2.
 //
 // Fixed-size integers are big endian, and "bytes" is a uvarint length followed by that many bytes. position is a
 // value.MapField.Position. A snapshot consists of each table's prefix, map header and entries, followed by the suffix, so it can be

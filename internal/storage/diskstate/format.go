@@ -21,6 +21,7 @@ import (
 // The package comment describes the format.
 const (
 	fileFormat     = 1
+	journalFormat  = 2
 	inlineKeyBytes = 16 << 10
 )
 
@@ -34,6 +35,8 @@ type root struct {
 	recordsSum uint32
 	tables     []tableRef
 	suffix     []byte
+	// journal is nil if the buckets contain all changes.
+	journal []byte
 }
 
 // tableRef is the placeholder for a Map in the encoded state.
@@ -88,6 +91,9 @@ func parseEntry(key, stored []byte) (overflow, encoded []byte) {
 
 func (r *root) put(tx *bbolt.Tx) error {
 	b := append(make([]byte, crc32.Size), fileFormat)
+	if r.journal != nil {
+		b[crc32.Size] = journalFormat
+	}
 	b = binary.AppendUvarint(b, uint64(r.recordsSum))
 	b = binary.AppendUvarint(b, uint64(len(r.tables)))
 	for _, t := range r.tables {
@@ -97,6 +103,9 @@ func (r *root) put(tx *bbolt.Tx) error {
 		b = binary.AppendUvarint(b, uint64(t.length))
 	}
 	b = codec.AppendString(b, string(r.suffix))
+	if err := putJournal(tx, r.journal); err != nil {
+		return err
+	}
 	bucket, err := tx.CreateBucketIfNotExists(rootKey)
 	if err != nil {
 		return err
@@ -114,15 +123,19 @@ func readCommit(tx *bbolt.Tx) (*root, []statemachine.Record, error) {
 		return nil, nil, fmt.Errorf("%w: the root is missing", statemachine.ErrCorrupt)
 	}
 	d := verified(rootKey, bucket.Get(rootKey))
-	if format := d.U8(); format != fileFormat {
-		return nil, nil, fmt.Errorf("the file has format %d, but this binary supports format %d: run the version that wrote it",
-			format, fileFormat)
+	format := d.U8()
+	if format != fileFormat && format != journalFormat {
+		return nil, nil, fmt.Errorf("the file has format %d, but this binary supports formats up to %d: run the version that wrote it",
+			format, journalFormat)
 	}
 	r := &root{recordsSum: uint32(d.Uvarint())}
 	for count := d.Uvarint(); count > 0 && !d.Failed(); count-- {
 		r.tables = append(r.tables, tableRef{prefix: d.Bytes(), position: d.String(), id: d.Uvarint(), length: int(d.Uvarint())})
 	}
 	r.suffix = d.Bytes()
+	if format == journalFormat {
+		r.journal = readJournal(tx)
+	}
 	if d.Failed() || storedSum(tx, records) != r.recordsSum {
 		return nil, nil, fmt.Errorf("%w: the records do not match the root", statemachine.ErrCorrupt)
 	}
@@ -166,11 +179,16 @@ func (r *root) write(tx *bbolt.Tx, out io.Writer, omitted map[string]*table) err
 		}
 		_, _ = w.Write(value.AppendMapHeader(nil, t.length))
 		count := 0
-		for c := seek(bucketCursor(tx, t.id), backing.Start, false); c.isValid(); c.next() {
-			if _, err := w.Write(c.entry.Encoded); err != nil {
-				return err
+		var err error
+		r.openTable(&store{tx: tx}, t).merge(backing.Start, false, func(e backing.Entry) bool {
+			if e.Encoded != nil {
+				_, err = w.Write(e.Encoded)
+				count++
 			}
-			count++
+			return err == nil
+		})
+		if err != nil {
+			return err
 		}
 		if count != t.length {
 			return fmt.Errorf("%w: table %d has %d of %d entries", statemachine.ErrCorrupt, t.id, count, t.length)

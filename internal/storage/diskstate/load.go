@@ -49,7 +49,7 @@ func (m *Machine) reset(dir string) (err error) {
 	if m.outline, err = m.inner.ResetBacked(); err != nil {
 		return err
 	}
-	s, err := openStore(dir, m.options.NoSync)
+	s, err := openStore(dir, m.host, m.options.NoSync)
 	if err != nil {
 		return err
 	}
@@ -65,10 +65,12 @@ func (m *Machine) load(s *store, r *root) error {
 	for _, f := range m.outline.Maps {
 		fields[f.Position] = f
 	}
-	s.recordsSum = r.recordsSum
+	s.recordsSum, s.hasRoot, s.hasJournal = r.recordsSum, true, r.journal != nil
+	s.lacksSpace.Store(s.hasJournal)
 	for _, ref := range r.tables {
 		s.lastID = max(s.lastID, ref.id)
-		t := &table{store: s, id: ref.id, length: ref.length}
+		var t *table
+		s.read(func() { t = r.openTable(s, ref) })
 		if f := fields[ref.position]; f != nil && fieldOf(f).CanAttach(bind(f, t)) {
 			attached[ref.position] = t
 		} else {

@@ -41,6 +41,7 @@ type typedMachine interface {
 type Machine struct {
 	inner   typedMachine
 	options Options
+	host    Host
 	// store is nil unless the machine is open. It is atomic for ReadCommit.
 	store     atomic.Pointer[store]
 	outline   *value.Outline
@@ -66,7 +67,7 @@ func New(machine statemachine.Machine, o Options) (*Machine, error) {
 		return nil, fmt.Errorf("%T has its own Freeze method", state)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Machine{inner: inner, options: o}, nil
+	return &Machine{inner: inner, options: o, host: noHost{}}, nil
 }
 
 // run calls a function that may access the Maps. If a table has failed, now or earlier, run returns that failure. Panics of the
@@ -187,7 +188,7 @@ func (m *Machine) Freeze() func(io.Writer) error {
 	}
 }
 
-// Commit implements statemachine.Durable.
+// Commit implements statemachine.Durable. Beyond that contract, it may be retried after [ErrNoSpace].
 func (m *Machine) Commit(changed []statemachine.Record) error {
 	return m.run(func(s *store) error {
 		s.scope.Flush()

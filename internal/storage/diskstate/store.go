@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/bbolt"
-	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/typed/backing"
@@ -20,11 +20,12 @@ var errNotOpen = errors.New("the on-disk state is not open")
 type store struct {
 	dir   string
 	db    *bbolt.DB
+	host  Host
 	scope backing.Scope
 
 	// mu serializes the use of tx and its cursors, because a command may read from several goroutines.
 	mu sync.Mutex
-	// tx reads the last commit. It is nil after close and after a failed commit.
+	// tx reads the last commit. It is nil after close and after a commit that cannot be retried.
 	tx *bbolt.Tx
 
 	// tables holds the table of each Map field, in the order of value.Outline.Maps. An element is nil until the field has a table.
@@ -35,15 +36,19 @@ type store struct {
 	// changedBytes estimates the memory that the uncommitted changes need.
 	changedBytes int
 	recordsSum   uint32
+	// hasRoot and hasJournal describe the file.
+	hasRoot, hasJournal bool
+	// lacksSpace is the result of Machine.LacksSpace.
+	lacksSpace atomic.Bool
 }
 
-func openStore(dir string, noSync bool) (*store, error) {
+func openStore(dir string, host Host, noSync bool) (*store, error) {
 	db, err := boltfile.Open(dir, boltfile.MapsFile, verify)
 	if err != nil {
 		return nil, err
 	}
 	db.NoSync, db.NoGrowSync = noSync, noSync
-	s := &store{dir: dir, db: db}
+	s := &store{dir: dir, db: db, host: host}
 	if s.tx, err = db.Begin(false); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -85,45 +90,6 @@ func (s *store) read(access func()) {
 	if err != nil {
 		s.scope.Abort(err)
 	}
-}
-
-// commit writes the changes of all tables, the root and the changed records in one transaction. r is nil during a restore.
-func (s *store) commit(r *root, changed []statemachine.Record) error {
-	s.endRead() // bbolt waits for all read transactions when it grows the mapping
-	return s.guard(func() error {
-		err := s.db.Update(func(tx *bbolt.Tx) error {
-			if err := s.writeTables(tx); err != nil || r == nil {
-				return err
-			}
-			s.recordsSum -= storedSum(tx, changed)
-			if err := boltfile.PutRecords(tx, changed); err != nil {
-				return err
-			}
-			s.recordsSum += storedSum(tx, changed)
-			r.recordsSum = s.recordsSum
-			return r.put(tx)
-		})
-		if err == nil {
-			s.tx, err = s.db.Begin(false)
-		}
-		return err
-	})
-}
-
-func (s *store) writeTables(tx *bbolt.Tx) error {
-	for _, id := range s.dropped {
-		if err := tx.DeleteBucket(bucketName(id)); err != nil && !errors.Is(err, bbolterrors.ErrBucketNotFound) {
-			return err
-		}
-	}
-	for _, t := range s.tables {
-		t.raw = nil
-		if err := t.writeChanges(tx); err != nil {
-			return err
-		}
-	}
-	s.dropped, s.changedBytes = nil, 0
-	return nil
 }
 
 func (s *store) endRead() {

@@ -37,8 +37,10 @@ type table struct {
 type change struct {
 	// encoded is nil for a tombstone.
 	encoded []byte
-	// isCommitted is set if the bucket contains the key.
-	isCommitted bool
+	// committedBytes is the size of the encoding in the bucket, or 0 if the bucket does not contain the key.
+	committedBytes int
+	// isJournaled is set if the stored journal contains this change.
+	isJournaled bool
 }
 
 func (t *table) Len() int { return t.length }
@@ -67,27 +69,36 @@ func (t *table) replace(key string, encoded []byte) {
 	c, isChanged := t.byKey[key]
 	wasPresent := isChanged && c.encoded != nil
 	if !isChanged {
-		t.store.read(func() { wasPresent = t.committed(key) != nil })
-		c = &change{isCommitted: wasPresent}
-		if t.byKey == nil {
-			t.byKey = map[string]*change{}
-		}
-		t.byKey[key] = c
-		t.changes.Set(key, c)
-		t.store.changedBytes += len(key) + changeOverhead
+		c = &change{}
+		t.store.read(func() { c.committedBytes = len(t.committed(key)) })
+		wasPresent = c.committedBytes > 0
+		t.remember(key, c)
 	}
 	t.store.changedBytes += len(encoded) - len(c.encoded)
-	c.encoded = encoded
+	c.encoded, c.isJournaled = encoded, false
 	if wasPresent {
 		t.length--
 	}
 	if encoded != nil {
 		t.length++
-	} else if !c.isCommitted {
-		delete(t.byKey, key)
-		t.changes.Delete(key)
-		t.store.changedBytes -= len(key) + changeOverhead
+	} else if c.committedBytes == 0 {
+		t.forget(key, c)
 	}
+}
+
+func (t *table) remember(key string, c *change) {
+	if t.byKey == nil {
+		t.byKey = map[string]*change{}
+	}
+	t.byKey[key] = c
+	t.changes.Set(key, c)
+	t.store.changedBytes += len(key) + len(c.encoded) + changeOverhead
+}
+
+func (t *table) forget(key string, c *change) {
+	delete(t.byKey, key)
+	t.changes.Delete(key)
+	t.store.changedBytes -= len(key) + len(c.encoded) + changeOverhead
 }
 
 // committed returns the encoding in the bucket, or nil. The result aliases the mapped file.
@@ -188,33 +199,4 @@ func (t *table) merge(bound string, isBackward bool, visit func(backing.Entry) b
 	for ; more && c.isValid(); c.next() {
 		more = visit(c.entry)
 	}
-}
-
-// writeChanges moves the changes into the bucket. They are written in key order, because bbolt splits nodes only when it commits, which
-// makes random inserts quadratic.
-func (t *table) writeChanges(tx *bbolt.Tx) error {
-	first, _, ok := t.changes.Min()
-	if !ok {
-		return nil
-	}
-	bucket, err := tx.CreateBucketIfNotExists(bucketName(t.id))
-	if err != nil {
-		return err
-	}
-	if last, _ := bucket.Cursor().Last(); string(last) < first {
-		bucket.FillPercent = appendFill
-	}
-	t.changes.Scan(func(sortKey string, c *change) bool {
-		key, overflow := splitKey(sortKey)
-		if c.encoded == nil {
-			err = bucket.Delete(key)
-		} else {
-			err = bucket.Put(key, encodeEntry(key, overflow, c.encoded))
-		}
-		return err == nil
-	})
-	t.byKey = nil
-	t.changes.Clear()
-	t.gaps.Clear()
-	return err
 }

@@ -26,7 +26,7 @@ var faults = []fault{
 	{"wipe a disk, and restart slowly", (*run).wipe},
 	{"add and remove a node", (*run).moveShards},
 	{"fill the memory", (*run).fillMemory},
-	{"fill a disk", (*run).fillDisk},
+	{"fill two disks in turn", (*run).fillDisks},
 	{"step the clocks", (*run).stepClocks},
 }
 

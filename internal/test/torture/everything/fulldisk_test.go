@@ -11,10 +11,17 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// fillDisk moves a memory node to a small file system, and lets another file take all free space. The cluster must keep accepting
+// fillDisks fills the disk of one node of each storage.
+func (r *run) fillDisks() {
+	r.fillDisk(inMemory)
+	r.settle()
+	r.fillDisk(onDisk)
+}
+
+// fillDisk moves a node to a small file system, and lets another file take all free space. The cluster must keep accepting
 // writes, and the node must recover without a restart when the file is deleted.
-func (r *run) fillDisk() {
-	n, disk := r.randomMemberWith(inMemory), r.t.TempDir()
+func (r *run) fillDisk(storage string) {
+	n, disk := r.randomMemberWith(storage), r.t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=512m", "connect-test", disk).CombinedOutput(); err != nil {
 		r.t.Logf("  skipped: a small file system needs root on Linux to mount it: %v: %s", err, out)
 		return

@@ -1,0 +1,79 @@
+package drive
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// While a RetryingStore lacks space, its changes stay in memory, the log after its last commit is retained, and the commit is retried
+// once per commitTime. Two limits on ReplicatedState.Uncommitted bound that memory.
+const (
+	// rejectCommands is the limit at which a leader rejects all commands, so that it can continue to serve reads.
+	rejectCommands = 2 * commitCommands
+	// pauseCommands is the limit at which a replica stops applying entries. A follower cannot reject them.
+	pauseCommands = 4 * commitCommands
+)
+
+// ErrCommitPostponed is the error of a RetryingStore whose commit did not fit on the disk.
+var ErrCommitPostponed = errors.New("commit postponed")
+
+// RetryingStore is a StateStore that remains usable after ErrCommitPostponed. Any goroutine may call its additional methods.
+type RetryingStore interface {
+	StateStore
+	// LacksSpace reports whether the last commit, even a successful one, has left changes in memory.
+	LacksSpace() bool
+	// ReusableBytes returns the free space inside the state's files.
+	ReusableBytes() int64
+}
+
+// StateLacksSpace reports whether the group's on-disk state is waiting for space.
+func (g *Group) StateLacksSpace() bool {
+	s, ok := g.DiskState.(RetryingStore)
+	return ok && s.LacksSpace()
+}
+
+// RejectsCommands reports whether too many changes are waiting for space to accept any more, even deletes.
+func (a *Applier) RejectsCommands() bool { return a.stateCommits.isRejecting.Load() }
+
+// IsPaused reports whether committed entries are waiting for the on-disk state to find space.
+func (a *Applier) IsPaused() bool { return a.stateCommits.isPaused.Load() }
+
+// hasBacklog reports whether the changes that are waiting for space have reached limit.
+func (a *Applier) hasBacklog(limit int) bool {
+	return a.group.StateLacksSpace() && a.state.Uncommitted() >= limit
+}
+
+// errPaused interrupts applyEntries. The task can be repeated, because applied entries are skipped.
+var errPaused = errors.New("apply is paused")
+
+// applyInOrder applies the entries of earlier, paused tasks, and then those of t. It retains the tasks that must wait. They are not
+// acknowledged, so Raft's MaxCommittedSizePerReady bounds them.
+func (a *Applier) applyInOrder(t *Task) error {
+	if t.apply != nil {
+		a.unapplied = append(a.unapplied, unappliedEntries{t.apply, t.enqueuedAt, len(t.apply.Members) > 0})
+		t.apply = nil
+	}
+	for len(a.unapplied) > 0 {
+		err := a.apply(a.unapplied[0])
+		isPaused := errors.Is(err, errPaused)
+		a.stateCommits.isPaused.Store(isPaused)
+		if isPaused {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		a.unapplied = slices.Delete(a.unapplied, 0, 1)
+	}
+	return nil
+}
+
+// unappliedEntries is the part of a Task that holds committed entries.
+type unappliedEntries struct {
+	*replica.Apply
+	enqueuedAt    clocks.Moment
+	hasConfChange bool
+}

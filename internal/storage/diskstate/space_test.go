@@ -1,0 +1,219 @@
+package diskstate_test
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/storage/diskstate"
+	sm "github.com/connectraft/connect/statemachine"
+)
+
+// host implements diskstate.Host. The machine calls free before each transaction.
+type host struct {
+	free   func() int64
+	await  func(error) error
+	isHeld bool
+}
+
+func (h *host) FreeBytes() int64             { return h.free() }
+func (h *host) MayJournal() bool             { return !h.isHeld }
+func (h *host) AwaitSpace(cause error) error { return h.await(cause) }
+
+func ample() int64 { return math.MaxInt64 }
+
+// hosted is a state with committed values in A.
+type hosted struct {
+	scripted[texts]
+	*host
+	dir, path string
+}
+
+func openHosted(t *testing.T, dir string, count, size int) hosted {
+	m := hosted{openScripted[texts](t, dir, diskstate.Options{}), &host{free: ample}, dir, filepath.Join(dir, boltfile.MapsFile)}
+	m.SetHost(m.host)
+	m.reopen(t)
+	check(t, m.write(func(s *texts) { fill(&s.A, count, size) }))
+	check(t, m.Commit(nil))
+	return m
+}
+
+func fill(m *sm.Map[int, string], count, size int) {
+	for key := range count {
+		m.Set(key, strings.Repeat("v", size))
+	}
+}
+
+// reopen discards uncommitted changes, and verifies all pages.
+func (m hosted) reopen(t *testing.T) {
+	t.Helper()
+	check(t, m.Close())
+	if must(os.Stat(m.path)).Size() > 4*boltfile.PageBytes { // a new file has no commit to verify
+		boltfile.MarkSuspect(m.dir)
+	}
+	_, err := m.Open(m.dir)
+	check(t, err)
+}
+
+// leave limits the further growth of the file.
+func (m hosted) leave(space int64) {
+	capacity := must(os.Stat(m.path)).Size() + space
+	m.free = func() int64 { return capacity - must(os.Stat(m.path)).Size() }
+}
+
+func deleteEveryFourth(s *texts) {
+	for key, count := 0, s.A.Len(); key < count; key += 4 {
+		s.A.Delete(key)
+	}
+}
+
+func TestScatteredDeletesFitOnAFullDisk(t *testing.T) {
+	for _, size := range []int{900, 20_000} {
+		m := openHosted(t, t.TempDir(), 4<<20/size, size)
+		m.leave(256 << 10)
+		check(t, m.write(deleteEveryFourth))
+		want := written(t, m.Snapshot)
+
+		m.isHeld = true
+		if err := m.Commit(nil); !errors.Is(err, diskstate.ErrNoSpace) || !m.LacksSpace() {
+			t.Fatalf("size %d: a commit without a journal returned %v, want ErrNoSpace", size, err)
+		}
+		m.isHeld = false
+		check(t, m.Commit(nil))
+		if m.LacksSpace() || m.UncommittedBytes() != 0 || m.free() < 64<<10 {
+			t.Errorf("size %d: %d bytes remain in memory, and %d are free", size, m.UncommittedBytes(), m.free())
+		}
+		m.reopen(t)
+		if m.LacksSpace() || !bytes.Equal(written(t, m.Snapshot), want) {
+			t.Errorf("size %d: the reopened state differs, or has a journal", size)
+		}
+	}
+}
+
+func TestFreedPagesAreReused(t *testing.T) {
+	m := openHosted(t, t.TempDir(), 1000, 900)
+	m.leave(32 << 10)
+	check(t, m.write(func(s *texts) { s.A.DeleteFunc(func(key int, _ string) bool { return key%4 > 0 }) }))
+	check(t, m.Commit(nil))
+	if got := m.ReusableBytes(); got < 400<<10 {
+		t.Errorf("%d bytes are reusable", got)
+	}
+	check(t, m.write(func(s *texts) { fill(&s.B, 250, 900) }))
+	check(t, m.Commit(nil))
+}
+
+// Space comes and goes between any two transactions, and the file must always hold an entire commit.
+func TestCommitsInStepsAreAtomic(t *testing.T) {
+	postponed, unfinished := 0, 0
+	for seed := range uint64(20) {
+		m, r := openHosted(t, t.TempDir(), 200, 900), rand.New(rand.NewPCG(seed, 0))
+		durable := written(t, m.Snapshot)
+		applied := durable
+		m.free = func() int64 {
+			if got := written(t, m.Freeze()); !bytes.Equal(got, durable) && !bytes.Equal(got, applied) {
+				t.Errorf("seed %d: the file holds part of a commit", seed)
+			}
+			return r.Int64N(3) * 40 << 10
+		}
+		for range 15 {
+			check(t, m.write(func(s *texts) {
+				for range 15 {
+					s.A.Delete(r.IntN(200))
+					s.B.Delete(r.IntN(50))
+				}
+				s.A.Set(r.IntN(200), strings.Repeat("a", r.IntN(20_000)))
+				s.B.Set(r.IntN(50), strings.Repeat("b", r.IntN(20_000)))
+				if r.IntN(10) == 0 {
+					s.B = sm.Map[int, string]{}
+				}
+			}))
+			applied = written(t, m.Snapshot)
+			if err := m.Commit([]sm.Record{{Key: []byte("at"), Value: []byte{byte(r.Uint32())}}}); errors.Is(err, diskstate.ErrNoSpace) {
+				postponed++
+			} else {
+				check(t, err)
+				if durable = applied; m.LacksSpace() {
+					unfinished++
+				}
+			}
+			if r.IntN(3) == 0 {
+				m.reopen(t)
+				applied = durable
+			}
+			if !bytes.Equal(written(t, m.Snapshot), applied) || !bytes.Equal(written(t, m.Freeze()), durable) {
+				t.Fatalf("seed %d: the state or its last commit differs", seed)
+			}
+		}
+		m.free = ample
+		check(t, m.Commit(nil))
+		if m.LacksSpace() || !bytes.Equal(written(t, m.Freeze()), applied) {
+			t.Fatalf("seed %d: the final commit is incomplete", seed)
+		}
+	}
+	if postponed == 0 || unfinished == 0 {
+		t.Errorf("%d commits were postponed and %d left a journal, want some of both", postponed, unfinished)
+	}
+}
+
+func TestDeletesNeedBoundedMemory(t *testing.T) {
+	m := openHosted(t, t.TempDir(), 600, 100_000)
+	check(t, m.write(deleteEveryFourth))
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	m.free = func() int64 {
+		before := stats.TotalAlloc
+		if runtime.ReadMemStats(&stats); stats.TotalAlloc-before > 16<<20 {
+			t.Errorf("one transaction allocated %d MiB", (stats.TotalAlloc-before)>>20)
+		}
+		return ample()
+	}
+	check(t, m.Commit(nil))
+	m.free()
+}
+
+func TestRestoreWaitsForSpace(t *testing.T) {
+	m := openHosted(t, t.TempDir(), 100, 900)
+	want := written(t, m.Snapshot)
+	m.free = func() int64 { return 0 }
+	m.await = func(error) error { return os.ErrClosed }
+	check(t, m.Restore(bytes.NewReader(want)))
+	wantError(t, m.Commit(nil), os.ErrClosed.Error())
+	m.await = func(error) error {
+		m.free = ample
+		return nil
+	}
+	check(t, m.Commit(nil))
+	if !bytes.Equal(written(t, m.Freeze()), want) {
+		t.Error("the restored state differs")
+	}
+}
+
+// The host reports ample space, as it does under a quota.
+func TestFailedWriteIsRetried(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=2m", "connect-test", dir).CombinedOutput(); err != nil {
+		t.Skipf("a small file system needs root on Linux to mount it: %v: %s", err, out)
+	}
+	t.Cleanup(func() { check(t, exec.Command("umount", "-l", dir).Run()) })
+	m := openHosted(t, dir, 1000, 900)
+	check(t, m.write(func(s *texts) { fill(&s.B, 2000, 900) }))
+	if err := m.Commit(nil); !errors.Is(err, diskstate.ErrNoSpace) {
+		t.Fatalf("got %v, want ErrNoSpace", err)
+	}
+	check(t, os.WriteFile(filepath.Join(dir, "log"), make([]byte, 512<<10), 0o600)) // the failed commit holds no space
+	check(t, m.write(func(s *texts) { s.B = sm.Map[int, string]{} }))
+	check(t, m.write(deleteEveryFourth))
+	want := written(t, m.Snapshot)
+	check(t, m.Commit(nil))
+	if m.reopen(t); !bytes.Equal(written(t, m.Snapshot), want) {
+		t.Error("the reopened state differs")
+	}
+}

@@ -1,0 +1,211 @@
+package diskstate
+
+import (
+	"errors"
+	"slices"
+
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/statemachine"
+)
+
+const (
+	// copiedBytesMax is the size of the existing pages that a commit may copy in one transaction. It exceeds what the usual
+	// commit of scattered small writes needs.
+	copiedBytesMax = 40 << 20
+	// stepBytes limits the memory of each transaction that applies a journal.
+	stepBytes = 8 << 20
+)
+
+// edit is a change together with its place.
+type edit struct {
+	*change
+	table *table
+	key   string
+}
+
+// edits returns all changes, ordered by table and key. bbolt splits nodes only when it commits, which makes random inserts quadratic.
+func (s *store) edits() (edits []edit) {
+	for _, t := range s.tables {
+		edits = slices.Grow(edits, t.changes.Len())
+		t.changes.Scan(func(key string, c *change) bool {
+			edits = append(edits, edit{c, t, key})
+			return true
+		})
+	}
+	return edits
+}
+
+func addedBytes(edits []edit) (size int) {
+	for _, e := range edits {
+		if e.encoded != nil {
+			size += len(e.key) + len(e.encoded)
+		}
+	}
+	return size
+}
+
+// commit atomically stores the changes of all tables, the root and the changed records. r is nil during a restore.
+func (s *store) commit(r *root, changed []statemachine.Record) error {
+	for {
+		err := s.guard(func() error { return s.tryCommit(r, changed) })
+		isFull := errors.Is(err, ErrNoSpace)
+		s.lacksSpace.Store(isFull || s.hasJournal)
+		if !isFull || s.hasRoot {
+			return err
+		}
+		// The first commit cannot be postponed, because the log may not reach back to an earlier state.
+		if err := s.host.AwaitSpace(err); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *store) tryCommit(r *root, changed []statemachine.Record) error {
+	if s.hasJournal {
+		if err := ignoreNoSpace(s.applyJournal()); err != nil {
+			return err
+		}
+	}
+	edits := s.edits()
+	added := addedBytes(edits)
+	if int64(added)-s.reusableBytes() > s.host.FreeBytes() {
+		return ErrNoSpace // an attempt would only cost memory
+	}
+	if mayJournal := s.hasJournal || s.host.MayJournal(); !mayJournal || !s.hasRoot {
+		return s.commitDirectly(r, changed, edits, anyGrowth)
+	}
+	if s.fitsInMemory(edits) {
+		if err := s.commitDirectly(r, changed, edits, added); !errors.Is(err, ErrNoSpace) {
+			return err
+		}
+	}
+	if err := s.commitRoot(r, changed, encodeJournal(edits), nil, anyGrowth); err != nil {
+		return err
+	}
+	for _, e := range edits {
+		e.isJournaled = true
+	}
+	err := s.applyJournal()
+	if err == nil && s.hasJournal {
+		err = s.commitDirectly(r, nil, nil, anyGrowth) // removes the journal
+	}
+	return ignoreNoSpace(err) // the commit is durable
+}
+
+func ignoreNoSpace(err error) error {
+	if errors.Is(err, ErrNoSpace) {
+		return nil
+	}
+	return err
+}
+
+// fitsInMemory reports whether one transaction may write all edits.
+func (s *store) fitsInMemory(edits []edit) bool {
+	if s.tx == nil || s.tx.Size() <= copiedBytesMax {
+		return true
+	}
+	size := 0
+	for _, e := range edits {
+		if size += e.copiedBytes(); size > copiedBytesMax {
+			return false
+		}
+	}
+	return true
+}
+
+// commitDirectly commits without a journal. edits must hold all changes.
+func (s *store) commitDirectly(r *root, changed []statemachine.Record, edits []edit, added int) error {
+	if err := s.commitRoot(r, changed, nil, edits, added); err != nil {
+		return err
+	}
+	for _, t := range s.tables {
+		*t = table{store: s, id: t.id, length: t.length}
+	}
+	s.changedBytes = 0
+	return nil
+}
+
+// commitRoot runs the transaction that makes a commit durable. The changes are either in journal or in edits.
+func (s *store) commitRoot(r *root, changed []statemachine.Record, journal []byte, edits []edit, added int) error {
+	sum := s.recordsSum
+	err := s.update(added, func(tx *bbolt.Tx) error {
+		for _, id := range s.dropped {
+			if err := deleteBucket(tx, bucketName(id)); err != nil {
+				return err
+			}
+		}
+		if err := writeEdits(tx, edits); err != nil || r == nil {
+			return err
+		}
+		sum -= storedSum(tx, changed)
+		if err := boltfile.PutRecords(tx, changed); err != nil {
+			return err
+		}
+		sum += storedSum(tx, changed)
+		r.recordsSum, r.journal = sum, journal
+		return r.put(tx)
+	})
+	if err == nil {
+		s.dropped, s.recordsSum, s.hasRoot, s.hasJournal = nil, sum, r != nil, journal != nil
+	}
+	return err
+}
+
+func deleteBucket(tx *bbolt.Tx, name []byte) error {
+	if err := tx.DeleteBucket(name); !errors.Is(err, bbolterrors.ErrBucketNotFound) {
+		return err
+	}
+	return nil
+}
+
+func writeEdits(tx *bbolt.Tx, edits []edit) (err error) {
+	var bucket *bbolt.Bucket
+	for i, e := range edits {
+		if i == 0 || e.table != edits[i-1].table {
+			if bucket, err = tx.CreateBucketIfNotExists(bucketName(e.table.id)); err != nil {
+				return err
+			}
+			if last, _ := bucket.Cursor().Last(); string(last) < e.key {
+				bucket.FillPercent = appendFill
+			}
+		}
+		if key, overflow := splitKey(e.key); e.encoded == nil {
+			err = bucket.Delete(key)
+		} else {
+			err = bucket.Put(key, encodeEntry(key, overflow, e.encoded))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leafNeighbors is the most entries that share a leaf with an entry that is larger than a page.
+const leafNeighbors = 3
+
+// copiedBytes estimates the size of the existing pages that bbolt copies for an edit.
+func (e edit) copiedBytes() (size int) {
+	if e.committedBytes == 0 {
+		return 0
+	}
+	if e.encoded != nil { // assume similar neighbors, because visiting them may need more disk reads than the write does
+		return max(boltfile.PageBytes, 2*e.committedBytes)
+	}
+	raw := e.table.cursor()
+	key, _ := splitKey(e.key)
+	for _, step := range []func() ([]byte, []byte){raw.Prev, raw.Next} {
+		raw.Seek(key)
+		for range leafNeighbors {
+			neighbor, stored := step()
+			if neighbor == nil || e.table.byKey[string(neighbor)] != nil {
+				break
+			}
+			size += max(len(neighbor)+len(stored), boltfile.PageBytes/(2*leafNeighbors))
+		}
+	}
+	return size
+}

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/storage/diskstate"
+)
+
+// mapsState is a diskState whose machine keeps its Maps on disk. Unlike other machines, it survives a commit that finds no space.
+type mapsState struct {
+	*diskState
+	node *Node
+	maps *diskstate.Machine
+	// warnedAt is when AwaitSpace last logged.
+	warnedAt time.Time
+}
+
+var _ drive.RetryingStore = (*mapsState)(nil)
+
+func (s *mapsState) Commit() error {
+	err := s.diskState.Commit()
+	if !errors.Is(err, diskstate.ErrNoSpace) {
+		return err
+	}
+	if !s.MayJournal() {
+		err = fmt.Errorf("%w; committing in smaller steps needs the data format of release %v, but %v", err, rollout.Format06,
+			s.group.Node.Formats.Check(rollout.Format06))
+	}
+	return fmt.Errorf("%w: %w", drive.ErrCommitPostponed, err)
+}
+
+func (s *mapsState) LacksSpace() bool { return s.maps.LacksSpace() }
+
+func (s *mapsState) ReusableBytes() int64 { return s.maps.ReusableBytes() }
+
+// FreeBytes implements diskstate.Host.
+func (s *mapsState) FreeBytes() int64 {
+	if disk, ok := s.node.options.spaceOf(s.node.path(stateDir)); ok {
+		return disk.Free
+	}
+	return math.MaxInt64
+}
+
+// MayJournal implements diskstate.Host. The format level is not recorded, because a journal is local and temporary.
+func (s *mapsState) MayJournal() bool { return s.group.MayUse(rollout.Format06) }
+
+// AwaitSpace implements diskstate.Host.
+func (s *mapsState) AwaitSpace(cause error) error {
+	if time.Since(s.warnedAt) > time.Minute {
+		s.warnedAt = time.Now()
+		s.group.Logger.Error("disk full: waiting for space to create the on-disk state", "error", cause)
+	}
+	select {
+	case <-time.After(time.Second):
+		if s.group.Failure() == nil {
+			return nil
+		}
+	case <-s.node.stopping:
+	}
+	return ErrClosed
+}
