@@ -3,6 +3,7 @@ package timeline
 import (
 	"bytes"
 	"fmt"
+	"time"
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
@@ -77,6 +78,15 @@ func (c *content) earliestTime() int64 {
 		at = max(at, p.Clock+1)
 	}
 	return at
+}
+
+// ahead returns how far the log's timestamps are ahead of the sending member's clock. Only the first part counts, because later
+// ones may have been read long after the file was started.
+func (c *content) ahead() time.Duration {
+	if len(c.parts) == 0 || !c.parts[0].IsLog() {
+		return 0
+	}
+	return time.Duration(max(0, c.parts[0].Clock-c.Taken.UnixNano()))
 }
 
 // eachEntry calls visit for each entry with commands in a log range.

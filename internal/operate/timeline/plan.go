@@ -53,9 +53,28 @@ func PlanFor(store backup.Store, dir string, target time.Time) (*Plan, error) {
 	}
 	s.finish(checked)
 	if spans := s.cover(); spans != nil {
+		s.ahead = max(s.ahead, newestOffset(store, files))
 		return s.plan(spans), nil
 	}
 	return nil, ErrNotCovered
+}
+
+// newestOffset returns content.ahead of the newest intact log file with a timestamp. While all clocks are ahead, they agree with the
+// log, so only files written after the correction show that the timestamps around the target were wrong.
+func newestOffset(store backup.Store, files []backup.File) time.Duration {
+	for _, f := range slices.Backward(files) {
+		if f.IsFull {
+			continue
+		}
+		c, err := readContent(store, f.Path, never)
+		if errors.Is(err, backup.ErrUnavailable) {
+			break // the plan does not need this file
+		}
+		if err == nil && len(c.parts) > 0 && c.parts[0].Clock != 0 {
+			return c.ahead()
+		}
+	}
+	return 0
 }
 
 // findBase finds the newest intact full backup from which target can be restored. It returns a scan that has read the backup, or

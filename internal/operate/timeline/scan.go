@@ -93,6 +93,7 @@ func (s *scan) read(store backup.Store, f backup.File) error {
 
 func (s *scan) add(f backup.File, c *content) error {
 	s.base, s.intact = cmp.Or(s.base, c), append(s.intact, f)
+	s.ahead = max(s.ahead, c.ahead())
 	taken := c.Taken.UnixNano()
 	for i := range c.parts {
 		p := &c.parts[i]
@@ -108,9 +109,6 @@ func (s *scan) add(f backup.File, c *content) error {
 				return err
 			}
 			s.latest = max(s.latest, p.Clock)
-			if i == 0 && p.Clock > taken { // later parts may have been read long after the file was started
-				s.ahead = max(s.ahead, time.Duration(p.Clock-taken))
-			}
 		}
 	}
 	if !f.IsFull && !c.Lagging && !c.Partial {

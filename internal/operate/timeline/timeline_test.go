@@ -370,3 +370,22 @@ func TestIdleCluster(t *testing.T) {
 	w.must(os.Remove(last)) // as in a copy that was begun earlier
 	w.keeps("[[1 1]]")
 }
+
+func TestPlanReportsClocksThatWereCorrectedLater(t *testing.T) {
+	w := newWorld(t)
+	w.whole()
+	target := w.now + 60
+	w.now += 3600
+	w.write(1)
+	w.poll()
+	w.whole()
+	if ahead := w.plan(target).Ahead; ahead != 0 {
+		t.Errorf("before the correction, the log is %v ahead, want 0", ahead)
+	}
+	w.ahead = -3600
+	w.write(1)
+	w.poll()
+	if ahead := w.plan(target).Ahead; ahead.Round(time.Minute) != time.Hour {
+		t.Errorf("after the correction, the log is %v ahead, want an hour", ahead)
+	}
+}
