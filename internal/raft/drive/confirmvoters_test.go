@@ -7,6 +7,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -212,6 +215,27 @@ func TestFounderThatLostItsVoteDoesNotVoteAgain(t *testing.T) {
 		}
 		if votesFor(t, 2, first, told) {
 			t.Errorf("a member of %d votes again in the same term", len(first))
+		}
+	}
+}
+
+func TestEmptyReplicaVotesOnlyWithAUniqueID(t *testing.T) {
+	derived, random := clusterid.Derive("test", ""), clusterid.ID{Name: "test", UUID: clusterid.NewUUID("random")}
+	for name, c := range map[string]struct {
+		cluster clusterid.ID
+		replica uint64
+		want    bool
+	}{
+		"initial member":                       {random, 1, true},
+		"initial member of a restored cluster": {derived, 1, false},
+		"later member of a restored cluster":   {derived, replicaid.New(1, 1<<20), true},
+		"large member ID":                      {random, replicaid.RandomMemberMax + 1, false},
+	} {
+		_, d := newFake(t, 1, 2, 3)
+		d.Group.ID, d.Node.Member = 2, replicaid.Member(c.replica)
+		d.Node.SetLog(openLog(t, logOptions(crashfs.NewMem(), c.replica)), c.cluster, clusterid.Record{})
+		if got := d.votesWhileEmpty(); got != c.want {
+			t.Errorf("%s: votes while empty = %t, want %t", name, got, c.want)
 		}
 	}
 }
