@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -49,6 +50,9 @@ func newItemCommand(result string, order *listing.Order, command *cobra.Command)
 	command.Args = cobra.ExactArgs(1)
 	command.Long += "\n\nExit codes: 0 success; 1 failure, or the item is not pending; 2 usage error; 3 outcome unknown."
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+		if order.Tenant != "" && order.OrderKey == "" {
+			return errors.New("--tenant needs --order-key")
+		}
 		address, err := c.findInspector(ctx)
 		if err != nil {
 			return err
@@ -60,14 +64,16 @@ func newItemCommand(result string, order *listing.Order, command *cobra.Command)
 		var response admin.Canceled
 		err = c.Call(ctx, http.MethodPost, address, "/v1/effects/"+command.Name(), request, &response)
 		switch {
-		case err == nil && order.OrderKey != "":
-			return c.done("canceled items: %d", response.Items)
-		case err == nil:
-			return c.done("%s %s", args[0], result)
-		case remote.UnknownOutcome(err):
+		case err != nil && remote.UnknownOutcome(err):
 			return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("outcome unknown: %w", err)}
+		case err != nil:
+			return cli.Failf("%w", err)
+		case order.OrderKey == "":
+			return c.done("%s %s", args[0], result)
+		case c.JSON:
+			return c.PrintJSON(response)
 		}
-		return cli.Failf("%w", err)
+		return c.done("canceled items: %d", response.Items)
 	})
 }
 

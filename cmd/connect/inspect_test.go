@@ -85,7 +85,11 @@ func TestInspectionCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(1, "effects cancel mail --order-key other", "no pending item")
-	expect(t, 0, "effects", "cancel", "mail", "--order-key", text, "--admin", c.Members[0].Admin)
+	run(2, "effects cancel mail --tenant other", "--tenant needs --order-key")
+	canceled := expect(t, 0, "effects", "cancel", "mail", "--order-key", text, "--json", "--admin", c.Members[0].Admin)
+	if decode[struct{ Canceled int }](t, canceled.stdout).Canceled != 1 {
+		t.Errorf("want one canceled item: %s", canceled.stdout)
+	}
 }
 
 func TestInspectionOfAnOlderRelease(t *testing.T) {
