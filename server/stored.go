@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -54,7 +55,7 @@ func (s Service) storedTypes() *stored.Types {
 func (s Service) describeBinary(types *stored.Types) *stored.Binary {
 	versions := typed.VersionsOf(s.internal)
 	p := &stored.Binary{Types: *types, Commands: map[string]typed.Signature{},
-		OldestVersion: versions.Oldest, NewestVersion: versions.Newest}
+		OldestVersion: versions.Oldest, NewestVersion: versions.Newest, FormatLevel: rollout.NewestFormat}
 	for name, spec := range s.commands {
 		if d := spec.Declaration; d != nil {
 			p.Commands[name] = d.Signature()
@@ -115,8 +116,12 @@ func (s *Server) checkUpgrade(ctx context.Context, types []byte) (admin.UpgradeC
 		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion
 	}
 	check, err := s.record.CheckUpgrade(ctx, s.service.describeBinary(s.types), next, data)
-	if err == nil && s.backend.ShardCount() > 0 {
+	if err != nil {
+		return check, err
+	}
+	if s.backend.ShardCount() > 0 {
 		s.checkNextKeys(next, &check)
 	}
-	return check, err
+	next.CheckFormat(s.backend.Rollout.Node.Formats().Used.Level(), &check)
+	return check, nil
 }

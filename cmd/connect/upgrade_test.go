@@ -1,6 +1,9 @@
 package main_test
 
 import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -46,4 +49,29 @@ func TestUpgradeCheck(t *testing.T) {
 	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")
 	c.Kill(c.Nodes[0])
 	says(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot check")
+}
+
+func TestUpgradeCheckComparesFormats(t *testing.T) {
+	t.Parallel()
+	lock := proctest.Build(t, "../../example/lock")
+	c := proctest.New(t, lock, 1, "")
+	c.StartAll()
+	c.Ready()
+	at := "--config=" + c.Config
+	check := func(code int, field, want string) {
+		t.Helper()
+		// The shell writes the script: a file that this process opens for writing can be busy after a concurrent fork.
+		script := filepath.Join(t.TempDir(), "program")
+		text := fmt.Sprintf("#!/bin/sh\n'%s' -types | sed 's/,\"format_level\":[0-9]*/%s/'", lock, field)
+		if out, err := exec.Command("sh", "-c", `echo "$1" >"$0" && chmod +x "$0"`, script, text).CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if r := expect(t, code, "upgrade", "check", script, at); !strings.Contains(r.stdout, want) {
+			t.Errorf("want %q in:\n%s", want, r.stdout)
+		}
+	}
+	check(0, "", "the program will start")
+	check(0, `,"format_level":99`, "a data format of Connect 0.99 is used")
+	expect(t, 0, "upgrade", "finalize", at)
+	check(1, "", "the data needs Connect 0.6")
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 )
@@ -21,11 +22,13 @@ type Binary struct {
 	// OldestVersion and NewestVersion are the range of supported service versions.
 	OldestVersion int `json:"oldest_version"`
 	NewestVersion int `json:"newest_version"`
+	// FormatLevel is the highest level that the binary can read. Releases up to 0.5 print none, and count as 0.5.
+	FormatLevel rollout.Format `json:"format_level"`
 }
 
 // ParseBinary reads the output of the flag -types.
 func ParseBinary(text []byte) (*Binary, error) {
-	p := &Binary{OldestVersion: 1, NewestVersion: 1}
+	p := &Binary{OldestVersion: 1, NewestVersion: 1, FormatLevel: rollout.Format05}
 	if err := json.Unmarshal(text, p); err != nil {
 		return nil, err
 	}
@@ -38,6 +41,17 @@ func ParseBinary(text []byte) (*Binary, error) {
 
 func (b *Binary) supports(version int) bool {
 	return b.OldestVersion <= version && version <= b.NewestVersion
+}
+
+// CheckFormat adds to check whether the binary can read data of the level used, and whether its own formats can prevent a rollback.
+func (b *Binary) CheckFormat(used rollout.Format, check *admin.UpgradeCheckResponse) {
+	if used > b.FormatLevel {
+		check.Rejections = append(check.Rejections, fmt.Sprintf("the data needs Connect %v, but the program uses an earlier release", used))
+		check.Advice = fmt.Sprintf("build the program with Connect %v or later", used)
+	}
+	if b.FormatLevel > rollout.NewestFormat {
+		check.RollbackBlockers = append(check.RollbackBlockers, fmt.Sprintf("a data format of Connect %v is used", b.FormatLevel))
+	}
 }
 
 // checkClients lists the changes that affect clients of the running binary. It returns nil if next does not describe its commands.
