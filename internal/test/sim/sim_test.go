@@ -41,12 +41,21 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// only is the kinds of faults that are asked for; nil means no wish.
-func (s settings) only() (kinds []faultKind) {
-	for k := range faultResize { // this kind and the later ones need a sharded cluster
-		if slices.Contains(strings.Split(*s.faults, ","), k.String()) {
+// only returns the faults that -sim.faults selects, or nil for a random selection.
+func (s settings) only(t *testing.T) (kinds []faultKind) {
+	if *s.faults == "" {
+		return nil
+	}
+	var allowed []faultKind
+	names := strings.Split(*s.faults, ",")
+	for k := range faultResize { // only scenarios and sharded clusters inject this kind and the later ones
+		allowed = append(allowed, k)
+		if slices.Contains(names, k.String()) {
 			kinds = append(kinds, k)
 		}
+	}
+	if len(kinds) != len(names) {
+		t.Fatalf("-sim.faults=%s: want distinct names from %q", *s.faults, allowed)
 	}
 	return kinds
 }
@@ -54,7 +63,7 @@ func (s settings) only() (kinds []faultKind) {
 // plan draws a plan as the flags wish it.
 func (s settings) plan(t *testing.T, seed uint64) plan {
 	if *s.mutant == "" {
-		p := drawPlan(seed, s.length(), s.only()...)
+		p := drawPlan(seed, s.length(), s.only(t)...)
 		if seed%13 == 0 {
 			secondCluster(&p)
 		}
