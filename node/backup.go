@@ -131,12 +131,12 @@ type LogEntry struct {
 
 // OpenLog returns a reader for the entries that follow the given entry, which must be committed. It temporarily
 // delays the compaction of those entries, so that the caller can continue with another OpenLog call.
-func (g privateGroup) OpenLog(index, term uint64) (*LogReader, error) {
+func (g *privateGroup) OpenLog(index, term uint64) (*LogReader, error) {
 	last, log := g.drive.Applier.Applied(), g.drive.RaftLog()
 	// RetainLog comes before any read, because the log may be truncated at any moment.
 	g.drive.RetainLog(index)
 	if last <= index { // this node may lag behind the node that the caller has asked before
-		return &LogReader{group: g.Group, next: index + 1, last: index, term: term}, nil
+		return &LogReader{group: g.public(), next: index + 1, last: index, term: term}, nil
 	}
 	if found, err := log.Term(index); err != nil || found != term {
 		return nil, fmt.Errorf("%w: group %d, index %d, term %d", ErrTruncated, g.id, index, term)
@@ -145,7 +145,7 @@ func (g privateGroup) OpenLog(index, term uint64) (*LogReader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d, index %d: %w", ErrTruncated, g.id, last, err)
 	}
-	return &LogReader{group: g.Group, next: index + 1, last: last, term: lastTerm}, nil
+	return &LogReader{group: g.public(), next: index + 1, last: last, term: lastTerm}, nil
 }
 
 // Last returns the index and term of the last entry that the reader will return.

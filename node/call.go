@@ -58,11 +58,11 @@ type pooledCall struct {
 // whether or not the node stores the shard, and stays valid when replicas move. For any other ID, ClientGroup is like [Node.Group].
 //
 // A dispatcher supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
-func (n privateNode) ClientGroup(id uint64) *Group {
+func (n *privateNode) ClientGroup(id uint64) *Group {
 	if n.drive.IsShard(id) {
 		return n.dispatchers[id-shard.FirstGroup]
 	}
-	return n.Group(id)
+	return n.public().Group(id)
 }
 
 // Go proposes a command asynchronously, and takes ownership of the slice. If the command cannot be admitted, the call fails
@@ -73,10 +73,10 @@ func (n privateNode) ClientGroup(id uint64) *Group {
 func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).asCall() }
 
 // GoTraced is like [Group.Go], for a command with a span, which must be nil if tracing is off.
-func (g privateGroup) GoTraced(span trace.Span, command []byte) Call {
-	c := newCall(g.Group, command)
+func (g *privateGroup) GoTraced(span trace.Span, command []byte) Call {
+	c := newCall(g.public(), command)
 	c.span = span
-	return g.submit(c).asCall()
+	return g.public().submit(c).asCall()
 }
 
 // GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
@@ -87,19 +87,19 @@ func (g privateGroup) GoTraced(span trace.Span, command []byte) Call {
 // have the same ID after a restore.
 //
 // user is the client's login, or "". If the session belongs to another user, the call fails with [ErrSessionExpired].
-func (g privateGroup) GoSession(user string, session, sequence, acked uint64, command []byte) Call {
+func (g *privateGroup) GoSession(user string, session, sequence, acked uint64, command []byte) Call {
 	return g.GoSessionTraced(nil, user, session, sequence, acked, command)
 }
 
 // GoSessionTraced combines GoSession and GoTraced.
-func (g privateGroup) GoSessionTraced(span trace.Span, user string, session, sequence, acked uint64, command []byte) Call {
-	c := newSessionCall(g.Group, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
+func (g *privateGroup) GoSessionTraced(span trace.Span, user string, session, sequence, acked uint64, command []byte) Call {
+	c := newSessionCall(g.public(), command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	c.User, c.span = idempotency.UserOf(user), span
 	if session == 0 {
 		c.Reject(ErrSessionExpired)
 		return c.asCall()
 	}
-	return g.submit(c).asCall()
+	return g.public().submit(c).asCall()
 }
 
 // submit admits a command and posts it to the event loop, or rejects it. It does not block.

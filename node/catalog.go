@@ -383,7 +383,7 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 
 // KnownGroups is like [Node.Catalog], but reads this node's possibly stale copy. It includes groups that are not
 // running on this node.
-func (n privateNode) KnownGroups() []uint64 {
+func (n *privateNode) KnownGroups() []uint64 {
 	ids := []uint64{apply.FirstGroup}
 	if c := n.reconciler.wanted.Load(); c != nil {
 		for _, g := range c.Groups() {

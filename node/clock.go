@@ -24,12 +24,12 @@ func machineClocks() func() clocks.Reading {
 func (n *Node) Now() time.Time { return time.Unix(0, n.drive.Clock.Now().Trusted()) }
 
 // Now estimates the group's replicated time. Compare replicated timestamps only with this clock.
-func (g privateGroup) Now() time.Time {
+func (g *privateGroup) Now() time.Time {
 	return time.Unix(0, g.drive.ReplicatedTime(g.node.drive.Clock.Now()))
 }
 
 // TimeOffset returns how far the group's replicated time is ahead of [Node.Now].
-func (g privateGroup) TimeOffset() time.Duration {
+func (g *privateGroup) TimeOffset() time.Duration {
 	now := g.node.drive.Clock.Now()
 	return time.Duration(max(g.drive.ReplicatedTime(now)-now.Trusted(), 0))
 }

@@ -265,7 +265,7 @@ func (n *Node) checkUnlocked() error {
 }
 
 // Storage returns the WAL and the snapshot store. The caller must only read them; the node modifies them concurrently.
-func (n privateNode) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
+func (n *privateNode) Storage() (*wal.Log, *snap.Store) { return n.public().wal(), n.snaps }
 
 // intactSnapshots verifies all snapshots of a group, and returns the log positions of the intact ones.
 func (n *Node) intactSnapshots(group uint64) (marks []wal.Mark) {

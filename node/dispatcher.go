@@ -9,9 +9,9 @@ import (
 
 // Replica returns g, unless g is a dispatcher (see ClientGroup). It then returns this node's replica of the shard, or nil if the node
 // has none that is a voter and has caught up.
-func (g privateGroup) Replica() *Group {
+func (g *privateGroup) Replica() *Group {
 	if !g.drive.IsDispatcher() {
-		return g.Group
+		return g.public()
 	}
 	if local := g.node.Group(g.id); local != nil && local.drive.IsCurrent() {
 		return local
@@ -70,4 +70,4 @@ func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {
 }
 
 // CatalogError returns an error until a node of a sharded cluster has confirmed its shard count and its key declarations.
-func (n privateNode) CatalogError() error { return n.drive.CatalogError() }
+func (n *privateNode) CatalogError() error { return n.drive.CatalogError() }

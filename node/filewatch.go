@@ -41,7 +41,7 @@ type fileWatch struct {
 }
 
 // LogDeleted returns an error if the active WAL segment is missing from the data directory.
-func (n privateNode) LogDeleted() error {
+func (n *privateNode) LogDeleted() error {
 	if file := n.files.deleted.Load(); file != nil {
 		return fmt.Errorf("node: the log was deleted or moved while this node was running: %s is missing; do not stop "+
 			"the node yet; for the recovery steps, run: connect status", *file)
@@ -104,7 +104,7 @@ func (n *Node) prepareRescue() error {
 
 // SnapshotDirError returns an error if a snapshot has failed and the snapshot directory is still not writable. The
 // node continues to serve requests, but cannot compact its log.
-func (n privateNode) SnapshotDirError() error {
+func (n *privateNode) SnapshotDirError() error {
 	if err := n.files.denied.Load(); err != nil {
 		return *err
 	}

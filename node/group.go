@@ -15,7 +15,7 @@ import (
 // A group's work is divided among three stages: the event loop steps Raft, the log writer appends entries to the WAL, and
 // the apply stage calls the state machine.
 type Group struct {
-	access[privateGroup] //lint:ignore U1000 used by private.Of
+	access[*privateGroup] //lint:ignore U1000 used by private.Of
 
 	id        uint64
 	node      *Node

@@ -73,7 +73,7 @@ func (g *Group) Membership() Membership {
 
 // HasRemovedReplica reports whether any member was ever removed from the group or has rejoined after a WAL reset.
 // [Membership.Removed] does not record rejoins.
-func (g privateGroup) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
+func (g *privateGroup) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
 
 // membership is Membership with replica IDs, which is the form that peers exchange.
 func (g *Group) membership() Membership {

@@ -17,7 +17,7 @@ import (
 
 // Node runs the Raft groups of one process. The groups share one WAL, one snapshot store and one transport.
 type Node struct {
-	access[privateNode] //lint:ignore U1000 used by private.Of
+	access[*privateNode] //lint:ignore U1000 used by private.Of
 
 	options       Options
 	log           *slog.Logger

@@ -175,7 +175,7 @@ func (p *peerCommands) lastFeaturesLocked(peer uint64) features {
 //
 // A peer whose release does not announce commands is assumed to support exactly the commands with an empty
 // signature. A peer that is down or still connecting, and has not announced yet, is assumed to support every command.
-func (n privateNode) CommandMismatches(ctx context.Context, command string) []commandMismatch {
+func (n *privateNode) CommandMismatches(ctx context.Context, command string) []commandMismatch {
 	if !n.PeerCommandsKnown() {
 		n.peerCommands.wait(ctx)
 	}
@@ -188,7 +188,7 @@ func (n privateNode) CommandMismatches(ctx context.Context, command string) []co
 // PeersWithoutCommand returns the sorted IDs of the peers that have not announced support for a command. Unlike
 // CommandMismatches, it never waits, and it includes peers that have sent no message since this node
 // started.
-func (n privateNode) PeersWithoutCommand(command string) []uint64 {
+func (n *privateNode) PeersWithoutCommand(command string) []uint64 {
 	members, p := n.registry.members(), n.peerCommands
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,7 +199,7 @@ func (n privateNode) PeersWithoutCommand(command string) []uint64 {
 }
 
 // PeerCommandsKnown reports whether CommandMismatches returns without waiting for other members.
-func (n privateNode) PeerCommandsKnown() bool {
+func (n *privateNode) PeerCommandsKnown() bool {
 	select {
 	case <-n.peerCommands.heard:
 		return true

@@ -12,16 +12,19 @@ import (
 // These types hold the methods that only Connect's own packages call, through [private.Of].
 type (
 	access[V any]  = private.Access[V]
-	privateNode    struct{ *Node }
-	privateGroup   struct{ *Group }
+	privateNode    Node
+	privateGroup   Group
 	privateCall    struct{ Call }
 	privateOptions struct{ *Options }
 )
 
-func (privateNode) Wrap(n *Node) privateNode          { return privateNode{n} }
-func (privateGroup) Wrap(g *Group) privateGroup       { return privateGroup{g} }
+func (*privateNode) Wrap(n *Node) *privateNode        { return (*privateNode)(n) }
+func (*privateGroup) Wrap(g *Group) *privateGroup     { return (*privateGroup)(g) }
 func (privateCall) Wrap(c Call) privateCall           { return privateCall{c} }
 func (privateOptions) Wrap(o *Options) privateOptions { return privateOptions{o} }
+
+func (n *privateNode) public() *Node   { return (*Node)(n) }
+func (g *privateGroup) public() *Group { return (*Group)(g) }
 
 // SetPeerRPC, SetRollout, SetShards and SetTracer set the options of package server.
 func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.peerRPC = e }

@@ -97,7 +97,7 @@ func (g *Group) CatchUp(ctx context.Context) error {
 
 // SetWatched records whether clients of this node watch the group. While they do, the leader sends this node the commit
 // index sooner.
-func (g privateGroup) SetWatched(on bool) { g.drive.Watched.Store(on) }
+func (g *privateGroup) SetWatched(on bool) { g.drive.Watched.Store(on) }
 
 func newRead(g *Group, query []byte, level ReadLevel) *pooledCall {
 	c := newCall(g, query)

@@ -13,15 +13,15 @@ import (
 )
 
 // ShardCatalog returns this node's possibly stale copy of the catalog. It is never nil.
-func (n privateNode) ShardCatalog() *apply.Catalog { return n.drive.Catalog() }
+func (n *privateNode) ShardCatalog() *apply.Catalog { return n.drive.Catalog() }
 
 // Decommission sets or clears the mark that makes the planner move all shard replicas off a member. It returns [ErrInvalidChange] if
 // too few nodes would remain. Removing the member from group 1 clears the mark.
-func (n privateNode) Decommission(ctx context.Context, member uint64, on bool) error {
+func (n *privateNode) Decommission(ctx context.Context, member uint64, on bool) error {
 	if n.options.Shards.Count == 0 {
 		return fmt.Errorf("%w: the cluster is not sharded", ErrInvalidChange)
 	}
-	first, err := n.firstGroup()
+	first, err := n.public().firstGroup()
 	if err != nil {
 		return err
 	}
@@ -34,18 +34,19 @@ func (n privateNode) Decommission(ctx context.Context, member uint64, on bool) e
 
 // ShardsReady is the readiness check of a node in a sharded cluster. It is like [Group.Ready] for group 1, but tolerates the loss of
 // that group's quorum while a shard has a leader. It also returns the shards in which this node votes; the caller must check those.
-func (n privateNode) ShardsReady() (votesIn []uint64, err error) {
-	first, err := n.firstGroup()
+func (n *privateNode) ShardsReady() (votesIn []uint64, err error) {
+	first, err := n.public().firstGroup()
 	if err != nil {
 		return nil, err
 	}
 	err = first.Ready() // first, so that a ready node's catalog has the shards
-	isPredecessor := func(id uint64) bool { return id != n.id() && replicaid.Same(id, n.id()) }
+	self := n.public().id()
+	isPredecessor := func(id uint64) bool { return id != self && replicaid.Same(id, self) }
 	shards, hasLeader := n.ShardMap(), false
 	for _, created := range n.ShardCatalog().Groups() {
 		s, isKnown := shards.Shard(created.ID)
-		isStarting := !isKnown && slices.Contains(created.InitialMembers, apply.InitialMember{ID: n.id()})
-		if isStarting || slices.Contains(s.Voters, n.id()) {
+		isStarting := !isKnown && slices.Contains(created.InitialMembers, apply.InitialMember{ID: self})
+		if isStarting || slices.Contains(s.Voters, self) {
 			votesIn = append(votesIn, created.ID)
 		}
 		// After a lost disk, the node is unready until redundancy is restored. Only a shard with a leader can replace a replica.

@@ -8,11 +8,11 @@ import (
 )
 
 // ShardMap returns this node's view of where the shards are. It is empty if the cluster is not sharded.
-func (n privateNode) ShardMap() *placement.Map { return n.drive.ShardMap() }
+func (n *privateNode) ShardMap() *placement.Map { return n.drive.ShardMap() }
 
 // ShardPlan returns the replica IDs of the voters of group 1, and the planner's latest decision, which is nil on other nodes.
-func (n privateNode) ShardPlan() (voters []uint64, decision *placement.Decision) {
-	if first, err := n.firstGroup(); err == nil {
+func (n *privateNode) ShardPlan() (voters []uint64, decision *placement.Decision) {
+	if first, err := n.public().firstGroup(); err == nil {
 		voters = idsOf(first.membership().Voters)
 	}
 	return voters, n.drive.ShardPlan()

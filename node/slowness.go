@@ -41,7 +41,7 @@ func (n *Node) Slowness() *Slowness {
 
 // AvoidsLeading reports whether a member is unfit to be leader because it is slow, was recently slow, or has a full
 // disk. The member may be this node. [Group.TransferLeadership] does not check this condition.
-func (n privateNode) AvoidsLeading(member uint64) bool {
+func (n *privateNode) AvoidsLeading(member uint64) bool {
 	if member == n.options.ID {
 		own := n.drive.Report.Load()
 		return own != nil && own.Avoids

@@ -53,11 +53,11 @@ func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
 	s := g.drive.SnapshotStats()
 	f := SnapshotFigures{SnapshotTook: s.Took.Seconds(), Standstill: s.Total.Seconds()}
 	if newest != 0 {
-		f.SnapshotAge = max(0, privateGroup{g}.Now().Sub(time.Unix(0, newest)).Seconds())
+		f.SnapshotAge = max(0, (*privateGroup)(g).Now().Sub(time.Unix(0, newest)).Seconds())
 	}
 	return f
 }
 
 // BlockedBySnapshot reports whether this node's state machine is paused to write a snapshot. While paused, it
 // applies no commands and serves no reads, so [AtLeast] and Stale(0) reads are faster on another node.
-func (g privateGroup) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }
+func (g *privateGroup) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }

@@ -43,13 +43,13 @@ func (o privateOptions) SetDiskExemptions(mayFree, isEssential func(command []by
 }
 
 // IsDiskExhausted reports whether the commands that may free space have used up their reserve.
-func (n privateNode) IsDiskExhausted() bool { return n.drive.Disk.Exhausted.Load() }
+func (n *privateNode) IsDiskExhausted() bool { return n.drive.Disk.Exhausted.Load() }
 
 // AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
 // them, and they can be deleted once the node is ready.
-func (n privateNode) AbandonedFiles() (dirs []string, bytes int64) {
+func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
-		beside, inside := n.retiredPaths(part)
+		beside, inside := n.public().retiredPaths(part)
 		for _, dir := range []string{beside, inside} {
 			if size := diskspace.DirSize(dir); size > 0 {
 				dirs, bytes = append(dirs, dir), bytes+size
@@ -60,7 +60,7 @@ func (n privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 }
 
 // StateBytes returns the size of the files of the group's on-disk state, or 0 if the state is in memory. It reads the directory.
-func (g privateGroup) StateBytes() int64 {
+func (g *privateGroup) StateBytes() int64 {
 	return diskspace.DirSize(g.node.statePath(g.id))
 }
 

@@ -99,8 +99,8 @@ var (
 // LeaderIsOverdue reports whether this node has had no leader for longer than a typical election. The node may be
 // partitioned, so a server should redirect its clients to another node. Requests on this node continue to wait for
 // a leader.
-func (g privateGroup) LeaderIsOverdue() bool {
-	return g.drive.LeaderIsOverdue() && (g.drive.IsDispatcher() || errors.Is(g.Ready(), ErrNoLeader))
+func (g *privateGroup) LeaderIsOverdue() bool {
+	return g.drive.LeaderIsOverdue() && (g.drive.IsDispatcher() || errors.Is(g.public().Ready(), ErrNoLeader))
 }
 
 // Ready is a readiness check. It returns nil if the group can serve requests on this node, and otherwise an error

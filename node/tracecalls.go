@@ -93,7 +93,7 @@ type tracingNetwork struct {
 
 func (n tracingNetwork) Send(to, group uint64, kind transport.Kind, payload []byte) error {
 	if kind == drive.KindForward {
-		if g := (privateNode{n.node}).ClientGroup(group); g != nil {
+		if g := (*privateNode)(n.node).ClientGroup(group); g != nil {
 			g.announceTraces(to)
 		}
 	}

@@ -190,7 +190,7 @@ func (s *Store) removeAll(claimed []*partial) {
 }
 
 // PartialGroups returns the groups that have a partial file, in order.
-func (s privateStore) PartialGroups() []uint64 {
+func (s *privateStore) PartialGroups() []uint64 {
 	s.partials.mu.Lock()
 	defer s.partials.mu.Unlock()
 	var groups []uint64

@@ -5,7 +5,7 @@ import "github.com/connectraft/connect/internal/system/private"
 // These types hold the methods that only Connect's own packages call, through [private.Of].
 type (
 	access[V any] = private.Access[V]
-	privateStore  struct{ *Store }
+	privateStore  Store
 )
 
-func (privateStore) Wrap(s *Store) privateStore { return privateStore{s} }
+func (*privateStore) Wrap(s *Store) *privateStore { return (*privateStore)(s) }

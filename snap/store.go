@@ -23,7 +23,7 @@ type Options struct {
 //
 // All methods may be called concurrently. Each Writer, Reader and File is used by one goroutine at a time.
 type Store struct {
-	access[privateStore] //lint:ignore U1000 used by private.Of
+	access[*privateStore] //lint:ignore U1000 used by private.Of
 
 	dir    string
 	logger *slog.Logger

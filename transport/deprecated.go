@@ -11,12 +11,12 @@ func (t *Transport) SetSearch(id uint64, address string) { private.Of(t).SetAddr
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
-	return privateTransport{}.EncodeMessages(messages)
+	return (*privateTransport)(nil).EncodeMessages(messages)
 }
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
-	return privateTransport{}.DecodeMessages(payload, limit)
+	return (*privateTransport)(nil).DecodeMessages(payload, limit)
 }
 
 // Deprecated: This is internal to Connect, and has no replacement.

@@ -6,7 +6,7 @@ import (
 
 // EncodeMessages encodes raft messages in the transport's wire format, for tools and simulations. It returns an error
 // for a message that cannot be sent to a peer. It does not modify the messages.
-func (privateTransport) EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
+func (*privateTransport) EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
 	for _, m := range messages {
 		if err := checkMessage(m); err != nil {
 			return nil, err
@@ -38,6 +38,6 @@ func payloadBytes(messages []*raftpb.Message) int {
 
 // DecodeMessages is the inverse of [EncodeMessages]. It takes ownership of payload. limit is the maximum number of
 // bytes to allocate for the decoded messages, excluding their data.
-func (privateTransport) DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
+func (*privateTransport) DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	return decodeMessages(payload, limit)
 }

@@ -19,7 +19,7 @@ const learnedMax = 1024
 
 // Transport manages all peer connections of a node. Its methods are safe for concurrent use.
 type Transport struct {
-	access[privateTransport] //lint:ignore U1000 used by private.Of
+	access[*privateTransport] //lint:ignore U1000 used by private.Of
 
 	options    Options // NodeID is the member's number; its replica ID is in self
 	logger     *slog.Logger
@@ -114,7 +114,7 @@ func (t *Transport) SetPeer(id uint64, address string) {
 //
 //   - The peer advertises the fallback address.
 //   - A different member responds at the configured address, and the peer has not advertised a new address.
-func (t privateTransport) SetFallback(id uint64, address string) {
+func (t *privateTransport) SetFallback(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -125,7 +125,7 @@ func (t privateTransport) SetFallback(id uint64, address string) {
 // SetAddressHint sets an alternative address for a peer that may have moved; "" clears it. While a hint is set, each
 // failed dial of the configured address is followed by a dial of the address that the peer last advertised, or of the
 // hint if the peer has not advertised any. Unknown peers are ignored.
-func (t privateTransport) SetAddressHint(id uint64, address string) {
+func (t *privateTransport) SetAddressHint(id uint64, address string) {
 	if p := (*t.peers.Load())[id]; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -134,7 +134,7 @@ func (t privateTransport) SetAddressHint(id uint64, address string) {
 }
 
 // PeerAddress returns the address at which a peer is dialed, or "" for an unknown peer.
-func (t privateTransport) PeerAddress(id uint64) string {
+func (t *privateTransport) PeerAddress(id uint64) string {
 	if p := (*t.peers.Load())[id]; p != nil {
 		return p.address()
 	}

@@ -25,7 +25,7 @@ type cache struct {
 }
 
 // CacheBytes returns the size of the entries that the log keeps in memory.
-func (l privateLog) CacheBytes() int64 { return l.cache.published.Load() }
+func (l *privateLog) CacheBytes() int64 { return l.cache.published.Load() }
 
 // cacheRecord stands for one append of a group, which ended at index last. It is dead once those entries have
 // left the cache.

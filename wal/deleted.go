@@ -27,15 +27,15 @@ type Deletion struct {
 // Deleted normally compares only file names, because some file systems have no stable inode numbers. After it has found
 // a segment missing, it also compares inodes. A copy that was moved back from another file system is therefore still
 // reported: the log continues to write to the deleted original.
-func (l privateLog) Deleted() (d Deletion, err error) {
-	before := l.chain()
+func (l *privateLog) Deleted() (d Deletion, err error) {
+	before := l.public().chain()
 	names, err := l.o.FS.List(l.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d, fmt.Errorf("wal: list %s: %w", l.o.Dir, err)
 	}
 	// A segment gets its name before it joins the chain, and loses it after it has left. So the listing must have those
 	// that were in the chain both before and after it.
-	after := l.chain()
+	after := l.public().chain()
 	for _, s := range slices.Backward(before) {
 		name := segmentName(s.id)
 		path := filepath.Join(l.o.Dir, name)
@@ -45,7 +45,7 @@ func (l privateLog) Deleted() (d Deletion, err error) {
 		}
 		l.hadDeletion.Store(true)
 		d = Deletion{File: path, Active: s == before[len(before)-1]}
-		for _, g := range l.sortedGroups() {
+		for _, g := range l.public().sortedGroups() {
 			if !d.Active && g.hasEntryUpTo(s.id) {
 				d.Groups = append(d.Groups, g.id)
 			}

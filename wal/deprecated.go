@@ -33,7 +33,7 @@ type BadPlace = CorruptRegion
 type FloorReport = SuperblockReport
 
 // Deprecated: This is internal to Connect, and has no replacement.
-func Lookalikes(fs vfs.FS, dir string) string { return privateLog{}.DescribeStrayFiles(fs, dir) }
+func Lookalikes(fs vfs.FS, dir string) string { return (*privateLog)(nil).DescribeStrayFiles(fs, dir) }
 
 // Deprecated: Use [Log.Repair].
 //
@@ -71,7 +71,7 @@ func (g *Group) CoveredCorruption() *CorruptionError { return private.Of(g).Cove
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func DescribeStrayFiles(fs vfs.FS, dir string) string {
-	return privateLog{}.DescribeStrayFiles(fs, dir)
+	return (*privateLog)(nil).DescribeStrayFiles(fs, dir)
 }
 
 // Deprecated: This is internal to Connect, and has no replacement.

@@ -14,7 +14,7 @@ import (
 // If corruption left a gap in the log, LastIndex is the last entry before the gap. The entries after the gap become
 // visible once [Log.Repair] has filled it.
 type Group struct {
-	access[privateGroup] //lint:ignore U1000 used by private.Of
+	access[*privateGroup] //lint:ignore U1000 used by private.Of
 
 	id  uint64
 	log *Log
@@ -123,7 +123,7 @@ func (g *Group) Corruption() *CorruptionError {
 
 // CoveredCorruption returns corruption that Open found in entries that a snapshot covers, or nil. No data is lost and
 // the next Open will not report it, but the disk has proved unreliable.
-func (g privateGroup) CoveredCorruption() *CorruptionError { return g.covered }
+func (g *privateGroup) CoveredCorruption() *CorruptionError { return g.covered }
 
 // termAt returns the term at the mark or at an index that the group has. Only the appender and recovery call
 // it.

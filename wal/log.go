@@ -18,7 +18,7 @@ import (
 // Writes and fsyncs run in the calling goroutine. A background worker preallocates segments, writes superblocks and
 // removes files. Short-lived goroutines prefetch entries.
 type Log struct {
-	access[privateLog] //lint:ignore U1000 used by private.Of
+	access[*privateLog] //lint:ignore U1000 used by private.Of
 
 	o        Options
 	identity Identity

@@ -14,7 +14,7 @@ const lookalikesNamed = 4
 // DescribeStrayFiles returns a message for the operator about files in dir that look like renamed segments, such as
 // 0000000000000001.wal.1.gz. They may hold the entries that a corrupt log lacks. It returns "" if there are none, or
 // the directory cannot be listed. If fs is nil, the OS file system is used.
-func (privateLog) DescribeStrayFiles(fs vfs.FS, dir string) string {
+func (*privateLog) DescribeStrayFiles(fs vfs.FS, dir string) string {
 	names, _ := orOS(fs).List(dir)
 	names = slices.DeleteFunc(names, func(name string) bool {
 		id, added, found := strings.Cut(name, segmentSuffix)

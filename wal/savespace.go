@@ -4,7 +4,7 @@ import "errors"
 
 // SaveSpace(true) limits the log to one preallocated spare segment; other spares are removed in the background.
 // SaveSpace(false) removes the limit.
-func (l privateLog) SaveSpace(on bool) {
+func (l *privateLog) SaveSpace(on bool) {
 	w := l.worker
 	w.mu.Lock()
 	changed := w.mu.saveSpace != on
