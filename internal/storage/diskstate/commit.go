@@ -16,13 +16,13 @@ import (
 type Commit struct {
 	Records []statemachine.Record
 
-	root *root
-	tx   *bbolt.Tx
+	// write hides the store's types, whose B-trees would otherwise be compiled again in every package that imports server.
+	write func(io.Writer) error
 }
 
 // Snapshot writes the state in the format of statemachine.Machine.Snapshot.
 func (c *Commit) Snapshot(w io.Writer) error {
-	return boltfile.Guard(func() error { return c.root.write(c.tx, w, nil) })
+	return boltfile.Guard(func() error { return c.write(w) })
 }
 
 // Exists reports whether dir contains a file of this package, which may be incomplete.
@@ -55,5 +55,5 @@ func withCommit(tx *bbolt.Tx, read func(*Commit) error) error {
 	if r == nil {
 		return err
 	}
-	return read(&Commit{Records: records, root: r, tx: tx})
+	return read(&Commit{Records: records, write: func(w io.Writer) error { return r.write(tx, w, nil) }})
 }

@@ -65,7 +65,7 @@ type queue struct {
 
 	tasks   map[int64]*task
 	last    map[orderID]*task
-	delayed *btree.BTreeG[*task] // by due time
+	delayed sortedSet[*task] // by due time
 	// readyLen counts the ready tasks by class. A tenant's lists may also hold tasks of the previous term.
 	readyLen [classCount]int
 	// granted holds the attempts that the worker has not taken yet.
@@ -244,4 +244,12 @@ func (q *queue) unlinkLocked(t *task) {
 	if t.tenant.tasks == 0 {
 		delete(q.tenants, t.tenant.id)
 	}
+}
+
+// sortedSet is a btree.BTreeG. With a field of that type, every package that imports server would compile all its methods again.
+type sortedSet[T any] interface {
+	Set(T) (T, bool)
+	Delete(T) (T, bool)
+	Min() (T, bool)
+	Len() int
 }

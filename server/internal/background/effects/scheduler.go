@@ -32,7 +32,7 @@ type scheduler struct {
 	limit, tenantLimit slotCount
 	tenants            map[tenantID]*tenant
 	// eligible holds the tenants that have a ready task of the class and are below their limit, in the order of service.
-	eligible [classCount]*btree.BTreeG[*tenant]
+	eligible [classCount]sortedSet[*tenant]
 	lastTurn uint64
 	// stalled counts the stalled calls by destination shard; see BeginShardCall.
 	stalled map[uint64]int
