@@ -59,8 +59,8 @@ func (t *Timers[K]) ascend(from deadline, yield func(key string, d deadline) boo
 		return
 	}
 	keyType, _ := value.Of(reflect.TypeFor[K]()) // NewMachine has checked the type
-	t.queue.Ascend(queuedTimer[K]{deadline: from}, func(timer queuedTimer[K]) bool {
-		return yield(keyType.KeyText(reflect.ValueOf(&timer.key).Elem()), timer.deadline)
+	t.queue.ascend(from, func(key packedKey, d deadline) bool {
+		return yield(keyType.KeyText(reflect.ValueOf(keyIn[K](&key)).Elem()), d)
 	})
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Replicas compare their states only if the types have the same value.Form, which includes unexported fields. These types give a Map
-// the form that it has in earlier releases, so that the comparison continues during a rolling upgrade. They must not change, and are
+// Replicas compare their states only if the types have the same value.Form, which includes unexported fields. These types give Map and
+// Timers their forms of earlier releases, so that the comparison continues during a rolling upgrade. They must not change, and are
 // never allocated. They also make a Map comparable exactly if its elements are.
 type (
 	mapForm[K cmp.Ordered, V any] struct {
@@ -20,17 +20,17 @@ type (
 	}
 	treeForm[K, V any] struct {
 		_    uint64
-		_    *nodeForm[K, V]
+		_    *nodeForm[pairForm[K, V]]
 		_    int
 		_    pairForm[K, V]
 		_, _ int
 		_, _ bool
 	}
-	nodeForm[K, V any] struct {
+	nodeForm[T any] struct {
 		_ uint64
 		_ int
-		_ []pairForm[K, V]
-		_ *[]*nodeForm[K, V]
+		_ []T
+		_ *[]*nodeForm[T]
 	}
 	pairForm[K, V any] struct {
 		_ struct{ _ V }
@@ -65,4 +65,25 @@ type (
 		_ K
 	}
 	placeForm int8
+
+	timersForm[K cmp.Ordered] struct {
+		_ Map[K, deadline]
+		_ *queueForm[queuedForm[K]]
+		_ map[K]bool
+		_ *schedule
+	}
+	queueForm[T any] struct {
+		_       uint64
+		_       *sync.RWMutex
+		_       *nodeForm[T]
+		_       int
+		_, _, _ bool
+		_       func(a, b T) bool
+		_       T
+		_, _    int
+	}
+	queuedForm[K any] struct {
+		_ deadline
+		_ K
+	}
 )

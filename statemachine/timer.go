@@ -75,18 +75,21 @@ type boundTimers[S any, K cmp.Ordered] struct {
 
 func (b *boundTimers[S, K]) attach(s *schedule) { b.schedule = s }
 
-func (b *boundTimers[S, K]) due(now int64) (timers []dueTimer) {
-	if first, ok := b.first(); !ok || first.UnixNano > now {
+func (b *boundTimers[S, K]) due(now int64) []dueTimer {
+	first, ok := b.first()
+	if !ok || first.UnixNano > now {
 		return nil
 	}
 	b.firing = map[K]bool{}
+	var timers []dueTimer // escapes, so it is declared after the early return
 	name := []byte(b.declaration.Name)
-	b.queue.Scan(func(timer queuedTimer[K]) bool {
-		if timer.UnixNano > now {
+	b.queue.ascend(first, func(packed packedKey, d deadline) bool {
+		if d.UnixNano > now {
 			return false
 		}
-		b.firing[timer.key] = true
-		timers = append(timers, dueTimer{timer.deadline, name, func(meta Meta) { b.fireIfUnchanged(meta, timer.key) }})
+		key := *keyIn[K](&packed)
+		b.firing[key] = true
+		timers = append(timers, dueTimer{d, name, func(meta Meta) { b.fireIfUnchanged(meta, key) }})
 		return len(timers) < timersPerEntry
 	})
 	return timers

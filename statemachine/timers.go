@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"math"
 	"reflect"
 	"time"
-
-	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/typed/tree"
 )
@@ -20,10 +17,11 @@ import (
 // Timers are part of the replicated state, and count toward its memory limit. Snapshots and watched reads treat them
 // like a [Map]. Do not copy a Timers; pass a pointer.
 type Timers[K cmp.Ordered] struct {
+	_ [0]timersForm[K] `digest:"form"`
 	// byKey is the only field that snapshots store.
 	byKey Map[K, deadline]
 	// queue has the same entries as byKey, in firing order. It is nil until the first timer is set.
-	queue *btree.BTreeG[queuedTimer[K]]
+	queue timerQueue
 	// firing holds the keys that were due at the start of the current log entry, and were not set or deleted since.
 	firing map[K]bool
 	// schedule gives access to the other Timers of the state. It is nil outside a state machine.
@@ -48,11 +46,6 @@ func (d deadline) time() time.Time { return time.Unix(0, d.UnixNano).UTC() }
 
 // clampedUnixNano is like t.UnixNano, but saturates instead of overflowing.
 func clampedUnixNano(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
-
-type queuedTimer[K cmp.Ordered] struct {
-	deadline
-	key K
-}
 
 // Set schedules the timer for key at a replicated time (see [Meta]), replacing any pending timer for that key. A time in
 // the past fires with the next log entry. Times are clamped to the range of [time.Time.UnixNano], the years 1677 to 2262.
@@ -108,32 +101,25 @@ func (t *Timers[K]) put(key K, d deadline) {
 
 func (t *Timers[K]) enqueue(key K, d deadline) {
 	if t.queue == nil {
-		less := func(a, b queuedTimer[K]) bool { return a.compare(b.deadline) < 0 }
-		t.queue = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+		t.queue = newTimerQueue(reflect.TypeFor[K]())
 	}
-	t.queue.Set(queuedTimer[K]{d, key})
+	t.queue.add(packKey(key), d)
 }
 
 // dequeue prevents the pending timer for key from firing. The caller must update byKey.
 func (t *Timers[K]) dequeue(key K) {
 	if d, ok := t.byKey.Get(key); ok {
-		t.queue.Delete(queuedTimer[K]{d, key})
+		t.queue.remove(d)
 		delete(t.firing, key)
 	}
 }
 
 // nextOrder returns an Order above that of all pending timers with the given time.
-func (t *Timers[K]) nextOrder(unixNano int64) (order uint64) {
+func (t *Timers[K]) nextOrder(unixNano int64) uint64 {
 	if t.queue == nil {
 		return 0
 	}
-	t.queue.Descend(queuedTimer[K]{deadline: deadline{unixNano, math.MaxUint64}}, func(last queuedTimer[K]) bool {
-		if last.UnixNano == unixNano {
-			order = last.Order + 1
-		}
-		return false
-	})
-	return order
+	return t.queue.nextOrder(unixNano)
 }
 
 // count is like Len, but can be called between commands, without the lock of the freezer.
@@ -151,8 +137,7 @@ func (t *Timers[K]) first() (deadline, bool) {
 	if t.queue == nil {
 		return deadline{}, false
 	}
-	timer, ok := t.queue.Min()
-	return timer.deadline, ok
+	return t.queue.first()
 }
 
 // storedTimers encodes a Timers as a map from keys to deadlines, and rebuilds the queue during decoding.
