@@ -8,9 +8,9 @@ import (
 )
 
 // Generic code is compiled again after each edit of a service, in every package that uses the service. If this test fails, move code
-// out of the methods of generic types.
+// out of the methods of generic types. A main package also compiles every generic type that it can reach from server.Server through
+// fields and method signatures, even unexported ones. Hide a large one behind an interface.
 func TestSmallServiceCompilesFewFunctions(t *testing.T) {
-	const functionsMax = 1100
 	run := func(args ...string) string {
 		command := exec.CommandContext(t.Context(), "go", args...)
 		command.Stderr = os.Stderr
@@ -20,8 +20,22 @@ func TestSmallServiceCompilesFewFunctions(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	archive := run("list", "-export", "-f", "{{.Export}}", "../example/bank/bank")
-	if count := strings.Count(run("tool", "nm", archive), " T "); count == 0 || count > functionsMax {
-		t.Errorf("the bank service compiles %d functions, want 1 to %d; list them with go tool nm %s", count, functionsMax, archive)
+	// Each service has Maps and an Outbox.
+	for _, example := range []struct {
+		path         string
+		functionsMax int
+	}{
+		{"bank/bank", 1100},
+		{"bank", 2000},
+		{"orders/orders", 1000}, // with Timers
+		{"orders", 1825},
+		{"webhooks/webhooks", 1425}, // with Feeds
+		{"webhooks", 2225},
+	} {
+		archive := run("list", "-export", "-f", "{{.Export}}", "../example/"+example.path)
+		if count := strings.Count(run("tool", "nm", archive), " T "); count == 0 || count > example.functionsMax {
+			t.Errorf("example/%s compiles %d functions, want 1 to %d; list them with go tool nm %s",
+				example.path, count, example.functionsMax, archive)
+		}
 	}
 }
