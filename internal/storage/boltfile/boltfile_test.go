@@ -19,7 +19,7 @@ import (
 func TestPageThatCannotBeReadIsFound(t *testing.T) {
 	dir := t.TempDir()
 	path, whole := filepath.Join(dir, BucketsFile), filepath.Join(dir, "whole")
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: pageBytes})
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: PageBytes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestPageThatCannotBeReadIsFound(t *testing.T) {
 		err = os.WriteFile(filepath.Join(dir, suspectFile), nil, 0o600)
 	}
 	if err == nil {
-		err = os.Truncate(path, 2*pageBytes)
+		err = os.Truncate(path, 2*PageBytes)
 	}
 	if err != nil {
 		t.Fatal(err)
