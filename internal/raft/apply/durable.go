@@ -77,7 +77,8 @@ func (s *State) Open(dir string) (found bool, err error) {
 	return true, nil
 }
 
-// Commit makes the state durable, as of the last entry applied. After an error the state is undefined.
+// Commit makes the state durable, as of the last entry applied. After an error the state is undefined, unless the machine
+// allows a retry, as that of package diskstate does. The next call then includes the records of the failed one.
 func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)

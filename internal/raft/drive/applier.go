@@ -239,7 +239,7 @@ func (a *Applier) perform(t *Task) error {
 
 // apply applies committed entries and acknowledges them to the event loop, which continues in Driver.handleAcks.
 func (a *Applier) apply(task unappliedEntries) error {
-	g := a.group
+	g, before := a.group, a.Applied()
 	if err := a.applyEntries(task.Apply); err != nil {
 		return err
 	}
@@ -248,7 +248,10 @@ func (a *Applier) apply(task unappliedEntries) error {
 		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
 	}
 	now := g.Node.Clock.Now()
-	g.replicatedClock.Observe(a.state.Position().Clock, task.enqueuedAt) // so that queueing delay does not set the replicated clock back
+	// If a snapshot has superseded paused entries, the state is newer than enqueuedAt, and the clock would jump by the length of the pause.
+	if a.Applied() > before {
+		g.replicatedClock.Observe(a.state.Position().Clock, task.enqueuedAt) // so that queueing delay does not set the clock back
+	}
 	if task.hasConfChange {
 		// Wake the event loop, because the next membership change may be waiting for this one.
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
@@ -276,7 +279,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			task.Members = completeChanges(task.Members, index)
 			continue
 		}
-		if a.hasBacklog(pauseCommands) && len(e.GetData()) > 0 { // reads need the empty entry of a new leader
+		if a.backlog() >= pauseCommands && len(e.GetData()) > 0 { // reads need the empty entry of a new leader
 			return errPaused
 		}
 		if err := a.applyEntry(e, state, batch); err != nil {

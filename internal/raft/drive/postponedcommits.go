@@ -11,7 +11,7 @@ import (
 // While a RetryingStore lacks space, its changes stay in memory, the log after its last commit is retained, and the commit is retried
 // once per commitTime. Two limits on ReplicatedState.Uncommitted bound that memory.
 const (
-	// rejectCommands is the limit at which a leader rejects all commands, so that it can continue to serve reads.
+	// rejectCommands is the limit at which a leader rejects all state machine commands, so that it can continue to serve reads.
 	rejectCommands = 2 * commitCommands
 	// pauseCommands is the limit at which a replica stops applying entries. A follower cannot reject them.
 	pauseCommands = 4 * commitCommands
@@ -36,14 +36,26 @@ func (g *Group) StateLacksSpace() bool {
 }
 
 // RejectsCommands reports whether too many changes are waiting for space to accept any more, even deletes.
-func (a *Applier) RejectsCommands() bool { return a.stateCommits.isRejecting.Load() }
+func (a *Applier) RejectsCommands() bool { return a.stateCommits.backlog.Load() >= rejectCommands }
+
+// rejectsCommand reports whether a leader rejects c because of the backlog. It accepts system commands as long as it can apply them,
+// because they may end the shortage: removing a group frees space, and finalizing an upgrade allows commits in steps.
+func (a *Applier) rejectsCommand(c *Call) bool {
+	if c.System {
+		return a.stateCommits.backlog.Load() >= pauseCommands
+	}
+	return a.RejectsCommands()
+}
 
 // IsPaused reports whether committed entries are waiting for the on-disk state to find space.
 func (a *Applier) IsPaused() bool { return a.stateCommits.isPaused.Load() }
 
-// hasBacklog reports whether the changes that are waiting for space have reached limit.
-func (a *Applier) hasBacklog(limit int) bool {
-	return a.group.StateLacksSpace() && a.state.Uncommitted() >= limit
+// backlog returns the size of the changes that are waiting for space, in the unit of ReplicatedState.Uncommitted.
+func (a *Applier) backlog() int64 {
+	if !a.group.StateLacksSpace() {
+		return 0
+	}
+	return int64(a.state.Uncommitted())
 }
 
 // errPaused interrupts applyEntries. The task can be repeated, because applied entries are skipped.

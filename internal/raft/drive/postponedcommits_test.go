@@ -1,10 +1,15 @@
 package drive
 
 import (
+	"errors"
 	"testing"
+	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
@@ -34,21 +39,28 @@ func (s *fullStage) ApplyEntry(e *pb.Entry, _ *pb.ConfState, _ func(int, []byte,
 	return nil
 }
 
-func TestPostponedCommitBoundsMemoryAndRetainsTheLog(t *testing.T) {
+func newFullStage(t *testing.T, isFull bool) (*Driver, *fullStage) {
 	d, counted := newCounted(t, []uint64{1}, 30)
-	a, s := d.Applier, &fullStage{countedStage: counted}
-	a.state, d.DiskState, d.Node.SnapshotEntries = s, s, 1
-	applyRange := func(first, last uint64) {
-		task := &replica.Apply{}
-		for index := first; index <= last; index++ {
-			task.Entries = append(task.Entries, &pb.Entry{Index: new(index), Data: []byte{1}})
-		}
-		a.Do(Task{apply: task})
+	s := &fullStage{countedStage: counted, isFull: isFull}
+	d.Applier.state, d.DiskState, d.Node.SnapshotEntries = s, s, 1
+	return d, s
+}
+
+func applyRange(d *Driver, first, last uint64) {
+	task := &replica.Apply{}
+	for index := first; index <= last; index++ {
+		task.Entries = append(task.Entries, &pb.Entry{Index: new(index), Data: []byte{1}})
 	}
-	applyRange(2, 10)
+	d.Applier.Do(Task{apply: task})
+}
+
+func TestPostponedCommitBoundsMemoryAndRetainsTheLog(t *testing.T) {
+	d, s := newFullStage(t, false)
+	a := d.Applier
+	applyRange(d, 2, 10)
 	s.isFull, s.attempts = true, 0
-	applyRange(11, 20)
-	applyRange(21, 30)
+	applyRange(d, 11, 20)
+	applyRange(d, 21, 30)
 	if why := d.Failure(); why != nil {
 		t.Fatalf("the group has stopped: %s", *why)
 	}
@@ -73,5 +85,57 @@ func TestPostponedCommitBoundsMemoryAndRetainsTheLog(t *testing.T) {
 	}
 	if a.IsPaused() || a.RejectsCommands() || a.PersistedIndex() != 30 {
 		t.Errorf("with space: paused %v, rejecting %v, last commit %d", a.IsPaused(), a.RejectsCommands(), a.PersistedIndex())
+	}
+}
+
+func TestSupersededEntriesDoNotAdvanceTheClock(t *testing.T) {
+	d, s := newFullStage(t, true)
+	applyRange(d, 2, 10) // at the monotonic time 0
+
+	// An hour later, a snapshot is restored, as in loadSnapshot.
+	now, clock := clocks.Moment{Reading: clocks.Reading{Mono: int64(time.Hour)}}, int64(100*time.Hour)
+	s.Init(apply.Position{Index: 20, Term: 1, Clock: clock, Members: d.Applier.Membership().ConfState}, nil)
+	s.index = 20
+	d.replicatedClock.Observe(clock, now)
+	d.Applier.publish()
+
+	d.Applier.Do(Task{})
+	if ahead := time.Duration(d.ReplicatedTime(now) - clock); ahead != 0 || d.Applier.IsPaused() {
+		t.Errorf("the replicated time is %v ahead; paused: %v", ahead, d.Applier.IsPaused())
+	}
+}
+
+// A commit can take longer than a group needs to quiesce.
+func TestPostponedCommitWakesTheGroup(t *testing.T) {
+	d, s := newFullStage(t, true)
+	s.index++
+	d.Applier.Do(Task{commit: true})
+	in := d.Events.Close()
+	if degree, _ := in.activity(2); degree == activityNone {
+		t.Error("a quiesced group would not retry the commit")
+	}
+}
+
+func TestBacklogAdmitsSystemCommandsThatCanBeApplied(t *testing.T) {
+	d, _ := newFullStage(t, true)
+	d.Role.Store(uint64(raft.StateLeader))
+	rejects := func(isSystem bool) bool {
+		return errors.Is(d.Check(&Call{Group: d.Group, System: isSystem}, true), ErrDiskFull)
+	}
+	applyRange(d, 2, 3)
+	if !rejects(false) || rejects(true) {
+		t.Errorf("at rejectCommands: command rejected: %v, system command rejected: %v", rejects(false), rejects(true))
+	}
+	applyRange(d, 4, 5)
+	if !rejects(true) {
+		t.Error("at pauseCommands: a system command is accepted, and would block reads")
+	}
+}
+
+func TestPausedReplicaDeclinesLeadership(t *testing.T) {
+	d, _ := newFullStage(t, true)
+	applyRange(d, 2, 10)
+	if !d.declinesTransfer(&pb.Message{Type: pb.MsgTimeoutNow.Enum()}) {
+		t.Error("a replica that cannot serve reads accepts the leadership")
 	}
 }

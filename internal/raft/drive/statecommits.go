@@ -31,7 +31,7 @@ type stateCommits struct {
 	last          atomic.Int64  // the tick of the last entry
 	requested     atomic.Bool   // a task that asks for a commit is queued
 	attempted     atomic.Int64  // the tick at which the last commit ended, or was postponed
-	isRejecting   atomic.Bool   // see rejectCommands
+	backlog       atomic.Int64  // the last result of Applier.backlog
 	isPaused      atomic.Bool   // see pauseCommands
 	bytes         int64         // applied since the last commit
 	tail          uint64        // the log is truncated up to here next
@@ -70,7 +70,7 @@ func (a *Applier) recordApplied(bytes int) error {
 		c.first.Store(now)
 	}
 	if a.group.StateLacksSpace() { // tickDiskState retries the commit
-		c.isRejecting.Store(a.hasBacklog(rejectCommands))
+		c.backlog.Store(a.backlog())
 		return nil
 	}
 	if a.state.Uncommitted() < commitCommands && c.bytes < commitBytes {
@@ -93,6 +93,9 @@ func (a *Applier) commit() error {
 	}
 	isRetry := a.group.StateLacksSpace()
 	err := a.commitState()
+	if !isRetry && a.group.StateLacksSpace() {
+		a.group.Wake(a.group.Node.ID()) // retries need ticks, and the group may have quiesced during the commit
+	}
 	if errors.Is(err, ErrCommitPostponed) {
 		if !isRetry {
 			a.group.Logger.Warn("disk full: keeping changes of the on-disk state in memory and in the log", "error", err)
@@ -114,7 +117,7 @@ func (a *Applier) commitState() error {
 	}
 	defer func() {
 		c.attempted.Store(a.group.Node.Peers.Ticks())
-		c.isRejecting.Store(a.hasBacklog(rejectCommands))
+		c.backlog.Store(a.backlog())
 	}()
 	if err := a.group.DiskState.Commit(); err != nil {
 		return fmt.Errorf("node: %w", err)

@@ -104,11 +104,11 @@ func (d *Driver) transferToFasterDisk() (to uint64) {
 	})
 }
 
-// declinesTransfer reports whether m transfers the leadership to this node while its state machine is writing a snapshot, or
-// may hang too.
+// declinesTransfer reports whether m transfers the leadership to this node while its state machine is writing a snapshot, is
+// waiting for disk space, or may hang too.
 func (d *Driver) declinesTransfer(m *pb.Message) bool {
 	return m.GetType() == pb.MsgTimeoutNow &&
-		(d.inBlockingSnapshot() || d.Applier.busyTicks() > int64(stallTimeouts*d.Node.ElectionTicks/2))
+		(d.inBlockingSnapshot() || d.Applier.IsPaused() || d.Applier.busyTicks() > int64(stallTimeouts*d.Node.ElectionTicks/2))
 }
 
 // transferWaiter is a caller that waits for the end of a leadership transfer.
