@@ -3,12 +3,14 @@ package diskstate_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -160,6 +162,51 @@ func TestCommitsInStepsAreAtomic(t *testing.T) {
 	}
 	if postponed == 0 || unfinished == 0 {
 		t.Errorf("%d commits were postponed and %d left a journal, want some of both", postponed, unfinished)
+	}
+}
+
+// Scans create gaps, which outlive the tombstones of a partly applied journal.
+func TestScansMatchAModelWhileSpaceIsShort(t *testing.T) {
+	const keys = 120
+	for seed := range uint64(20) {
+		m, r := openHosted(t, t.TempDir(), keys, 900), rand.New(rand.NewPCG(seed, 0))
+		m.free = func() int64 { return r.Int64N(3) * 40 << 10 }
+		var model map[int]string
+		check(t, m.read(func(s *texts) { model = maps.Collect(s.A.All()) }))
+		compare := func(s *texts) {
+			bound := r.IntN(keys)
+			var got []int
+			for key := range s.A.RangeBackward(0, bound) {
+				got = append(got, key)
+			}
+			slices.Reverse(got)
+			for key := range s.A.From(bound) {
+				got = append(got, key)
+			}
+			if !slices.Equal(got, slices.Sorted(maps.Keys(model))) || s.A.Len() != len(model) || s.A.At(bound) != model[bound] {
+				t.Errorf("seed %d: the Map differs from the model", seed)
+			}
+		}
+		for range 40 {
+			check(t, m.write(func(s *texts) {
+				for key, end := r.IntN(keys), r.IntN(keys); key < end && r.IntN(10) > 0; key++ {
+					s.A.Delete(key)
+					delete(model, key)
+				}
+				compare(s)
+				for range 4 {
+					key := r.IntN(keys)
+					model[key] = strings.Repeat("a", r.IntN(15_000))
+					s.A.Set(key, model[key])
+				}
+			}))
+			if err := m.Commit(nil); !errors.Is(err, diskstate.ErrNoSpace) {
+				if check(t, err); r.IntN(5) == 0 {
+					m.reopen(t)
+				}
+			}
+			check(t, m.read(compare))
+		}
 	}
 }
 
