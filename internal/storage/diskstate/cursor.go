@@ -42,17 +42,43 @@ func seek(raw *bbolt.Cursor, bound string, isBackward bool) cursor {
 	if isBackward && start != bound {
 		start += strings.Repeat("\xff", sha256.Size+1) // after the entire run
 	}
-	c.key, c.stored = raw.Seek([]byte(start))
-	if isBackward && c.key == nil {
-		c.key, c.stored = raw.Last()
-	} else if isBackward {
-		c.key, c.stored = raw.Prev()
+	target := []byte(start)
+	next, stored := raw.Seek(target)
+	c.key, c.stored = verifyNeighbors(raw, target, next, stored)
+	if !isBackward {
+		c.key, c.stored = raw.Seek(target)
 	}
 	c.next()
 	for c.isValid() && !isWithin(c.entry.Key, bound, isBackward) {
 		c.next()
 	}
 	return c
+}
+
+// verifyNeighbors panics unless intact entries enclose key, because a corrupt key in a leaf or branch misleads the search. next and
+// stored are the results of raw.Seek(key). It moves raw to the previous pair, and returns that pair.
+func verifyNeighbors(raw *bbolt.Cursor, key, next, stored []byte) (previous, previousStored []byte) {
+	if next == nil {
+		previous, previousStored = raw.Last()
+	} else {
+		verified(next, stored)
+		if !bytes.Equal(key, next) {
+			verifyOrder(key, next)
+		}
+		previous, previousStored = raw.Prev()
+	}
+	if previous != nil {
+		verified(previous, previousStored)
+		verifyOrder(previous, key)
+	}
+	return previous, previousStored
+}
+
+// verifyOrder panics unless low is less than high. A nil key is beyond the ends of the bucket.
+func verifyOrder(low, high []byte) {
+	if low != nil && high != nil && bytes.Compare(low, high) >= 0 {
+		panic("keys out of order")
+	}
 }
 
 func isWithin(key, bound string, isBackward bool) bool {
@@ -94,10 +120,12 @@ func (c *cursor) next() {
 func (c *cursor) read() backing.Entry {
 	overflow, encoded := parseEntry(c.key, c.stored)
 	sortKey := string(c.key[:min(len(c.key), inlineKeyBytes)]) + string(overflow)
-	if c.isBackward {
+	if current := c.key; c.isBackward {
 		c.key, c.stored = c.raw.Prev()
+		verifyOrder(c.key, current)
 	} else {
 		c.key, c.stored = c.raw.Next()
+		verifyOrder(current, c.key)
 	}
 	return backing.Entry{Key: sortKey, Encoded: encoded}
 }

@@ -35,5 +35,8 @@
 // # Corruption
 //
 // A checksum mismatch or a panic in bbolt stops the replica and marks the file. The next Open verifies the entire file, and returns
-// statemachine.ErrCorrupt, so that the node rebuilds the state. A lookup cannot detect a missing entry, but a snapshot does.
+// statemachine.ErrCorrupt, so that the node rebuilds the state.
+//
+// A miss and the start of a scan verify both neighbors, and scans verify the order of the keys. Only a snapshot detects entries that a
+// corrupt page header or pointer hides. An outdated page with the same keys is not detected.
 package diskstate

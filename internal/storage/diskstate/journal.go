@@ -65,11 +65,12 @@ func readJournal(tx *bbolt.Tx) (journal []byte) {
 
 // openTable returns a committed table, whose changes are those in the journal.
 func (r *root) openTable(s *store, ref tableRef) *table {
-	t := &table{store: s, id: ref.id, length: ref.length}
-	if r.journal == nil {
-		return t
+	t := &table{store: s, id: ref.id}
+	var d codec.Reader
+	if r.journal != nil {
+		d = codec.NewReader(r.journal[crc32.Size:])
 	}
-	for d := codec.NewReader(r.journal[crc32.Size:]); len(d.Rest()) > 0; {
+	for len(d.Rest()) > 0 {
 		id, key, encoded := d.Uvarint(), d.String(), d.Bytes()
 		if id != t.id {
 			continue
@@ -80,6 +81,7 @@ func (r *root) openTable(s *store, ref tableRef) *table {
 		}
 		t.remember(key, c)
 	}
+	t.length = ref.length // last, because table.cursor compares it with the changes
 	return t
 }
 

@@ -110,15 +110,20 @@ func (t *table) committed(sortKey string) []byte {
 	key, _ := splitKey(sortKey)
 	found, stored := raw.Seek(key)
 	if !bytes.Equal(found, key) {
+		verifyNeighbors(raw, key, found, stored)
 		return nil
 	}
 	_, encoded := parseEntry(found, stored)
 	return encoded
 }
 
+// cursor returns nil if the table has no bucket yet.
 func (t *table) cursor() *bbolt.Cursor {
 	if t.raw == nil {
 		t.raw = bucketCursor(t.store.tx, t.id)
+	}
+	if t.raw == nil && t.length > len(t.byKey) { // some entries are not among the changes
+		panic("missing bucket")
 	}
 	return t.raw
 }
