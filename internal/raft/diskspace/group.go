@@ -69,6 +69,7 @@ func (g *Group) addStateTo(u *usage) {
 	growth := 2 * max(0, d.RaftLog().Bytes()-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
 	if s, ok := d.DiskState.(drive.RetryingStore); ok {
 		growth -= s.ReusableBytes()
+		u.hasMaps = true
 	}
 	u.growth += max(0, growth)
 	u.reusable += max(0, -growth)

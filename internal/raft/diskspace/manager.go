@@ -60,6 +60,7 @@ type Manager struct {
 // New measures the disk and sets the initial allowance. The node's WAL must be open.
 func New(n *drive.Node, o Options) *Manager {
 	m := &Manager{options: o, node: n, wakeMonitor: make(chan struct{}, 1), wakeReclaim: make(chan struct{}, 1)}
+	n.Disk.SmallLogBytes = o.SegmentBytes / 8
 	// No group has started yet. Until the first check, assume that all files are one snapshot.
 	u := m.measure()
 	u.newest, u.largest = u.files, u.files
@@ -210,7 +211,7 @@ func (m *Manager) measure() usage {
 	if isSameDevice(o.StateDir) {
 		u.states = DirSize(o.StateDir)
 	} else {
-		u.reusable = 0
+		u.reusable, u.hasMaps = 0, false
 	}
 	return u
 }

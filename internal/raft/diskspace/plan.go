@@ -1,6 +1,10 @@
 package diskspace
 
-import "github.com/connectraft/connect/internal/raft/drive"
+import (
+	"math"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
 
 const (
 	// The reserve is 1/reserveShare of the space that the node has, at most reserveMax.
@@ -36,6 +40,7 @@ type usage struct {
 	excess  int64
 	segment int64
 	logFull bool // the log cannot prepare its next segment, on whichever file system
+	hasMaps bool // a state keeps its Maps on disk
 }
 
 // headroom is the space that is left while the groups replace their only snapshots, one after the other.
@@ -48,6 +53,15 @@ func (u *usage) headroom() int64 {
 }
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
+
+// headroomMin is the headroom that only exempt commands may use, however often the plan is reset. A state file never returns space,
+// so it must not grow into what the log needs for deletes. Other on-disk states have no exempt commands.
+func (u *usage) headroomMin() int64 {
+	if u.hasMaps {
+		return u.reserve() / 4
+	}
+	return math.MinInt64
+}
 
 // measureAfter returns how many bytes the log may grow before the next measurement. A measurement may stat every file, so
 // the rate stops increasing once the headroom is below the reserve: a shared disk may remain in that state under full load.
@@ -92,7 +106,7 @@ type plan struct {
 // allowance is how many bytes of large commands may be logged before they are rejected.
 func (p *plan) allowance(u *usage) int64 {
 	threshold := min(u.reserve(), max(p.best, u.headroom())/2)
-	spare := max(u.headroom()-threshold, u.exemptGrowth())
+	spare := max(u.headroom()-max(threshold, u.headroomMin()), u.exemptGrowth())
 	if spare <= 0 {
 		return 0
 	}
@@ -119,7 +133,7 @@ func (p *plan) shortage(u *usage) drive.Shortage {
 		return drive.NoShortage
 	}
 	if !p.rejecting {
-		p.rejecting, p.floor = true, headroom-max(headroom/2, u.reserve()/4)
+		p.rejecting, p.floor = true, max(headroom-max(headroom/2, u.reserve()/4), u.headroomMin())
 		p.exemptFloor = p.floor
 	}
 	if headroom < p.floor {

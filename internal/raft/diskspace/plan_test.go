@@ -86,3 +86,17 @@ func TestCommandsThatFreeSpaceHaveTheirOwnReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartsUnderLoadLeaveSpaceForDeletes(t *testing.T) {
+	const mib = 1 << 20
+	u := usage{free: 1024 * mib, total: 1024 * mib, segment: 4 * mib, hasMaps: true}
+	for restarts := range 5 {
+		var p plan
+		for p.shortage(&u) != drive.NoCommands {
+			u.free, u.states = u.free-mib, u.states+mib
+		}
+		if u.free <= logSegmentsMin*u.segment || p.exemptAllowance(&u) == 0 {
+			t.Fatalf("after %d restarts, %d bytes are free, and deletes may use %d", restarts, u.free, p.exemptAllowance(&u))
+		}
+	}
+}

@@ -92,13 +92,14 @@ func (a *Applier) reclaimSpace(index uint64) {
 
 // reclaimLog compacts the log of an on-disk state machine, at most up to its last commit. A follower that needs compacted
 // entries would require a snapshot, which does not fit on this disk. So a group with followers compacts replicated entries
-// only at OnlySmall, and entries that a follower still needs only at NoCommands.
+// only at OnlySmall, and entries that a follower still needs only at NoCommands, if that is likely to help.
 func (a *Applier) reclaimLog() {
-	c := &a.stateCommits
+	c, disk := &a.stateCommits, &a.group.Node.Disk
 	index := c.index.Load()
-	switch level := a.group.Node.Disk.Shortage(); {
-	case level == NoCommands || len(AllIDs(a.Membership().ConfState)) == 1:
-	case level == OnlySmall:
+	switch level := disk.Shortage(); {
+	case len(AllIDs(a.Membership().ConfState)) == 1:
+	case level == NoCommands && (a.group.RaftLog().Bytes() >= disk.SmallLogBytes || disk.Exhausted.Load() || disk.logIsFull()):
+	case level >= OnlySmall:
 		index = min(index, c.minMatch)
 	default:
 		return
