@@ -1,6 +1,7 @@
 package everything
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -37,12 +38,19 @@ func (r *run) fillDisk(storage string) {
 	r.start(n)
 	r.settle()
 
+	// The status may never show a full WAL, because a node with on-disk state can compact it within milliseconds.
+	timesFull := func() int {
+		log, err := os.ReadFile(n.Log)
+		must(r.t, err)
+		return bytes.Count(log, []byte("out of disk space or file descriptors for the next WAL segment"))
+	}
+	before := timesFull()
 	filler, err := os.Create(filepath.Join(disk, "filler"))
 	must(r.t, err)
 	r.await(fmt.Sprintf("node %d rejects commands for lack of space", n.ID), func() bool {
 		must(r.t, writeUntilFull(filler)) // again in each round, because the node frees space
 		status := n.Report()
-		return status.Log.Full || status.Disk.Shortage == admin.ShortageNoCommands
+		return status.Log.Full || timesFull() > before || status.Disk.Shortage == admin.ShortageNoCommands
 	})
 	r.awaitWrites()
 	must(r.t, errors.Join(filler.Close(), os.Remove(filler.Name())))
