@@ -18,7 +18,7 @@
 #   CLUSTER_NODES  number of nodes (3)
 #   CLUSTER_APP    the service: a directory in example/ (counter), or the path of a binary or its source directory
 #   CLUSTER_SHARDS number of shards; the commands of the service must declare keys, as in example/bank (no shards)
-#   CLUSTER_DIR    directory for binaries, configuration, logs and data (.cluster)
+#   CLUSTER_DIR    directory for binaries, configuration, logs and data (.cluster in the repository)
 #   CLUSTER_TLS    1 enables TLS between nodes and optional TLS for clients; certificates are in CLUSTER_DIR/certs
 #   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200, HTTP port +300 (7000)
 set -euo pipefail

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -16,8 +17,8 @@ import (
 // through client.For, and others over HTTP. [statemachine.Command] lists the types that C and R may contain. To use your own
 // encoding, make both []byte. extra adds further declarations, such as a [statemachine.Upgrade].
 //
-// newMachine must return a new machine in its initial state, and have no side effects. It is called to validate the service, for
-// each Raft group, and before each Restore.
+// newMachine must return a new machine in its initial state, and have no side effects. It is called for each Raft group, before
+// each Restore, and at startup, to check that a snapshot of the initial state can be restored.
 //
 // The machine may implement Querier, Waker, Freezer, Hasher and Versioner of package statemachine. The server fails to start if
 // a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, on-disk state, timers, effects
@@ -32,7 +33,26 @@ func New[M statemachine.StateMachine[C, R], C, R any](newMachine func() M, extra
 	if service.err == nil {
 		service.err = checkOptionalMethods(newMachine(), reflect.TypeFor[statemachine.Querier[C, R]]())
 	}
+	if service.err == nil {
+		service.err = checkRestore(newMachine(), newMachine())
+	}
 	return service
+}
+
+// checkRestore restores a snapshot of one new machine into another. Otherwise a mistake would surface only at a restart, after
+// the log has been compacted.
+func checkRestore(from, to statemachine.Snapshotter) error {
+	if t := reflect.TypeOf(from); t.Kind() == reflect.Pointer && t.Elem().Size() > 0 && from == to {
+		return fmt.Errorf("server: the function passed to New returned the same %T twice: it must create a machine in each call", from)
+	}
+	var snapshot bytes.Buffer
+	if err := from.Snapshot(&snapshot); err != nil {
+		return fmt.Errorf("server: Snapshot of a new %T failed: %w", from, err)
+	}
+	if err := to.Restore(&snapshot); err != nil {
+		return fmt.Errorf("server: Restore failed on the snapshot of a new %T: %w", to, err)
+	}
+	return nil
 }
 
 // checkOptionalMethods returns an error if a machine passed to New has optional methods that would never be called.

@@ -67,7 +67,7 @@ func (j *capableJournal) Wake(statemachine.Meta)        { j.data = []byte("woken
 
 func TestNewForwardsOptionalInterfaces(t *testing.T) {
 	t.Parallel()
-	machine, err := serviceOfMachine(new(capableJournal)).NewMachine()
+	machine, err := server.New(func() bytesMachine { return new(capableJournal) }).NewMachine()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,6 +92,14 @@ func (mistypedJournal) Query(string) (int, error) { return 0, nil }
 func (mistypedJournal) Wake(statemachine.Meta)    {}
 func (mistypedJournal) Freeze()                   {}
 func (*mistypedJournal) Hash() uint64             { return 1 }
+
+type (
+	failingSnapshot struct{ *Journal }
+	failingRestore  struct{ *Journal }
+)
+
+func (failingSnapshot) Snapshot(io.Writer) error { return io.ErrShortWrite }
+func (failingRestore) Restore(io.Reader) error   { return io.ErrUnexpectedEOF }
 
 func TestNewRejectsWhatItDoesNotSupport(t *testing.T) {
 	t.Parallel()
@@ -119,6 +127,9 @@ func TestNewRejectsWhatItDoesNotSupport(t *testing.T) {
 		"Wake would never":          {service: mistyped},
 		"Freeze would never":        {service: mistyped},
 		"Hash would never":          {service: mistyped},
+		"returned the same":         {service: serviceOfMachine(NewJournal())},
+		"Snapshot of a new":         {service: serviceOfMachine(failingSnapshot{NewJournal()})},
+		"Restore failed":            {service: serviceOfMachine(failingRestore{NewJournal()})},
 		"use OnDisk":                {service: serviceOfMachine(new(durable))},
 		"use RESP":                  {service: serviceOfMachine(new(publisher))},
 		"timers require":            {service: serviceOfMachine(new(timed))},
