@@ -60,7 +60,6 @@ type Manager struct {
 // New measures the disk and sets the initial allowance. The node's WAL must be open.
 func New(n *drive.Node, o Options) *Manager {
 	m := &Manager{options: o, node: n, wakeMonitor: make(chan struct{}, 1), wakeReclaim: make(chan struct{}, 1)}
-	n.Disk.SmallLogBytes = o.SegmentBytes / 8
 	// No group has started yet. Until the first check, assume that all files are one snapshot.
 	u := m.measure()
 	u.newest, u.largest = u.files, u.files
@@ -116,6 +115,7 @@ func (m *Manager) check(isPeriodic bool) {
 	n.Disk.Limit.Set(finished+m.plan.allowance(&u), finished+exempt)
 	isExhausted := level == drive.NoCommands && exempt == 0
 	level = max(level, m.stateShortage())
+	n.Disk.RetainsLog.Store(u.live+u.excess < m.options.SegmentBytes/8 && !isExhausted && !u.logFull)
 	if was := n.Disk.Exhausted.Swap(isExhausted); was != isExhausted {
 		n.Logger.Warn("disk reserve for timers, effect results and deletes changed", "exhausted", isExhausted, "free", u.free)
 	}
@@ -165,7 +165,7 @@ func (m *Manager) stateShortage() (level drive.Shortage) {
 // ReleaseReserve resets the plan, so that commands may use half of the remaining headroom.
 func (m *Manager) ReleaseReserve() {
 	m.mu.Lock()
-	m.plan, m.statePlan = plan{}, plan{}
+	m.plan, m.statePlan = plan{isReleased: true}, plan{isReleased: true}
 	m.mu.Unlock()
 	m.check(false)
 }

@@ -54,15 +54,6 @@ func (u *usage) headroom() int64 {
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
 
-// headroomMin is the headroom that only exempt commands may use, however often the plan is reset. A state file never returns space,
-// so it must not grow into what the log needs for deletes. Other on-disk states have no exempt commands.
-func (u *usage) headroomMin() int64 {
-	if u.hasMaps {
-		return u.reserve() / 4
-	}
-	return math.MinInt64
-}
-
 // measureAfter returns how many bytes the log may grow before the next measurement. A measurement may stat every file, so
 // the rate stops increasing once the headroom is below the reserve: a shared disk may remain in that state under full load.
 func (u *usage) measureAfter() int64 { return max(u.headroom()/16, u.reserve()/16, 64<<10) }
@@ -101,12 +92,26 @@ type plan struct {
 	// exemptFloor is like floor, for the commands that may free space. It equals floor until the headroom first falls below that, so
 	// that a burst of other commands cannot use up their share.
 	exemptFloor int64
+	// isReleased is set if an operator has reset the plan, rather than a restart.
+	isReleased bool
+}
+
+// headroomMin is the headroom that only exempt commands may use. A state file never returns space, so repeated resets must not let it
+// grow into what the log needs for deletes. Other on-disk states have no exempt commands.
+func (p *plan) headroomMin(u *usage) int64 {
+	switch {
+	case !u.hasMaps:
+		return math.MinInt64
+	case p.isReleased: // the service's deletes may not be exempt
+		return min(u.reserve()/4, p.best/2)
+	}
+	return u.reserve() / 4
 }
 
 // allowance is how many bytes of large commands may be logged before they are rejected.
 func (p *plan) allowance(u *usage) int64 {
 	threshold := min(u.reserve(), max(p.best, u.headroom())/2)
-	spare := max(u.headroom()-max(threshold, u.headroomMin()), u.exemptGrowth())
+	spare := max(u.headroom()-max(threshold, p.headroomMin(u)), u.exemptGrowth())
 	if spare <= 0 {
 		return 0
 	}
@@ -133,7 +138,7 @@ func (p *plan) shortage(u *usage) drive.Shortage {
 		return drive.NoShortage
 	}
 	if !p.rejecting {
-		p.rejecting, p.floor = true, max(headroom-max(headroom/2, u.reserve()/4), u.headroomMin())
+		p.rejecting, p.floor = true, max(headroom-max(headroom/2, u.reserve()/4), p.headroomMin(u))
 		p.exemptFloor = p.floor
 	}
 	if headroom < p.floor {

@@ -99,4 +99,7 @@ func TestRestartsUnderLoadLeaveSpaceForDeletes(t *testing.T) {
 			t.Fatalf("after %d restarts, %d bytes are free, and deletes may use %d", restarts, u.free, p.exemptAllowance(&u))
 		}
 	}
+	if p := (plan{isReleased: true}); p.shortage(&u) == drive.NoCommands {
+		t.Error("a release does not admit deletes that are not exempt")
+	}
 }

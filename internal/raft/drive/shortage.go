@@ -98,8 +98,10 @@ func (a *Applier) reclaimLog() {
 	index := c.index.Load()
 	switch level := disk.Shortage(); {
 	case len(AllIDs(a.Membership().ConfState)) == 1:
-	case level == NoCommands && (a.group.RaftLog().Bytes() >= disk.SmallLogBytes || disk.Exhausted.Load() || disk.logIsFull()):
-	case level >= OnlySmall:
+	case disk.RetainsLog.Load() && !a.group.StateLacksSpace(): // also on a follower, which may become the leader
+		return
+	case level == NoCommands:
+	case level == OnlySmall:
 		index = min(index, c.minMatch)
 	default:
 		return

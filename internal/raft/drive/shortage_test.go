@@ -71,19 +71,19 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 // A short disk has no room for a copy of a state on disk, so a follower that lags behind the log could never catch up.
 func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 	for _, test := range []struct {
-		level    Shortage
-		members  []uint64
-		smallLog int64
-		first    uint64
+		level   Shortage
+		members []uint64
+		retains bool
+		first   uint64
 	}{
-		{Tight, []uint64{1}, 1, 101},
-		{Tight, []uint64{1, 2, 3}, 1, 2},
-		{OnlySmall, []uint64{1, 2, 3}, 1, 91},
-		{NoCommands, []uint64{1, 2, 3}, 1, 101},
-		{NoCommands, []uint64{1, 2, 3}, 1 << 20, 91},
+		{Tight, []uint64{1}, false, 101},
+		{Tight, []uint64{1, 2, 3}, false, 2},
+		{OnlySmall, []uint64{1, 2, 3}, false, 91},
+		{NoCommands, []uint64{1, 2, 3}, false, 101},
+		{NoCommands, []uint64{1, 2, 3}, true, 2},
 	} {
 		d, _ := newCounted(t, test.members, 100)
-		d.Node.Disk.SmallLogBytes = test.smallLog
+		d.Node.Disk.RetainsLog.Store(test.retains)
 		d.Node.Disk.SetShortage(test.level)
 		if err := d.Applier.applyEntries(&replica.Apply{MinMatch: 90}); err != nil {
 			t.Fatal(err)
