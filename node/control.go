@@ -22,10 +22,6 @@ import (
 //	response: u64 ID │ JSON (controlResponse)
 //
 // The ID is little endian, and matches a response to its request. A request with ID 0 is a notification, and has no response.
-const (
-	kindControl         transport.Kind = 7
-	kindControlResponse transport.Kind = 8
-)
 
 const (
 	// controlBytesMax limits the size of a frame, and controlRequestsMax the requests that a node serves concurrently.
@@ -122,7 +118,7 @@ type controlResponse struct {
 	// Sums is the result of opCompare.
 	Sums *divergence.Checksums `json:"sums,omitempty"`
 
-	// payload is the body of a kindServerResponse frame.
+	// payload is the body of a drive.KindServerResponse frame.
 	payload []byte
 }
 
@@ -213,7 +209,7 @@ func (c *control) callPeer(ctx context.Context, group, to uint64, r controlReque
 	id := c.pending.Add(pendingRequest{to, responses})
 	defer c.pending.Take(id, func(pendingRequest) bool { return true })
 	for {
-		if err := c.send(to, group, kindControl, id, r); err != nil {
+		if err := c.send(to, group, drive.KindControl, id, r); err != nil {
 			return controlResponse{}, fmt.Errorf("%w: failed to send a request to node %d: %w", drive.ErrNotLeader, member, err)
 		}
 		select {
@@ -253,20 +249,20 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 	if err != nil {
 		return err
 	}
-	return c.node.transport.SendUrgent(to, group, kindControl, append(make([]byte, 8), b...))
+	return c.node.transport.SendUrgent(to, group, drive.KindControl, append(make([]byte, 8), b...))
 }
 
 // handle dispatches a control frame from a peer. Notifications are handled inline, and each request in a new goroutine.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
 	limit := controlBytesMax
-	if kind == kindServerResponse {
+	if kind == drive.KindServerResponse {
 		limit = 8 + peerrpc.ResponseBytesMax
 	}
 	if len(payload) < 8 || len(payload) > limit {
 		return drive.ErrFrame
 	}
 	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
-	if kind != kindControl {
+	if kind != drive.KindControl {
 		return c.handleResponse(from, id, kind, body)
 	}
 	r := controlRequest{from: from}
@@ -376,7 +372,7 @@ func (c *control) handleResponse(from, id uint64, kind transport.Kind, body []by
 		return nil // the caller has stopped waiting
 	}
 	var resp controlResponse
-	if kind == kindServerResponse {
+	if kind == drive.KindServerResponse {
 		resp.payload = body
 	} else if err := json.Unmarshal(body, &resp); err != nil {
 		close(p.response)
@@ -390,7 +386,7 @@ func (c *control) respond(to, group, id uint64, resp controlResponse, err error)
 	if err != nil {
 		resp.Code, resp.Error = drive.ErrorName(err), err.Error()
 	}
-	return c.send(to, group, kindControlResponse, id, resp)
+	return c.send(to, group, drive.KindControlResponse, id, resp)
 }
 
 // err returns the error in the response, or nil on success.

@@ -4,7 +4,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/transport"
 )
 
 // Replica returns g, unless g is a dispatcher (see ClientGroup). It then returns this node's replica of the shard, or nil if the node
@@ -44,9 +43,6 @@ func (o dispatcherObserver) Emit(e drive.Notification) {
 	}
 }
 
-// kindWatch carries proxied watches. Package server/internal/request/watch defines the payload.
-const kindWatch transport.Kind = 21
-
 // shardLeader implements peerrpc.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.
 func (n *Node) shardLeader(group uint64) uint64 {
 	dispatcher := private.Of(n).ClientGroup(group)
@@ -57,7 +53,7 @@ func (n *Node) shardLeader(group uint64) uint64 {
 }
 
 func (n *Node) sendWatchFrame(to, group uint64, payload []byte) error {
-	return n.transport.Send(to, group, kindWatch, payload)
+	return n.transport.Send(to, group, drive.KindWatch, payload)
 }
 
 func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {

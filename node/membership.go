@@ -137,7 +137,7 @@ func (c *control) notifyRemoved(g *Group, id uint64, now Membership) {
 	if id == c.node.id() {
 		return
 	}
-	if err := c.send(id, g.id, kindControl, 0, controlRequest{Op: opRemoved, Membership: &now}); err != nil {
+	if err := c.send(id, g.id, drive.KindControl, 0, controlRequest{Op: opRemoved, Membership: &now}); err != nil {
 		g.log.Debug("failed to notify removed node", "peer", id, "error", err)
 	}
 }

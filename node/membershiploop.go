@@ -111,7 +111,7 @@ func (s *membershipLoop) tellAddresses() {
 		if !p.Connected || p.Heard || !drive.IsMember(d.ConfState, p.ID) {
 			continue
 		}
-		if err := s.node.control.send(p.ID, g.id, kindControl, 0, r); err != nil {
+		if err := s.node.control.send(p.ID, g.id, drive.KindControl, 0, r); err != nil {
 			g.log.Debug("failed to send member addresses to peer", "peer", p.ID, "error", err)
 		}
 	}

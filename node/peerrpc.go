@@ -13,7 +13,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/transport"
 )
 
 // A server request is a control request, which earlier releases reject without a log line. Its response may be large, and is read by the
@@ -22,7 +21,6 @@ import (
 //	u64 id │ the response
 //
 // An error is an ordinary control response.
-const kindServerResponse transport.Kind = 15
 
 // Any client can cause server requests, so they have limits of their own, and leave controlRequestsMax to changes of members.
 const (
@@ -103,7 +101,7 @@ func (c *control) serveServerRequest(ctx context.Context, group, id uint64, r co
 	if ctx.Err() != nil || c.wouldDelayAppends(r.from, response) { // the response may be incomplete if ctx has ended
 		return c.respond(r.from, group, id, controlResponse{}, drive.ErrBusy)
 	}
-	return c.node.transport.Send(r.from, group, kindServerResponse, append(binary.LittleEndian.AppendUint64(nil, id), response...))
+	return c.node.transport.Send(r.from, group, drive.KindServerResponse, append(binary.LittleEndian.AppendUint64(nil, id), response...))
 }
 
 // wouldDelayAppends reports whether a response is large and the link to a peer is congested. The peer retries after a timeout, so on a

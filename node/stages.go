@@ -201,9 +201,9 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.drive.HandleQuery(n.driveGroup(group), group, from, payload)
 	case drive.KindReply:
 		err = n.drive.HandleReply(from, payload)
-	case kindControl, kindControlResponse, kindServerResponse:
+	case drive.KindControl, drive.KindControlResponse, drive.KindServerResponse:
 		err = n.control.handle(from, group, kind, payload)
-	case kindWatch:
+	case drive.KindWatch:
 		err = n.handleWatchFrame(from, group, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindProposal, drive.KindSnapshotRequest:
 		err = n.drive.HandleStartupFrame(n.driveGroup(group), group, from, kind, payload)

@@ -112,7 +112,7 @@ func (g *Group) announceTraces(leader uint64) {
 		call.leader = leader
 		call.forward = g.startSpan(call, "forward", time.Now(), attribute.Int64("connect.leader", int64(replicaid.Member(leader))))
 		r := controlRequest{Op: opTrace, Call: id, Payload: spans.AppendContext(nil, call.forward.SpanContext())}
-		_ = g.node.control.send(leader, g.id, kindControl, 0, r) // after an error, the trace lacks the leader's spans
+		_ = g.node.control.send(leader, g.id, drive.KindControl, 0, r) // after an error, the trace lacks the leader's spans
 	}
 }
 

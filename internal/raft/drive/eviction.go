@@ -51,10 +51,6 @@ import (
 //
 //	membership request: u64 ID of the check
 //	membership:         u64 ID of the check │ u64 version │ protobuf of raft's ConfState
-const (
-	KindMembershipRequest transport.Kind = 19
-	KindMembership        transport.Kind = 20
-)
 
 // removalCheckTimeouts is the number of election timeouts after which a removalCheck fails. It allows for an election.
 const removalCheckTimeouts = 4

@@ -8,22 +8,30 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// The kinds of frames that this package sends and receives. The numbers are part of the peer protocol; package node
-// uses 7 and 8.
+// These are the kinds of all request frames between nodes, including those of other packages. The numbers are part of the peer
+// protocol. docs/internals/peer-protocol.md names the file that defines each payload.
 const (
-	KindForward         transport.Kind = 1
-	KindReply           transport.Kind = 2
-	KindFetch           transport.Kind = 3
-	KindEntries         transport.Kind = 4
-	KindTermRequest     transport.Kind = 5
-	KindTerm            transport.Kind = 6
-	KindQuiesce         transport.Kind = 9
-	KindWake            transport.Kind = 10
-	KindHeartbeat       transport.Kind = 11
-	KindSnapshotRequest transport.Kind = 12
-	KindPass            transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are rejected
-	KindQuery           transport.Kind = 14
-	KindProposal        transport.Kind = 22
+	KindForward           transport.Kind = 1
+	KindReply             transport.Kind = 2
+	KindFetch             transport.Kind = 3
+	KindEntries           transport.Kind = 4
+	KindTermRequest       transport.Kind = 5
+	KindTerm              transport.Kind = 6
+	KindControl           transport.Kind = 7
+	KindControlResponse   transport.Kind = 8
+	KindQuiesce           transport.Kind = 9
+	KindWake              transport.Kind = 10
+	KindHeartbeat         transport.Kind = 11
+	KindSnapshotRequest   transport.Kind = 12
+	KindPass              transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are rejected
+	KindQuery             transport.Kind = 14
+	KindServerResponse    transport.Kind = 15
+	KindGossip            transport.Kind = 16
+	KindShardStep         transport.Kind = 17
+	KindMembershipRequest transport.Kind = 19
+	KindMembership        transport.Kind = 20
+	KindWatch             transport.Kind = 21 // proxied watches
+	KindProposal          transport.Kind = 22
 )
 
 // ErrFrame is the error for a frame that cannot be parsed.

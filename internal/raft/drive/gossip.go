@@ -12,7 +12,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/transport"
 )
 
 // KindGossip is the frame in which a node of a sharded cluster sends its placement.Report to each peer: every gossipInterval, at
@@ -23,7 +22,6 @@ import (
 //
 //	report:  u8 disk full │ list of replica │ list of { replica ID │ silence, ns }
 //	replica: group │ version │ term │ leader │ applied │ snapshot bytes │ caught up, 0 or 1 │ lists of voters, learners, outgoing voters
-const KindGossip transport.Kind = 16
 
 const gossipInterval = time.Second
 

@@ -13,7 +13,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/transport"
 )
 
 // KindShardStep is the frame in which the planner sends a placement.Step to a shard's leader. It has no response.
@@ -23,7 +22,6 @@ import (
 // Safety: the leader validates a step against the membership with the step's version, and the core proposes the change only if that
 // is still the last membership in its log. Versions never repeat, so at most one step per version takes effect, even if frames are
 // duplicated or come from a deposed planner. Before it proposes, the core also polls quorums of the old and the new voters.
-const KindShardStep transport.Kind = 17
 
 // SendShardStep sends a step to a shard's leader, which may be this node.
 func (n *Node) SendShardStep(leader uint64, step placement.Step) {
