@@ -181,7 +181,7 @@ real_processes() {
 integrations() {
 	prove_by "backups in SeaweedFS" object_store
 	prove_by "OpenID Connect, with oidc-provider" oidc_provider
-	module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
+	module=internal/test/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
 	prove_by "benchmarks, smoke test" trimmed benchmarks
 	prove_by "Helm chart on a Kubernetes control plane" helm_chart
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestTypeScriptClient in scripts/clients checks the document against real requests and responses.
+// TestTypeScriptClient in internal/test/clients checks the document against real requests and responses.
 func TestACommandTakesPrecedenceOverTheOpenAPIDocument(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -1,4 +1,4 @@
-// Jsontypes is a service with every kind of JSON value. The TypeScript test in scripts/clients calls it.
+// Jsontypes is a service with every kind of JSON value. The TypeScript test in internal/test/clients calls it.
 package main
 
 import (

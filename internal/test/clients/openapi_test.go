@@ -21,13 +21,13 @@ func TestTypeScriptClient(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	modules, err := filepath.Abs("scripts/clients/node_modules")
+	modules, err := filepath.Abs("internal/test/clients/node_modules")
 	must(err)
 	if _, err := os.Stat(filepath.Join(modules, "openapi-fetch")); err != nil {
-		t.Fatalf("run npm install --no-package-lock in scripts/clients: %v", err)
+		t.Fatalf("run npm install --no-package-lock in internal/test/clients: %v", err)
 	}
 	dir := t.TempDir()
-	source, err := os.ReadFile("scripts/clients/openapi.mts")
+	source, err := os.ReadFile("internal/test/clients/openapi.mts")
 	must(err)
 	must(os.WriteFile(filepath.Join(dir, "openapi.mts"), source, 0o600))
 	must(os.Symlink(modules, filepath.Join(dir, "node_modules")))

@@ -1,8 +1,8 @@
-module github.com/connectraft/connect/scripts/collector
+module github.com/connectraft/connect/internal/test/collector
 
 go 1.26.0
 
-replace github.com/connectraft/connect => ../..
+replace github.com/connectraft/connect => ../../..
 
 require (
 	github.com/connectraft/connect v0.0.0

@@ -77,7 +77,7 @@ func installedModes(t *testing.T, test func(t *testing.T, configuration string, 
 func (m mode) run(ctx context.Context, t *testing.T, task, key string, addresses ...string) {
 	if m.program != "" {
 		script := map[string]string{"node": "several.js", python: "several.py"}[m.program]
-		c := exec.CommandContext(ctx, m.program, append([]string{"scripts/clients/" + script, m.name, task, key}, addresses...)...)
+		c := exec.CommandContext(ctx, m.program, append([]string{"internal/test/clients/" + script, m.name, task, key}, addresses...)...)
 		if out, err := c.CombinedOutput(); err != nil && ctx.Err() == nil {
 			t.Errorf("%s: %v\n%s", m.name, err, out)
 		}

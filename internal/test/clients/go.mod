@@ -1,8 +1,8 @@
-module github.com/connectraft/connect/scripts/clients
+module github.com/connectraft/connect/internal/test/clients
 
 go 1.26.0
 
-replace github.com/connectraft/connect => ../..
+replace github.com/connectraft/connect => ../../..
 
 require (
 	github.com/connectraft/connect v0.0.0

@@ -1,8 +1,8 @@
-module github.com/connectraft/connect/scripts/page
+module github.com/connectraft/connect/internal/test/page
 
 go 1.26.0
 
-replace github.com/connectraft/connect => ../..
+replace github.com/connectraft/connect => ../../..
 
 require (
 	github.com/chromedp/cdproto v0.161.6

@@ -19,7 +19,7 @@ import (
 
 // Tests run in the main module, where example/kv can be built.
 func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil {
+	if err := os.Chdir("../../.."); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -61,7 +61,7 @@ func want[T any](t *testing.T, value T) func(T, error) {
 func command(t *testing.T, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), name, args...)
-	c.Dir = "scripts/clients"
+	c.Dir = "internal/test/clients"
 	return c
 }
 
