@@ -24,7 +24,7 @@ func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	if err := g.catchUpSoon(ctx); err != nil {
 		return nil, err
 	}
-	if err := g.node.prepareRescue(); err != nil {
+	if err := g.node.files.prepareRescue(); err != nil {
 		return nil, err
 	}
 	r, err := g.openNewest(ctx)

@@ -46,6 +46,8 @@ const retryTicks = 20
 
 // groupReconciler starts and removes the groups of a node to match the catalog. Its goroutine runs until the node
 // closes. Each start or removal has a goroutine of its own, because a state machine may block it.
+//
+// Invariant: at most one start or removal runs for each group.
 type groupReconciler struct {
 	node   *Node
 	shards *shardHost
@@ -115,13 +117,13 @@ func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	n := k.node
 	n.groups.each(func(g *Group) {
 		if g.drive.CreatedAtRuntime && c.Removed(g.id) {
-			k.do(jobs, g.id, func() error { return n.removeGroup(g) })
+			k.do(jobs, g.id, func() error { return k.removeGroup(g) })
 		}
 	})
 	k.sweep(c)
 	for _, created := range c.Groups() {
 		if n.Group(created.ID) == nil && k.mayStart(created) {
-			k.do(jobs, created.ID, func() error { return n.startCreated(created) })
+			k.do(jobs, created.ID, func() error { return k.startCreated(created) })
 		}
 	}
 }
@@ -180,7 +182,8 @@ func (k *groupReconciler) sweep(c *apply.Catalog) {
 		return
 	}
 	k.swept = k.caughtUp() && k.wanted.Load() == c
-	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), private.Of(k.node.snaps).PartialGroups(), k.node.statesOnDisk())
+	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), private.Of(k.node.snaps).PartialGroups(),
+		k.node.directory.statesOnDisk())
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
@@ -230,7 +233,7 @@ func (k *groupReconciler) note(group uint64, err error) {
 		return
 	}
 	k.node.log.Error("failed to start or remove group", "group", group, "error", err)
-	k.node.emit(Event{Kind: GroupFailed, Group: group, Detail: err.Error()})
+	k.node.events.emit(Event{Kind: GroupFailed, Group: group, Detail: err.Error()})
 }
 
 func (k *groupReconciler) failing() bool {
@@ -266,17 +269,18 @@ func (n *Node) StartErrors() map[uint64]error {
 }
 
 // startCreated starts a group of the catalog.
-func (n *Node) startCreated(created apply.CreatedGroup) error {
+func (k *groupReconciler) startCreated(created apply.CreatedGroup) error {
+	n := k.node
 	if n.Group(created.ID) != nil {
 		return nil // it was started after the reconciler had looked
 	}
-	if n.reconciler.wanted.Load().Removed(created.ID) { // removed meanwhile; sweep skips a group that is being started
-		return n.reconciler.forget(created.ID)
+	if k.wanted.Load().Removed(created.ID) { // removed meanwhile; sweep skips a group that is being started
+		return k.forget(created.ID)
 	}
 	if n.options.Machines == nil {
 		return errors.New("node: Options.Machines is not set")
 	}
-	machine, err := n.makeMachine(created.ID)
+	machine, err := k.makeMachine(created.ID)
 	if err == nil && machine == nil {
 		err = errors.New("Options.Machines returned nil")
 	}
@@ -298,15 +302,15 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 }
 
 // makeMachine calls Options.Machines. A panic in it fails only this group.
-func (n *Node) makeMachine(group uint64) (_ statemachine.Machine, err error) {
+func (k *groupReconciler) makeMachine(group uint64) (_ statemachine.Machine, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			n.log.Error("panic", "where", "Options.Machines", "group", group, "value", v,
+			k.node.log.Error("panic", "where", "Options.Machines", "group", group, "value", v,
 				"stack", string(debug.Stack()))
 			err = fmt.Errorf("panic: %v", v)
 		}
 	}()
-	return n.options.Machines(group)
+	return k.node.options.Machines(group)
 }
 
 // CreateGroup creates a group with the same voters as group 1, and waits until it is running on this node. It may
@@ -331,7 +335,7 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 		return fmt.Errorf("node: create group %d: %w", id, err)
 	}
 	var failed error
-	err = n.awaitGroup(ctx, id, func() (done, counts bool) {
+	err = n.reconciler.awaitGroup(ctx, id, func() (done, counts bool) {
 		g := n.Group(id)
 		if g != nil && g.drive.Started.Load() || n.reconciler.wanted.Load().Removed(id) {
 			return true, true
@@ -358,7 +362,7 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	if err := first.changeCatalog(ctx, apply.RemoveGroup(id)); err != nil {
 		return fmt.Errorf("node: remove group %d: %w", id, err)
 	}
-	return n.awaitGroup(ctx, id, func() (done, counts bool) {
+	return n.reconciler.awaitGroup(ctx, id, func() (done, counts bool) {
 		// The command is answered before the new catalog is published, and the group may be about to start. So a recorded
 		// failure concerns the removal only once the removal has begun.
 		removed, busy := n.reconciler.wanted.Load().Removed(id), n.reconciler.isBusy(id)
@@ -446,10 +450,9 @@ func (n *Node) founders(first *Group) []apply.InitialMember {
 
 // awaitGroup waits until the reconciler has started or removed a group. state reports whether that is done, and whether
 // a failure that is recorded now concerns this start or removal.
-func (n *Node) awaitGroup(ctx context.Context, id uint64,
-	state func() (done, counts bool)) error {
+func (k *groupReconciler) awaitGroup(ctx context.Context, id uint64, state func() (done, counts bool)) error {
 	for {
-		changed, err := n.reconciler.failure(id)
+		changed, err := k.failure(id)
 		done, counts := state()
 		if done {
 			return nil
@@ -459,8 +462,8 @@ func (n *Node) awaitGroup(ctx context.Context, id uint64,
 		}
 		select {
 		case <-changed:
-		case <-time.After(n.options.Tick): // a group may begin some time after its start has returned
-		case <-n.stopping:
+		case <-time.After(k.node.options.Tick): // a group may begin some time after its start has returned
+		case <-k.node.stopping:
 			return notFollowed(id, ErrClosed)
 		case <-ctx.Done():
 			return fmt.Errorf("node: group %d: the catalog change is committed but has not taken effect on this node: %w", id,

@@ -103,7 +103,7 @@ func TestRemovalLearnedLateIsCarriedOut(t *testing.T) {
 		n := openAlone(t)
 		k := newGroupReconciler(n)
 		k.sweep(old)
-		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2},
+		err := n.logWriter.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2},
 			Mark: &wal.Mark{Index: 1, Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}}})
 		if err != nil {
 			t.Fatal(err)
@@ -127,7 +127,7 @@ func TestRemovalOfAGroupThatCannotStartIsCarriedOut(t *testing.T) {
 		if !k.swept {
 			t.Fatal("the node has caught up, but the sweep is not complete")
 		}
-		if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
+		if err := n.logWriter.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
 			t.Fatal(err)
 		}
 		k.note(5, errors.New("no machine"))
@@ -144,11 +144,11 @@ func TestStateWithoutALogIsForgotten(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		_, removed := catalogs(t, openAlone(t))
 		n := openAlone(t)
-		if err := os.MkdirAll(n.statePath(5), 0o700); err != nil {
+		if err := os.MkdirAll(n.directory.statePath(5), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		newGroupReconciler(n).sweep(removed)
-		if _, err := os.Stat(n.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(n.directory.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the state of the removed group is still there: %v", err)
 		}
 	})
@@ -160,7 +160,7 @@ func TestSweepLeavesWhatIsBusy(t *testing.T) {
 		_, removed := catalogs(t, openAlone(t))
 		n := openAlone(t)
 		k := newGroupReconciler(n)
-		err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}})
+		err := n.logWriter.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -197,7 +197,7 @@ func TestGroupIsNotStartedTwice(t *testing.T) {
 		n, _ := openWithGroup(t)
 		created, _ := n.reconciler.wanted.Load().Group(6)
 		var jobs sync.WaitGroup
-		n.reconciler.do(&jobs, 6, func() error { return n.startCreated(created) })
+		n.reconciler.do(&jobs, 6, func() error { return n.reconciler.startCreated(created) })
 		jobs.Wait()
 		if _, err := n.reconciler.failure(6); err != nil {
 			t.Errorf("a group that runs is noted as one that does not: %v", err)
@@ -211,11 +211,11 @@ func TestGroupThatIsRemovedBeforeItsTurnIsForgotten(t *testing.T) {
 		n := openAlone(t)
 		with, _ := catalogs(t, n)
 		created, _ := with.Group(5)
-		if err := n.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
+		if err := n.logWriter.appendNow(wal.Update{Group: 5, State: &wal.State{Term: 2}}); err != nil {
 			t.Fatal(err)
 		}
 		var jobs sync.WaitGroup
-		n.reconciler.do(&jobs, 5, func() error { return n.startCreated(created) })
+		n.reconciler.do(&jobs, 5, func() error { return n.reconciler.startCreated(created) })
 		jobs.Wait()
 		if slices.Contains(n.wal().Groups(), 5) {
 			t.Error("the log of the removed group is still there")

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -34,9 +33,13 @@ const (
 // shows that the node had data and must not bootstrap a new cluster.
 const deletedWALDir = "wal.deleted"
 
-// directory implements drive.Directory. OpenLog is in start.go.
+// directory implements drive.Directory: it opens, retires and deletes the storage of a node.
+//
+// Invariant: after Open has returned, only the rejoiner replaces the storage, and it holds exclusive while it does.
 type directory struct {
-	node *Node
+	dataDir
+	node          *Node
+	peerReadSlots chan struct{} // semaphore for the disk reads that serve peers
 	// exclusive is write-locked during a drive.WriteDisk request, which may replace the WAL. It is read-locked while a group
 	// starts or reads the WAL for a peer.
 	exclusive sync.RWMutex
@@ -46,8 +49,28 @@ type directory struct {
 
 var _ drive.Directory = (*directory)(nil)
 
+// OpenLog implements drive.Directory. wal.Open performs the crash recovery.
+func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
+	n := d.node
+	if err := os.RemoveAll(d.path(deletedWALDir)); err != nil { // left by a crash in DeleteLog
+		return nil, err
+	}
+	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, d.path(walDir), n.options.logClock, n.log
+	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
+	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
+	// files.
+	o.KeepIfEndLost = true
+	o.Snapshots = d.intactSnapshots
+	o.Unreadable = func(group uint64) {
+		if g := n.driveGroup(group); g != nil {
+			g.CompactUnreadableLog()
+		}
+	}
+	return wal.Open(o)
+}
+
 func (d *directory) OpenPlaceholder(owner wal.Identity) (log *wal.Log, err error) {
-	if d.lock, err = wal.Lock(vfs.OS{}, d.node.path(walDir)); err != nil {
+	if d.lock, err = wal.Lock(vfs.OS{}, d.path(walDir)); err != nil {
 		return nil, err
 	}
 	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: walDir, SegmentBytes: 4 << 10, Identity: owner})
@@ -62,9 +85,8 @@ func (d *directory) unlock() (err error) {
 }
 
 func (d *directory) Contents() drive.Contents {
-	n := d.node
-	sibling, nested := n.retiredPaths(walDir)
-	return drive.Contents{Snapshots: n.snaps.Groups(), States: n.statesOnDisk(),
+	sibling, nested := d.retiredPaths(walDir)
+	return drive.Contents{Snapshots: d.node.snaps.Groups(), States: d.statesOnDisk(),
 		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + ".part"}, exists)}
 }
 
@@ -78,21 +100,20 @@ func (d *directory) RetireLog() error {
 	if err := d.unlock(); err != nil {
 		return err
 	}
-	n := d.node
-	entries, err := n.filesOf(walDir)
+	entries, err := d.filesOf(walDir)
 	if err != nil || len(entries) == 0 {
 		return err
 	}
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
-	_, nested := n.retiredPaths(walDir)
+	_, nested := d.retiredPaths(walDir)
 	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
 	isHalfMoved := exists(nested + ".part")
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
-		return n.removeFiles(walDir)
+		return d.removeFiles(walDir)
 	}
 	// Delete the snapshots and states of an earlier retirement, which do not match this WAL.
-	return errors.Join(n.removeRetired(snapDir), n.removeRetired(stateDir), n.moveAside(walDir))
+	return errors.Join(d.removeRetired(snapDir), d.removeRetired(stateDir), d.moveAside(walDir))
 }
 
 // DeleteLog renames the WAL before deleting it, so that a crash cannot leave a partial WAL; OpenLog then finishes the deletion.
@@ -101,9 +122,9 @@ func (d *directory) DeleteLog() error {
 	if err := d.unlock(); err != nil {
 		return err
 	}
-	dir, deleted, files := d.node.path(walDir), d.node.path(deletedWALDir), vfs.OS{}
+	dir, deleted, files := d.path(walDir), d.path(deletedWALDir), vfs.OS{}
 	if !renameDir(dir, deleted) {
-		return d.node.removeFiles(walDir)
+		return d.removeFiles(walDir)
 	}
 	if err := files.SyncName(deleted); err != nil {
 		return err
@@ -119,10 +140,10 @@ func (d *directory) RetireSnapshots() (err error) {
 		err = errors.Join(err, g.closeState())
 		// An empty state may have been created after a crash, and must not overwrite the state retired before the crash.
 		if isEmpty {
-			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
+			err = errors.Join(err, os.RemoveAll(d.statePath(g.id)))
 		}
 	}
-	if err = errors.Join(err, n.moveAside(snapDir), n.moveAside(stateDir)); err != nil {
+	if err = errors.Join(err, d.moveAside(snapDir), d.moveAside(stateDir)); err != nil {
 		return err
 	}
 	for _, id := range slices.Concat(n.snaps.Groups(), private.Of(n.snaps).PartialGroups()) {
@@ -141,138 +162,72 @@ func (d *directory) SetGeneration(g generation.ID) error {
 }
 
 func (d *directory) Origin(incarnation uint64) string {
-	return generation.ReadOrigin(d.node.options.logFS, d.node.path(walDir), incarnation)
-}
-
-func (n *Node) path(subdir string) string { return filepath.Join(n.options.Dir, subdir) }
-
-// retiredPaths returns the two possible locations of a retired subdirectory.
-func (n *Node) retiredPaths(subdir string) (sibling, nested string) {
-	return n.path(subdir + "." + retiredName), filepath.Join(n.path(subdir), retiredName)
-}
-
-func (n *Node) removeRetired(subdir string) error {
-	sibling, nested := n.retiredPaths(subdir)
-	return errors.Join(os.RemoveAll(sibling), os.RemoveAll(nested))
-}
-
-// filesOf lists the data files in a subdirectory.
-func (n *Node) filesOf(subdir string) ([]fs.DirEntry, error) {
-	entries, err := os.ReadDir(n.path(subdir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), retiredName) || e.Name() == "lock" || e.Name() == "lost+found"
-	}), err
-}
-
-// removeFiles durably deletes the data files in a subdirectory.
-func (n *Node) removeFiles(subdir string) error {
-	entries, err := n.filesOf(subdir)
-	if err != nil || len(entries) == 0 {
-		return err
-	}
-	for _, e := range entries {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(n.path(subdir), e.Name())))
-	}
-	return errors.Join(err, vfs.OS{}.SyncDir(n.path(subdir)))
-}
-
-// renameDir renames a directory, and reports whether it did. It does not rename a symbolic link or a mount point.
-func renameDir(from, to string) bool {
-	info, err := os.Lstat(from)
-	return err == nil && info.IsDir() && os.Rename(from, to) == nil
-}
-
-// moveAside moves a non-empty subdirectory to its retired location, replacing any files there. Normally this is one atomic
-// rename. If the subdirectory is a mount point or a symbolic link, the files are moved individually; after a crash in
-// between, the WAL is detected as corrupt.
-func (n *Node) moveAside(subdir string) error {
-	dir, files := n.path(subdir), vfs.OS{}
-	entries, err := n.filesOf(subdir)
-	if err != nil || len(entries) == 0 {
-		return err
-	}
-	sibling, nested := n.retiredPaths(subdir)
-	if err := n.removeRetired(subdir); err != nil {
-		return err
-	}
-	if renameDir(dir, sibling) {
-		return errors.Join(files.SyncName(sibling), files.MkdirAll(dir))
-	}
-	moving := nested + ".part" // after a crash the next call moves the rest
-	if err := files.MkdirAll(moving); err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(moving, e.Name())); err != nil {
-			return err
-		}
-	}
-	return errors.Join(files.SyncDir(moving), os.Rename(moving, nested), files.SyncDir(dir))
-}
-
-func (n *Node) closeStorage() error {
-	return errors.Join(n.snaps.Close(), n.wal().Close(), n.directory.unlock())
+	return generation.ReadOrigin(d.node.options.logFS, d.path(walDir), incarnation)
 }
 
 // explainOpenError adds advice to an error from opening the WAL. A missing or corrupt WAL is an error only on a node without
 // peers.
-func (n *Node) explainOpenError(err error) error {
+func (d *directory) explainOpenError(err error) error {
 	corruption, isCorrupt := errors.AsType[*wal.CorruptionError](err)
 	switch {
 	case errors.Is(err, wal.ErrMissing), isCorrupt && corruption.Group == 0:
-		return n.withStrayFiles(fmt.Errorf("open the log: %w: restore the WAL files; without them, all writes since this node's "+
+		return d.withStrayFiles(fmt.Errorf("open the log: %w: restore the WAL files; without them, all writes since this node's "+
 			"newest snapshot are lost, because no other member is configured", err))
 	case isCorrupt:
-		return n.withStrayFiles(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
+		return d.withStrayFiles(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
 	}
 	return fmt.Errorf("open the log: %w", err)
 }
 
 // withStrayFiles extends a WAL error with the names of unexpected files that may contain the missing data. err may be nil.
-func (n *Node) withStrayFiles(err error) error {
-	if files := private.Static[wal.Log]().DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
+func (d *directory) withStrayFiles(err error) error {
+	if files := private.Static[wal.Log]().DescribeStrayFiles(d.node.options.logFS, d.path(walDir)); err != nil && files != "" {
 		return errcode.SegmentsRenamed.Errorf("%w; %s", err, files)
 	}
 	return err
 }
 
 // removeUnfinished frees space for the WAL by removing the incomplete snapshots of an earlier process. It reports success.
-func (n *Node) removeUnfinished() bool {
-	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
+func (d *directory) removeUnfinished() bool {
+	lock, err := wal.Lock(vfs.OS{}, d.path(walDir))
 	if err != nil {
 		return false
 	}
-	for _, group := range private.Of(n.snaps).PartialGroups() {
-		n.snaps.RemovePartials(group, math.MaxUint64)
+	for _, group := range private.Of(d.node.snaps).PartialGroups() {
+		d.node.snaps.RemovePartials(group, math.MaxUint64)
 	}
-	return errors.Join(n.snaps.RemoveUnfinished(), lock.Close()) == nil
-}
-
-// checkUnlocked returns wal.ErrLocked if another process is using the data directory. Snapshots are listed before the WAL is
-// locked, so without this check the list could miss the last snapshot of an exiting process.
-func (n *Node) checkUnlocked() error {
-	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
-	switch {
-	case err == nil:
-		return lock.Close()
-	case errors.Is(err, wal.ErrLocked):
-		return err
-	}
-	return nil // the WAL does not exist yet, or wal.Open will report the error
+	return errors.Join(d.node.snaps.RemoveUnfinished(), lock.Close()) == nil
 }
 
 // Storage returns the WAL and the snapshot store. The caller must only read them; the node modifies them concurrently.
 func (n *privateNode) Storage() (*wal.Log, *snap.Store) { return n.public().wal(), n.snaps }
 
 // intactSnapshots verifies all snapshots of a group, and returns the log positions of the intact ones.
-func (n *Node) intactSnapshots(group uint64) (marks []wal.Mark) {
-	for _, m := range n.snaps.List(group) {
-		if n.verifySnapshot(group, m.Index) == nil {
+func (d *directory) intactSnapshots(group uint64) (marks []wal.Mark) {
+	for _, m := range d.node.snaps.List(group) {
+		if d.node.verifySnapshot(group, m.Index) == nil {
 			marks = append(marks, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
 		}
 	}
 	return marks
 }
+
+// readForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
+// not blocked. If too many such reads are running it reports false, and the peer retries.
+func (d *directory) readForPeer(work func()) (started bool) {
+	select {
+	case d.peerReadSlots <- struct{}{}:
+	default:
+		return false
+	}
+	d.node.background.Go(func() {
+		defer func() { <-d.peerReadSlots }()
+		d.exclusive.RLock()
+		defer d.exclusive.RUnlock()
+		work()
+	})
+	return true
+}
+
+// peerReadsMax bounds the concurrent disk reads for peers.
+const peerReadsMax = 2

@@ -13,12 +13,13 @@ import (
 // emptyDirectory returns the data directory of a node that is not open.
 func emptyDirectory(t *testing.T) *directory {
 	n := &Node{options: Options{Dir: t.TempDir()}}
+	d := &directory{dataDir: dataDir(n.options.Dir), node: n}
 	var err error
-	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{}); err != nil {
+	if n.snaps, err = snap.Open(d.path(snapDir), snap.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = n.snaps.Close() })
-	return &directory{node: n}
+	return d
 }
 
 func createFiles(t *testing.T, dir string, count int) {
@@ -38,11 +39,11 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			d := emptyDirectory(t)
 			if kind == "symlink" {
-				if err := os.Symlink(t.TempDir(), d.node.path(walDir)); err != nil {
+				if err := os.Symlink(t.TempDir(), d.path(walDir)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			createFiles(t, d.node.path(walDir), 1000)
+			createFiles(t, d.path(walDir), 1000)
 			done := make(chan error, 1)
 			go func() { done <- d.DeleteLog() }()
 			sawRetiredLog := false
@@ -52,7 +53,7 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 			if err := <-done; err != nil || sawRetiredLog {
 				t.Fatalf("error %v, saw a retired log: %v", err, sawRetiredLog)
 			}
-			if left, err := os.ReadDir(d.node.path(walDir)); err != nil || len(left) > 0 {
+			if left, err := os.ReadDir(d.path(walDir)); err != nil || len(left) > 0 {
 				t.Errorf("%d files are left, error %v", len(left), err)
 			}
 		})
@@ -61,7 +62,7 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 
 func TestOpenLogFinishesAnInterruptedDeletion(t *testing.T) {
 	d := emptyDirectory(t)
-	deleted := d.node.path("wal.deleted")
+	deleted := d.path("wal.deleted")
 	createFiles(t, deleted, 1)
 	log, err := d.OpenLog(wal.Options{Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
 	if err != nil {

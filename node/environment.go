@@ -32,18 +32,18 @@ func (s groupEnvironment) OnStop() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
 
-// process implements drive.Process. The methods that use the log writer's queue are in stages.go.
+// process implements drive.Process. The methods that use the log writer's queue are in logwriter.go.
 type process struct{ *Node }
 
 var _ drive.Process = process{}
 
 func (p process) Fail(err error) { p.fail(err) }
 
-func (p process) Append(u wal.Update) error { return p.appendNow(u) }
-func (p process) Read(work func())          { p.readDiskForPeer(work) }
+func (p process) Append(u wal.Update) error { return p.logWriter.appendNow(u) }
+func (p process) Read(work func())          { p.directory.readForPeer(work) }
 
 func (p process) Random() uint64                  { return rand.Uint64() }
-func (p process) Emit(e drive.Notification)       { p.emit(eventOf(e)) }
+func (p process) Emit(e drive.Notification)       { p.events.emit(eventOf(e)) }
 func (p process) CatalogChanged(c *apply.Catalog) { p.reconciler.observe(c) }
 func (p process) Members() []uint64               { return p.registry.members() }
 func (p process) Yield()                          { runtime.Gosched() }
@@ -68,26 +68,6 @@ func eventOf(e drive.Notification) Event {
 	return Event{Kind: EventKind(e.Kind), Peer: e.Peer, Term: e.Term, Index: e.Index, Bytes: e.Bytes, Took: e.Took,
 		Stood: e.Paused, Detail: e.Detail}
 }
-
-// readDiskForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
-// not blocked. If too many such reads are running it reports false, and the peer retries.
-func (n *Node) readDiskForPeer(work func()) (started bool) {
-	select {
-	case n.peerReadSlots <- struct{}{}:
-	default:
-		return false
-	}
-	n.background.Go(func() {
-		defer func() { <-n.peerReadSlots }()
-		n.directory.exclusive.RLock()
-		defer n.directory.exclusive.RUnlock()
-		work()
-	})
-	return true
-}
-
-// peerReadsMax bounds the concurrent disk reads for peers.
-const peerReadsMax = 2
 
 // SendPermitMessage sends a peer a message that coordinates blocking snapshots. Messages may be lost, and
 // earlier releases ignore them.

@@ -174,9 +174,6 @@ const subscriptionsMax = 64
 // has 64 subscriptions, the returned channel is already closed. The caller must close the subscription.
 func (n *Node) Subscribe(buffer int) *Subscription { return n.events.add(buffer) }
 
-// emit tells the subscribers what has happened. It never waits, and may be called from any stage.
-func (n *Node) emit(e Event) { n.events.emit(e) }
-
 // emit tells the subscribers what has happened to the group.
 func (g *Group) emit(e Event) {
 	e.Group = g.id
@@ -186,6 +183,7 @@ func (g *Group) emit(e Event) {
 	g.node.events.emit(e)
 }
 
+// emit tells the subscribers what has happened. It never waits, and may be called from any stage.
 func (v *events) emit(e Event) {
 	subscriptions := v.subscriptions.Load()
 	if subscriptions == nil {
@@ -273,6 +271,6 @@ func (v *events) replaceLocked(list []*Subscription) {
 // reportIfSlow reports a step of a stage that has taken longer than the limit.
 func (n *Node) reportIfSlow(stage string, group uint64, begun time.Time) {
 	if took := time.Since(begun); took > n.options.SlowStage {
-		n.emit(Event{Kind: SlowStage, Group: group, Took: took, Detail: stage})
+		n.events.emit(Event{Kind: SlowStage, Group: group, Took: took, Detail: stage})
 	}
 }

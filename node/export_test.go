@@ -150,7 +150,7 @@ func FillDisk(n *Node) { n.drive.SetWaitingForSpace(true) }
 
 // BreakLog has every append from now on fail.
 func BreakLog(n *Node) {
-	_ = n.runOnLogWriter(func() error { return n.wal().Close() })
+	_ = n.logWriter.do(func() error { return n.wal().Close() })
 }
 
 // Ticks returns how often the clock of a node has ticked.

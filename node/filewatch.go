@@ -30,12 +30,15 @@ const repairPause = time.Minute
 const snapshotRounds = 10
 
 // fileWatch notices what other programs have done to the data directory of a running node.
+//
+// Invariant: only the goroutine of run writes deleted and denied. Any goroutine may read them, and may set suspect.
 type fileWatch struct {
+	node    *Node
 	deleted atomic.Pointer[string] // the path of the active segment while it is missing
 	suspect atomic.Bool            // a snapshot has failed, and its directory has not been found writable since
 	denied  atomic.Pointer[error]  // why that directory cannot be written
 
-	// Only watchFiles uses these.
+	// Only run uses these.
 	repairing string // the older segment for which snapshots were last requested
 	requested time.Time
 }
@@ -49,24 +52,24 @@ func (n *privateNode) LogDeleted() error {
 	return nil
 }
 
-// watchFiles runs until the node closes.
-func (n *Node) watchFiles() {
-	ticker := time.NewTicker(n.options.Tick * time.Duration(n.options.ElectionTicks))
+// run checks the files until the node closes.
+func (w *fileWatch) run() {
+	ticker := time.NewTicker(w.node.options.Tick * time.Duration(w.node.options.ElectionTicks))
 	defer ticker.Stop()
-	for round := 1; n.awaitWakeup(ticker.C, nil); round++ {
-		if n.checkSegments(); private.Of(n).LogDeleted() != nil {
+	for round := 1; w.node.awaitWakeup(ticker.C, nil); round++ {
+		if w.checkSegments(); w.deleted.Load() != nil {
 			continue
 		}
-		n.reclaimFullLog()
-		n.checkSnapshotDir()
+		w.node.logWriter.reclaimFullLog()
+		w.checkSnapshotDir()
 		if round%snapshotRounds == 0 {
-			n.checkSnapshots()
+			w.checkSnapshots()
 		}
 	}
 }
 
-func (n *Node) checkSegments() {
-	w := &n.files
+func (w *fileWatch) checkSegments() {
+	n := w.node
 	d, err := private.Of(n.wal()).Deleted()
 	switch {
 	case err != nil: // such as too many open files, which says nothing about the segments
@@ -92,15 +95,15 @@ func (n *Node) checkSegments() {
 }
 
 // logRejectsWrites reports whether the log cannot store commands.
-func (n *Node) logRejectsWrites() bool { return n.wal().Full() || n.files.deleted.Load() != nil }
+func (w *fileWatch) logRejectsWrites() bool { return w.node.wal().Full() || w.deleted.Load() != nil }
 
 // prepareRescue creates the directory for the snapshot of a backup, if it was deleted together with the log. The node does
 // not create it earlier, so that a data directory that was only moved can be moved back.
-func (n *Node) prepareRescue() error {
-	if private.Of(n).LogDeleted() == nil {
+func (w *fileWatch) prepareRescue() error {
+	if w.deleted.Load() == nil {
 		return nil
 	}
-	return vfs.OS{}.MkdirAll(n.path(snapDir))
+	return vfs.OS{}.MkdirAll(w.node.directory.path(snapDir))
 }
 
 // SnapshotDirError returns an error if a snapshot has failed and the snapshot directory is still not writable. The
@@ -114,10 +117,10 @@ func (n *privateNode) SnapshotDirError() error {
 
 // checkSnapshots replaces the newest snapshot of a group if it was deleted: the log may no longer have its entries. A state on
 // disk starts without snapshots.
-func (n *Node) checkSnapshots() {
-	for _, g := range n.Groups() {
+func (w *fileWatch) checkSnapshots() {
+	for _, g := range w.node.Groups() {
 		s := &g.drive.Snapshots
-		if m := s.Newest(); g.state == nil && m != nil && private.Of(n.snaps).IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
+		if m := s.Newest(); g.state == nil && m != nil && private.Of(w.node.snaps).IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
 			g.log.Warn("the latest snapshot was deleted; taking a new snapshot", "index", m.Index)
 			g.drive.CompactUnreadableLog()
 		}
@@ -126,8 +129,8 @@ func (n *Node) checkSnapshots() {
 
 // checkSnapshotDir tries to create a file among the snapshots, after a snapshot has failed and until that succeeds. It creates
 // their directory if that was deleted.
-func (n *Node) checkSnapshotDir() {
-	w, disk, dir := &n.files, vfs.OS{}, n.path(snapDir)
+func (w *fileWatch) checkSnapshotDir() {
+	n, disk, dir := w.node, vfs.OS{}, w.node.directory.path(snapDir)
 	if !w.suspect.Swap(false) {
 		return
 	}
@@ -145,7 +148,7 @@ func (n *Node) checkSnapshotDir() {
 		w.denied.Store(nil)
 		return
 	}
-	err = fmt.Errorf("snapshots cannot be written: %w", n.withOperatorHint(err))
+	err = fmt.Errorf("snapshots cannot be written: %w", n.directory.withOperatorHint(err))
 	w.suspect.Store(true)
 	if w.denied.Swap(&err) == nil {
 		n.log.Error("the log cannot be truncated", "error", err)

@@ -17,7 +17,7 @@ import (
 
 // bareNode is a node that has nothing but its log.
 func bareNode(log *wal.Log) *Node {
-	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{appendQueue: make(chan drive.AppendRequest)}}
+	n := &Node{log: slog.New(slog.DiscardHandler)}
 	n.done = make(chan struct{})
 	n.drive = &drive.Node{Logger: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
@@ -32,10 +32,10 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(*Node) error{
 		"a fence": func(n *Node) error {
-			return n.runOnLogWriter(func() error { return n.wal().Fence(1) })
+			return n.logWriter.do(func() error { return n.wal().Fence(1) })
 		},
 		"an update of a group that begins": func(n *Node) error {
-			return n.appendNow(wal.Update{Group: 1, State: &wal.State{Term: 1}})
+			return n.logWriter.appendNow(wal.Update{Group: 1, State: &wal.State{Term: 1}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -49,8 +49,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 			n.logWriter = newLogWriter(n)
 			go n.logWriter.run()
 			defer func() {
-				close(n.appendQueue)
-				<-n.logWriter.exited
+				n.logWriter.close()
 				if err := log.Close(); err != nil {
 					t.Error(err)
 				}
@@ -112,11 +111,10 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n.fail(errors.New("the log has lost its tail"))
 	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
-	n.appendQueue <- drive.AppendRequest{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
-	n.appendQueue <- drive.AppendRequest{Driver: d, OnFinal: func() { close(ended) }}
+	n.logWriter.appends <- drive.AppendRequest{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
+	n.logWriter.appends <- drive.AppendRequest{Driver: d, OnFinal: func() { close(ended) }}
 	<-ended
-	close(n.appendQueue)
-	<-n.logWriter.exited
+	n.logWriter.close()
 	if state := log.Group(1).State(); state != (wal.State{}) {
 		t.Errorf("the log has %+v", state)
 	}

@@ -160,17 +160,17 @@ func (s *membershipLoop) askWhetherRemoved() {
 }
 
 // initialMembers returns the voters that a new group begins with, according to the options.
-func (n *Node) initialMembers() []uint64 {
-	if n.options.Join {
+func (o *Options) initialMembers() []uint64 {
+	if o.Join {
 		return nil
 	}
-	return idsOf(n.options.Members)
+	return idsOf(o.Members)
 }
 
 // hasConfiguredPeers reports whether the options name another node than this one.
-func (n *Node) hasConfiguredPeers() bool {
-	isOther := func(m Member) bool { return m.ID != n.options.ID }
-	return slices.ContainsFunc(n.options.Members, isOther) || slices.ContainsFunc(n.options.Others, isOther)
+func (o *Options) hasConfiguredPeers() bool {
+	isOther := func(m Member) bool { return m.ID != o.ID }
+	return slices.ContainsFunc(o.Members, isOther) || slices.ContainsFunc(o.Others, isOther)
 }
 
 // hasPeers reports whether there may be peers that can repair a damaged log: the options or a snapshot name another
@@ -178,7 +178,7 @@ func (n *Node) hasConfiguredPeers() bool {
 // The members in a state on disk are not known yet, so it counts as having peers; if it has none, its group refuses the
 // damaged log when it begins.
 func (n *Node) hasPeers() bool {
-	if n.options.Join || n.hasConfiguredPeers() || n.hasStates() {
+	if n.options.Join || n.options.hasConfiguredPeers() || n.directory.hasStates() {
 		return true
 	}
 	for _, group := range n.snaps.Groups() {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -53,27 +52,27 @@ func isDialable(address string) bool {
 	return err != nil || host != "" && port != "0" && !net.ParseIP(host).IsUnspecified()
 }
 
-// hasMoved reports whether this node runs at other addresses than a membership has for it.
-func (n *Node) hasMoved(d *apply.Membership) bool {
-	self, ok := d.Member(n.id())
-	return ok && n.options.placesElsewhere(self)
+// hasMoved reports whether this node, with the replica ID self, runs at other addresses than a membership has for it.
+func (o *Options) hasMoved(self uint64, d *apply.Membership) bool {
+	stored, ok := d.Member(self)
+	return ok && o.placesElsewhere(stored)
 }
 
 // isRenumbered reports whether the options name other members, and place all of them and this node elsewhere than a
 // membership does. First members that are not registered yet do not count: a node that replays its log passes through
 // such memberships.
-func (n *Node) isRenumbered(d *apply.Membership) bool {
+func (o *Options) isRenumbered(self uint64, d *apply.Membership) bool {
 	isAnyNamed := false
 	for _, m := range d.Members {
-		if m == (apply.Member{ID: m.ID}) || n.options.configuredMember(m.ID).Address == "" {
+		if m == (apply.Member{ID: m.ID}) || o.configuredMember(m.ID).Address == "" {
 			continue
 		}
-		if !n.options.placesElsewhere(m) {
+		if !o.placesElsewhere(m) {
 			return false
 		}
-		isAnyNamed = isAnyNamed || m.ID != n.id()
+		isAnyNamed = isAnyNamed || m.ID != self
 	}
-	return isAnyNamed && drive.IsMember(d.ConfState, n.id())
+	return isAnyNamed && drive.IsMember(d.ConfState, self)
 }
 
 // relocated returns a stored member with the addresses of the options, which are empty if these do not name it. A first
@@ -88,31 +87,27 @@ func (o *Options) relocated(stored apply.Member) Member {
 }
 
 // ownUpdate returns this node as a membership should have it, and whether that has to be stored.
-func (n *Node) ownUpdate(d *apply.Membership) (Member, bool) {
-	stored, ok := d.Member(n.id())
-	own := n.options.relocated(stored)
+func (o *Options) ownUpdate(self uint64, d *apply.Membership) (Member, bool) {
+	stored, ok := d.Member(self)
+	own := o.relocated(stored)
 	if ok && stored.Incarnation != 0 && !hasAddress(stored) && own.Client+own.Admin != "" { // without these two, every first member looks cleared
-		own.Address = n.options.configuredMember(own.ID).Address
+		own.Address = o.configuredMember(own.ID).Address
 		return own, isDialable(own.Address)
 	}
 	own.Client, own.Admin = cmp.Or(own.Client, stored.Client), cmp.Or(own.Admin, stored.Admin)
-	return own, n.hasMoved(d)
+	return own, o.hasMoved(self, d)
 }
 
 func hasAddress(m apply.Member) bool { return m.Address+m.Client+m.Admin != "" }
 
 // addressUpdater stores the new addresses of this node in its groups.
 type addressUpdater struct {
-	node *Node
-	wake chan struct{}
-	mu   struct {
-		sync.Mutex
-		groups []*Group // that have other addresses for this node
-	}
+	node   *Node
+	groups *queue[*Group] // that have other addresses for this node; bounded by the calls of check
 }
 
 func newAddressUpdater(n *Node) *addressUpdater {
-	return &addressUpdater{node: n, wake: make(chan struct{}, 1)}
+	return &addressUpdater{node: n, groups: newQueue[*Group]()}
 }
 
 // check is called when a group has caught up, and when another node has cleared the addresses of this one. Any other later
@@ -121,28 +116,14 @@ func (m *addressUpdater) check(g *Group) {
 	if m.node.drive.IsShard(g.id) {
 		return // shards use the addresses in group 1
 	}
-	if _, differs := m.node.ownUpdate(g.drive.Applier.Membership()); differs {
-		m.add(g)
-		signal(m.wake)
+	if _, differs := m.node.options.ownUpdate(m.node.id(), g.drive.Applier.Membership()); differs {
+		m.groups.put(g)
 	}
 }
 
-func (m *addressUpdater) add(g *Group) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.mu.groups = append(m.mu.groups, g)
-}
-
-func (m *addressUpdater) take() (groups []*Group) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	groups, m.mu.groups = m.mu.groups, nil
-	return groups
-}
-
 func (m *addressUpdater) run() {
-	for m.node.awaitWakeup(nil, m.wake) {
-		for groups := m.take(); len(groups) > 0; groups = m.take() {
+	for m.node.awaitWakeup(nil, m.groups.wake) {
+		for groups := m.groups.take(); len(groups) > 0; groups = m.groups.take() {
 			m.round(groups)
 			if m.node.sleep(m.node.ctx, m.node.drive.ElectionTimeout()/2) != nil {
 				return
@@ -159,7 +140,7 @@ func (m *addressUpdater) round(groups []*Group) {
 	for _, g := range groups {
 		attempts.Go(func() error {
 			if n.Group(g.id) == g && !g.drive.NodeRemoved() && !m.store(g, isReached) {
-				m.add(g)
+				m.groups.put(g)
 			}
 			return nil
 		})
@@ -170,7 +151,7 @@ func (m *addressUpdater) round(groups []*Group) {
 // store asks the leader of a group to store the new addresses, and reports whether nothing is left to do.
 func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 	n, d := m.node, g.drive.Applier.Membership()
-	own, differs := n.ownUpdate(d)
+	own, differs := n.options.ownUpdate(n.id(), d)
 	if !differs {
 		return true
 	}
@@ -194,7 +175,7 @@ func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 // connected at its stored address shows that the options are merely out of date.
 func (m *addressUpdater) renumbering(d *apply.Membership) (members []Member) {
 	n := m.node
-	if !n.isRenumbered(d) {
+	if !n.options.isRenumbered(n.id(), d) {
 		return nil
 	}
 	for _, stored := range d.Members {

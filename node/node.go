@@ -20,24 +20,22 @@ import (
 type Node struct {
 	access[*privateNode] //lint:ignore U1000 used by private.Of
 
-	options       Options
-	log           *slog.Logger
-	flushLog      func() // writes the log lines that are still queued
-	snaps         *snap.Store
-	transport     *transport.Transport
-	drive         *drive.Node
-	peerReadSlots chan struct{} // semaphore for the disk reads that serve peers
-	startupBatch  startupBatch
-	control       *control
-	reconciler    *groupReconciler
-	rejoiner      *rejoiner
-	space         *diskspace.Manager
-	divergence    *divergence.Detector
-	directory     directory
-	files         fileWatch
-	events        events
-	groups        groupTable
-	dispatchers   []*Group // one for each shard; see ClientGroup
+	options     Options
+	log         *slog.Logger
+	flushLog    func() // writes the log lines that are still queued
+	snaps       *snap.Store
+	transport   *transport.Transport
+	drive       *drive.Node
+	control     *control
+	reconciler  *groupReconciler
+	rejoiner    *rejoiner
+	space       *diskspace.Manager
+	divergence  *divergence.Detector
+	directory   directory
+	files       fileWatch
+	events      events
+	groups      groupTable
+	dispatchers []*Group // one for each shard; see ClientGroup
 
 	observation   observation
 	slowWatch     *slowWatch
@@ -53,10 +51,9 @@ type Node struct {
 
 // stages are the goroutines that a command passes through.
 type stages struct {
-	eventLoops  []*eventLoop
-	appendQueue chan drive.AppendRequest // carries the durable part of each Raft Ready to the log writer
-	logWriter   *logWriter
-	pool        *pool // runs the apply stages
+	eventLoops []*eventLoop
+	logWriter  *logWriter
+	pool       *pool // runs the apply stages
 }
 
 // budgets limits the in-flight commands of all groups together.
@@ -177,8 +174,7 @@ func (n *Node) close() error {
 		close(loop.stop)
 		<-loop.exited
 	}
-	close(n.appendQueue)
-	<-n.logWriter.exited
+	n.logWriter.close()
 	for _, g := range n.Groups() {
 		g.closeApply()
 	}

@@ -24,12 +24,12 @@ type registry struct {
 	node *Node
 	// known has the members of the lowest group by id. It is read without the mutex.
 	known atomic.Pointer[map[uint64]apply.Member]
-	// renumbered is Node.isRenumbered for the lowest group: only the addresses in the options count.
+	// renumbered is Options.isRenumbered for the lowest group: only the addresses in the options count.
 	renumbered atomic.Bool
 	mu         struct {
 		sync.Mutex
 		*drive.PeerFilter
-		moved   bool              // Node.hasMoved for the lowest group
+		moved   bool              // Options.hasMoved for the lowest group
 		placed  map[uint64]bool   // members whose address the transport has from here
 		refused map[uint64]uint64 // incarnation that was refused last, by id
 		// heard has the addresses that a peer has reported, by id, as of version heardVersion of the lowest group. They count
@@ -104,7 +104,8 @@ func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 		stored = cmp.Or(stored, m.Address)
 	}
 	address, search := cmp.Or(stored, named), ""
-	isRenumbered := r.renumbered.Load() || !isKnown && r.node.isRenumbered(d) // the lowest group may not have replayed its log yet
+	// The lowest group may not have replayed its log yet.
+	isRenumbered := r.renumbered.Load() || !isKnown && r.node.options.isRenumbered(r.node.id(), d)
 	if address != named && (r.mu.moved || isRenumbered) {
 		search = named
 	}
@@ -163,8 +164,8 @@ func (r *registry) learnLocked(d *apply.Membership) {
 		known[m.ID] = m
 	}
 	r.known.Store(&known)
-	r.mu.moved = r.node.hasMoved(d)
-	r.renumbered.Store(r.node.isRenumbered(d))
+	r.mu.moved = r.node.options.hasMoved(r.node.id(), d)
+	r.renumbered.Store(r.node.options.isRenumbered(r.node.id(), d))
 	for _, s := range r.node.transport.Stats() {
 		m := known[s.ID]
 		news := m.Incarnation != 0 && m.Incarnation != before[s.ID].Incarnation
@@ -245,7 +246,7 @@ func (r *registry) admit(peer, incarnation uint64) error {
 			registered)
 	}
 	if isNew {
-		r.node.emit(Event{Kind: PeerRefused, Peer: peer, Detail: err.Error()})
+		r.node.events.emit(Event{Kind: PeerRefused, Peer: peer, Detail: err.Error()})
 	}
 	return err
 }

@@ -25,7 +25,7 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 		n.groups.each(func(g *Group) { g.drive.HandleRejection(peer, text) })
 	} else if isNew {
 		n.log.Error("peer rejected this node", "by", peer, "reason", text)
-		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "peer rejected this node: " + text})
+		n.events.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "peer rejected this node: " + text})
 	}
 }
 

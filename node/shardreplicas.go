@@ -50,7 +50,7 @@ func (h *shardHost) do(group uint64, done func(error), work func() error) {
 func (h *shardHost) Group(id uint64) *drive.Group { return h.node.driveGroup(id) }
 
 func (h *shardHost) StartShard(created apply.CreatedGroup, done func(error)) {
-	h.do(created.ID, done, func() error { return h.node.startCreated(created) })
+	h.do(created.ID, done, func() error { return h.node.reconciler.startCreated(created) })
 }
 
 func (h *shardHost) StopShard(id uint64, done func(error)) {
@@ -73,13 +73,13 @@ func (h *shardHost) DeleteShard(id uint64, done func(error)) {
 	n := h.node
 	h.do(id, done, func() error {
 		// Rename the state first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
-		path := n.statePath(id)
+		path := n.directory.statePath(id)
 		if err := os.RemoveAll(path + setAside); err != nil {
 			return err
 		}
 		if err := os.Rename(path, path+setAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return errors.Join(n.removeState(id), n.snaps.RemoveGroup(id))
+		return errors.Join(n.directory.removeState(id), n.snaps.RemoveGroup(id))
 	})
 }

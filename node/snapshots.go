@@ -86,7 +86,7 @@ func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, done func(error
 	}
 	// A starting peer requested the snapshot. The request is dropped if too many disk reads for peers are in progress, and the peer
 	// retries.
-	if started := s.node.readDiskForPeer(work); !started {
+	if started := s.node.directory.readForPeer(work); !started {
 		done(errors.New("node: too many disk reads for peers are in progress"))
 	}
 }

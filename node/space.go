@@ -37,18 +37,6 @@ func (n *Node) ReleaseDiskReserve() {
 	}
 }
 
-// reclaimFullLog lets a full WAL free a sparse segment. The WAL tries that during appends, which a full leader no longer makes.
-func (n *Node) reclaimFullLog() {
-	if !n.wal().Full() {
-		return
-	}
-	n.logWriter.maintenance.put(func() {
-		if !n.drive.Failed.Load() {
-			_ = n.wal().Append(nil, false) // logWriter.maintain detects a failed WAL
-		}
-	})
-}
-
 // SetDiskExemptions selects the commands that are accepted on a full disk; see drive.Disk.
 func (o privateOptions) SetDiskExemptions(mayFree, isEssential func(command []byte) bool) {
 	o.mayFree, o.isEssential = mayFree, isEssential
@@ -61,7 +49,7 @@ func (g *privateGroup) IsDiskExhausted() bool { return g.drive.IsDiskExhausted()
 // them, and they can be deleted once the node is ready.
 func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
-		beside, inside := n.public().retiredPaths(part)
+		beside, inside := n.directory.retiredPaths(part)
 		for _, dir := range []string{beside, inside} {
 			if size := diskspace.DirSize(dir); size > 0 {
 				dirs, bytes = append(dirs, dir), bytes+size
@@ -73,7 +61,7 @@ func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 
 // StateBytes returns the size of the files of the group's on-disk state, or 0 if the state is in memory. It reads the directory.
 func (g *privateGroup) StateBytes() int64 {
-	return diskspace.DirSize(g.node.statePath(g.id))
+	return diskspace.DirSize(g.node.directory.statePath(g.id))
 }
 
 // PendingSize implements diskspace.Host.
@@ -93,7 +81,7 @@ func (s *snapshots) Verify(index uint64) bool {
 
 func newSpaceManager(n *Node) *diskspace.Manager {
 	return diskspace.New(n.drive, diskspace.Options{
-		WALDir: n.path(walDir), SnapDir: n.path(snapDir), StateDir: n.path(stateDir),
+		WALDir: n.directory.path(walDir), SnapDir: n.directory.path(snapDir), StateDir: n.directory.path(stateDir),
 		SegmentBytes: n.options.SegmentBytes, SpaceOf: n.options.spaceOf,
 		EachGroup: func(visit func(*diskspace.Group)) { n.groups.each(func(g *Group) { visit(g.snapshots.space) }) },
 	})

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -12,10 +11,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/transport"
-	"github.com/connectraft/connect/wal"
 )
 
-// This file has the goroutines and queues of the three stages whose logic is in package drive. A write passes them in order:
+// This file and logwriter.go run the three stages whose logic is in package drive. A write passes them in order:
 //
 //  1. The event loop takes the command from the group's inbox and steps Raft (Group.post, eventLoop.run). A follower forwards the
 //     command to the leader, where it arrives in handler.HandleRequest and is posted again.
@@ -65,7 +63,7 @@ func newEventLoops(n *Node) []*eventLoop {
 		l := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 			exited: make(chan struct{})}
 		l.flush = newLoopTimer(l.wake)
-		l.loop = drive.NewLoop(n.drive, cap(n.appendQueue)/len(loops), l)
+		l.loop = drive.NewLoop(n.drive, appendQueueSize/len(loops), l)
 		loops[i] = l
 	}
 	return loops
@@ -132,7 +130,7 @@ func (l *eventLoop) run() {
 		if tick.fired.Swap(false) {
 			if l.first {
 				l.node.checkLog()
-				l.node.drive.OnTick(l.node.logRejectsWrites(), l.node.fsyncDuration())
+				l.node.drive.OnTick(l.node.files.logRejectsWrites(), l.node.fsyncDuration())
 			}
 			l.loop.Tick()
 			tick.Reset(interval - time.Since(started)%interval) // after Tick, so that a pause inside it leaves no tick overdue
@@ -180,7 +178,7 @@ func (l *eventLoop) Persist(r drive.AppendRequest) {
 	if r.Append != nil && r.Driver.IsLeader() {
 		r.Driver.Events.(groupEnvironment).timer.recordProposed(r.Append.Entries)
 	}
-	l.node.appendQueue <- r
+	l.node.logWriter.appends <- r
 }
 
 // HandleRaft posts Raft messages from a peer to the event loop.
@@ -248,171 +246,6 @@ func (l *eventLoop) FlushAfter(d time.Duration) {
 		d = 0
 	}
 	l.flush.Reset(d)
-}
-
-// logWriter is the goroutine that appends to the WAL. It batches the queued appends of all groups into one write and one
-// fsync.
-//
-// Invariant: appends are acknowledged in order, and only after the fsync.
-type logWriter struct {
-	node   *Node
-	writer *drive.Writer
-	// maintenance queues WAL operations other than appends, such as compaction. Each group queues at most one compaction.
-	maintenance *queue[func()]
-	exited      chan struct{}
-}
-
-func newLogWriter(n *Node) *logWriter {
-	return &logWriter{node: n, writer: drive.NewWriter(n.drive), maintenance: newQueue[func()](),
-		exited: make(chan struct{})}
-}
-
-// run processes appends until the log writer's queue is closed.
-func (w *logWriter) run() {
-	defer close(w.exited)
-	for {
-		select {
-		case r, ok := <-w.node.appendQueue:
-			if !ok {
-				w.finish()
-				return
-			}
-			// A failed node must not append: its WAL may have been fenced against further use.
-			if w.node.drive.Failed.Load() {
-				w.writer.Drop(r)
-				continue
-			}
-			switch {
-			case w.node.drive.Disk.Full():
-				time.Sleep(diskFullBatchDelay)
-			case w.writer.HadSeveralGroups:
-				yield() // lets the other groups add their appends to this write
-			}
-			w.writer.Collect(r, w.next)
-			updates := w.writer.Updates()
-			if err := w.append(updates); err != nil {
-				w.node.fail(w.node.withOperatorHint(err))
-				w.drain()
-				return
-			}
-			w.node.recordLogged(updates)
-			w.node.space.RecordAppend(updates)
-			w.writer.Deliver()
-			w.node.transport.Flush()
-		case <-w.maintenance.wake:
-			w.maintain()
-		}
-	}
-}
-
-// diskFullBatchDelay is how long the log writer waits for more appends while the disk is full. Each write is padded to whole
-// sectors and no new segment can be allocated, so larger batches make the remaining space last longer.
-const diskFullBatchDelay = 10 * time.Millisecond
-
-// next receives from the log writer's queue without blocking.
-func (w *logWriter) next() (drive.AppendRequest, bool) {
-	select {
-	case r, ok := <-w.node.appendQueue:
-		return r, ok
-	default:
-		return drive.AppendRequest{}, false
-	}
-}
-
-// append writes updates to the WAL and fsyncs it. While the disk is full it retries, because Raft cannot cancel an append.
-// It runs maintenance between attempts, because compaction may free space.
-func (w *logWriter) append(updates []wal.Update) error {
-	if len(updates) == 0 {
-		return nil
-	}
-	for {
-		start := time.Now()
-		err := w.node.wal().Append(updates, true)
-		w.node.reportIfSlow(StageLog, 0, start)
-		if !errors.Is(err, wal.ErrDiskFull) {
-			w.node.drive.SetWaitingForSpace(false)
-			return err
-		}
-		w.node.drive.SetWaitingForSpace(true)
-		select {
-		case <-w.maintenance.wake:
-			w.maintain()
-		case <-time.After(w.node.options.Tick):
-		case <-w.node.stopping:
-			return err
-		}
-	}
-}
-
-// maintain runs the queued maintenance, and then fails the node if the WAL has failed. The requester of the work may stop
-// only its own group, and on an idle node no append would reveal the failure to the other groups.
-func (w *logWriter) maintain() {
-	for _, work := range w.maintenance.take() {
-		work()
-	}
-	w.node.checkLog()
-}
-
-// Maintain queues work that the log writer runs between two appends.
-func (p process) Maintain(work func()) { p.logWriter.maintenance.put(work) }
-
-func (p process) MaintainNextTick(work func()) {
-	time.AfterFunc(p.options.Tick, func() { p.Maintain(work) })
-}
-
-func (p process) RunOnLogWriter(work func() error) error { return p.runOnLogWriter(work) }
-
-// runOnLogWriter runs work on the log writer and waits for it.
-func (n *Node) runOnLogWriter(work func() error) error {
-	result := make(chan error, 1)
-	n.logWriter.maintenance.put(func() { result <- work() })
-	return n.await(result)
-}
-
-// await waits for a result from the log writer, or for the node to close or fail.
-func (n *Node) await(result <-chan error) error {
-	select {
-	case err := <-result:
-		return err
-	case <-n.logWriter.exited:
-		return ErrClosed
-	case <-n.done:
-		return n.err
-	}
-}
-
-// drain discards all requests after the log has failed, so that the event loops keep running.
-func (w *logWriter) drain() {
-	w.writer.Drop()
-	for r := range w.node.appendQueue {
-		w.writer.Drop(r)
-	}
-}
-
-// finish persists the commit indexes at shutdown.
-func (w *logWriter) finish() {
-	updates := w.node.drive.CommitIndexUpdates()
-	if len(updates) == 0 {
-		return
-	}
-	if err := w.node.wal().Append(updates, true); err != nil {
-		w.node.log.Warn("failed to persist commit indexes at shutdown", "error", err)
-	}
-}
-
-// checkLog fails the node if the WAL has failed.
-func (n *Node) checkLog() {
-	if err := n.wal().Err(); err != nil {
-		n.fail(err)
-	}
-}
-
-// fsyncDuration returns how long the WAL's current fsync has been running, or 0 if none is in progress.
-func (n *Node) fsyncDuration() time.Duration {
-	if start := n.wal().SyncStarted(); !start.IsZero() {
-		return time.Since(start)
-	}
-	return 0
 }
 
 // OnStart starts the apply stage. Until then, tasks are only queued.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -55,13 +54,12 @@ func Open(options Options) (*Node, error) {
 
 // open implements Open for validated options.
 func open(o Options) (*Node, error) {
-	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
-		observation: observe(o.Observer)}
-	n.appendQueue, n.pool = make(chan drive.AppendRequest, appendQueueSize), newPool()
+	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), observation: observe(o.Observer)}
+	n.pool, n.files.node = newPool(), n
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.directory.node = n
-	n.drive = &drive.Node{Options: n.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
+	n.directory = directory{dataDir: dataDir(o.Dir), node: n, peerReadSlots: make(chan struct{}, peerReadsMax)}
+	n.drive = &drive.Node{Options: n.options.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
 		Memory: drive.Memory{Pressure: func() uint8 { return uint8(o.Memory.Pressure()) }, Frees: o.Frees, Allocates: o.Allocates,
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
@@ -69,7 +67,7 @@ func open(o Options) (*Node, error) {
 	n.drive.Disk.MayFree, n.drive.Disk.IsEssential = o.mayFree, o.isEssential
 	if err := n.openStorage(); err != nil {
 		n.cancel()
-		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withOperatorHint(err)), o.closeListener())
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.directory.withOperatorHint(err)), o.closeListener())
 	}
 
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
@@ -98,7 +96,7 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.addressUpdater.run)
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(func() { n.divergence.Run(n.ctx, n.eachDivergenceGroup) })
-	n.background.Go(n.watchFiles)
+	n.background.Go(n.files.run)
 	n.background.Go(n.compactStates)
 	n.background.Go(n.scrubStates)
 	n.background.Go(func() { n.space.Monitor(n.ctx) })
@@ -116,13 +114,12 @@ func open(o Options) (*Node, error) {
 const joinTimeouts = 15
 
 // driveOptions converts the node's options to those of package drive.
-func (n *Node) driveOptions() drive.Options {
-	o := &n.options
+func (o *Options) driveOptions() drive.Options {
 	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
+		HasConfiguredPeers: o.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
 	for _, m := range o.Others {
 		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)
@@ -132,16 +129,16 @@ func (n *Node) driveOptions() drive.Options {
 	return d
 }
 
-// openStorage opens the snapshot store and recovers the WAL. drive.Node.OpenLog calls directory.OpenLog below.
+// openStorage opens the snapshot store and recovers the WAL. drive.Node.OpenLog calls directory.OpenLog.
 func (n *Node) openStorage() (err error) {
 	// Fail before modifying the directory if `connect restore` or `connect recover` was interrupted in it.
 	if _, err := generation.Read(n.options.Dir); err != nil {
 		return err
 	}
-	if err := n.checkUnlocked(); err != nil {
+	if err := n.directory.checkUnlocked(); err != nil {
 		return fmt.Errorf("open the log: %w", err)
 	}
-	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
+	if n.snaps, err = snap.Open(n.directory.path(snapDir), snap.Options{Logger: n.log}); err != nil {
 		return fmt.Errorf("open the snapshots: %w", err)
 	}
 	for _, group := range n.snaps.Groups() {
@@ -150,11 +147,11 @@ func (n *Node) openStorage() (err error) {
 			break
 		}
 	}
-	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
+	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.directory.removeUnfinished() {
 		err = n.drive.OpenLog(n.hasPeers())
 	}
 	if err != nil {
-		return errors.Join(n.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
+		return errors.Join(n.directory.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
 	}
 	// This process now holds the WAL's lock, so no other process can be writing a snapshot.
 	err = n.snaps.RemoveUnfinished()
@@ -167,24 +164,8 @@ func (n *Node) openStorage() (err error) {
 	return nil
 }
 
-// OpenLog implements drive.Directory. wal.Open performs the crash recovery.
-func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
-	n := d.node
-	if err := os.RemoveAll(n.path(deletedWALDir)); err != nil { // left by a crash in DeleteLog
-		return nil, err
-	}
-	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
-	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
-	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
-	// files.
-	o.KeepIfEndLost = true
-	o.Snapshots = n.intactSnapshots
-	o.Unreadable = func(group uint64) {
-		if g := n.driveGroup(group); g != nil {
-			g.CompactUnreadableLog()
-		}
-	}
-	return wal.Open(o)
+func (n *Node) closeStorage() error {
+	return errors.Join(n.snaps.Close(), n.wal().Close(), n.directory.unlock())
 }
 
 func (n *Node) openTransport() error {
@@ -233,7 +214,7 @@ func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, erro
 		return nil, fmt.Errorf("node %d: start group %d: the state machine must not be nil",
 			n.options.ID, id)
 	}
-	g := n.newGroup(id, machine, n.initialMembers())
+	g := n.newGroup(id, machine, n.options.initialMembers())
 	if err := n.startNew(g); err != nil {
 		return nil, err
 	}
@@ -252,13 +233,14 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	if n.options.Shards.Count > 0 {
 		shared.CheckShardCall = g.checkShardCall
 	}
-	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
+	g.snapshots.space = n.space.NewGroup(shared, n.directory.statePath(id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
 	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
 	state := apply.NewForGroup(g.divergence.Machine, id, n.options.Rollout.Supported)
 	if state.IsDurable() {
-		g.state, g.queries = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
+		g.state = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.directory.statePath(id)}
+		g.queries = newQueries(n.pool)
 		shared.DiskState = g.state
 		if maps, ok := apply.DurableOf(machine).(*diskstate.Machine); ok {
 			store := &mapsState{diskState: g.state, node: n, maps: maps}
@@ -289,7 +271,7 @@ func (n *Node) startNew(g *Group) error {
 		n.starting.Done()
 	}
 	if err != nil {
-		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withOperatorHint(err))
+		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.directory.withOperatorHint(err))
 	}
 	return nil
 }

@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/divergence"
@@ -34,33 +31,6 @@ type diskState struct {
 }
 
 var _ drive.StateStore = (*diskState)(nil)
-
-func (n *Node) statePath(group uint64) string {
-	return filepath.Join(n.options.Dir, stateDir, strconv.FormatUint(group, 10))
-}
-
-// hasStates reports whether any group has a state on disk.
-func (n *Node) hasStates() bool {
-	entries, err := os.ReadDir(filepath.Join(n.options.Dir, stateDir))
-	return err == nil && len(entries) > 0
-}
-
-// statesOnDisk returns the groups that have a state on disk, or one that was set aside.
-func (n *Node) statesOnDisk() (groups []uint64) {
-	entries, _ := os.ReadDir(filepath.Join(n.options.Dir, stateDir)) // it is there once a group has a state
-	for _, e := range entries {
-		if id, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), setAside), 10, 64); err == nil {
-			groups = append(groups, id)
-		}
-	}
-	return groups
-}
-
-// removeState removes the state of a group that was removed.
-func (n *Node) removeState(group uint64) error {
-	path := n.statePath(group)
-	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+setAside), os.RemoveAll(path+clusterFile))
-}
 
 // Open opens the state. A directory with files but without a commit holds an unfinished state, and is emptied.
 func (s *diskState) Open() (found bool, err error) {

@@ -45,7 +45,7 @@ func (s *mapsState) ReusableBytes() int64 { return s.maps.ReusableBytes() }
 
 // FreeBytes implements diskstate.Host.
 func (s *mapsState) FreeBytes() int64 {
-	if disk, ok := s.node.options.spaceOf(s.node.path(stateDir)); ok {
+	if disk, ok := s.node.options.spaceOf(s.node.directory.path(stateDir)); ok {
 		return disk.Free
 	}
 	return math.MaxInt64

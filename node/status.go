@@ -117,7 +117,7 @@ func (g *Group) Ready() error {
 		return err
 	}
 	if err := g.node.drive.RetirementError(); err != nil {
-		return g.node.withStrayFiles(err)
+		return g.node.directory.withStrayFiles(err)
 	}
 	restoring := g.snapshots.waitsFor()
 	if err := d.RebuildError(); err != nil {

@@ -17,16 +17,16 @@ import (
 //  4. The apply stage ends, and a snapshot in progress is finished or abandoned.
 //  5. The state on disk, the log, then the snapshots are deleted. After a crash during this step the
 //     catalog still says that the group was removed, and the step is repeated.
-func (n *Node) removeGroup(g *Group) error {
+func (k *groupReconciler) removeGroup(g *Group) error {
 	g.drive.Halt()
 	g.leaveStages()
 	err := g.closeState()
 	if err == nil {
-		err = n.reconciler.forget(g.id)
+		err = k.forget(g.id)
 	}
 	if err == nil {
-		n.groups.remove(g.id)
-		n.registry.forget(g.id)
+		k.node.groups.remove(g.id)
+		k.node.registry.forget(g.id)
 		g.log.Info("group removed")
 		g.emit(Event{Kind: GroupStopped, Detail: "removed"})
 	}
@@ -48,10 +48,10 @@ func (g *Group) leaveStages() {
 func (n *Node) forget(group uint64) error {
 	// The state goes first: after a crash the next start repeats the removal only if it finds the group
 	// in the log.
-	if err := n.removeState(group); err != nil {
+	if err := n.directory.removeState(group); err != nil {
 		return fmt.Errorf("node %d: remove the state of group %d: %w", n.options.ID, group, err)
 	}
-	if err := n.runOnLogWriter(func() error { return n.wal().RemoveGroup(group) }); err != nil {
+	if err := n.logWriter.do(func() error { return n.wal().RemoveGroup(group) }); err != nil {
 		return fmt.Errorf("node %d: remove the log of group %d: %w", n.options.ID, group, err)
 	}
 	if err := n.snaps.RemoveGroup(group); err != nil {

@@ -23,9 +23,9 @@ func TestRemovalEndsWhenTheLogFails(t *testing.T) {
 		})
 		<-held
 		removed := make(chan error, 1)
-		go func() { removed <- n.removeGroup(n.Group(6)) }()
+		go func() { removed <- n.reconciler.removeGroup(n.Group(6)) }()
 		call := n.Group(1).Go([]byte("command"))
-		for deadline := time.Now().Add(patience); len(n.appendQueue) < 2; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(patience); len(n.logWriter.appends) < 2; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatal("the log writer is given nothing")
 			}
@@ -52,11 +52,11 @@ func TestRemovalIsTriedAgainWithAClosedMachine(t *testing.T) {
 		g := startKept(t, n, 6, new(kept))
 		forget, broken := n.reconciler.forget, errors.New("the disk is broken")
 		n.reconciler.forget = func(uint64) error { return broken }
-		if err := n.removeGroup(g); !errors.Is(err, broken) {
+		if err := n.reconciler.removeGroup(g); !errors.Is(err, broken) {
 			t.Fatalf("the removal ends with %v, want %v", err, broken)
 		}
 		n.reconciler.forget = forget
-		if err := n.removeGroup(g); err != nil {
+		if err := n.reconciler.removeGroup(g); err != nil {
 			t.Error(err)
 		}
 	})

@@ -38,7 +38,7 @@ func (r *AppendRequest) bytes() (n int) {
 }
 
 // Writer implements group commit: it combines the queued requests of all groups into one WAL write and one fsync. For each
-// batch, the log writer goroutine (node/stages.go) calls Collect, passes Updates to wal.Log.Append, and then calls Deliver.
+// batch, the log writer goroutine (node/logwriter.go) calls Collect, passes Updates to wal.Log.Append, and then calls Deliver.
 //
 // Invariant: the responses of a request are delivered only after its append is durable, and in the order of the requests.
 type Writer struct {

@@ -28,7 +28,7 @@ type writer struct {
 	runFunc, endFunc func() // run and end as method values, to avoid allocations
 }
 
-// saveDelay mirrors the constant in node/stages.go.
+// saveDelay mirrors diskFullBatchDelay in node/logwriter.go.
 const saveDelay = 10 * time.Millisecond
 
 func newWriter(p *process) *writer {
