@@ -148,7 +148,7 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 		return Result{}, true, a.finalError(ErrClosed, nil)
 	}
 	if a.session != nil { // a full session may have more to acknowledge by now
-		a.request.Acked = a.session.acknowledged()
+		a.request.Acked = a.session.window.Acknowledged()
 	}
 	if p == nil { // the peer limit was reached
 		a.picker.failOver(address)
@@ -274,13 +274,13 @@ func (a *attempts) handleStatus(picker *picker, address string, reply wire.Frame
 		return Result{}, true, a.finalError(ErrRefused, rejection)
 	case wire.TooLarge:
 		return Result{}, true, a.finalError(ErrTooLarge, detail)
-	case wire.SessionExpired, wire.SequenceTooOld: // SequenceTooOld means that the session ID was reused; see initialSequence
+	case wire.SessionExpired, wire.SequenceTooOld: // SequenceTooOld means that the session ID was reused; see sequences.NewWindow
 		if a.once.ticket != nil && !a.maybeApplied {
 			a.once.loseSession()
 			return a.failed(detail, false)
 		}
 		if a.session != nil {
-			a.session.markGone()
+			a.session.isGone.Store(true)
 		}
 		return Result{}, true, a.finalError(ErrSessionExpired, detail)
 	case wire.SessionFull:

@@ -78,8 +78,7 @@ func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
 		if _, err := c.Read(t.Context(), nil); err != nil { // opens the connection to the first node
 			t.Fatal(err)
 		}
-		s := &Session{group: c.first, id: 1}
-		s.mu.next, s.mu.finished = 1, map[uint64]struct{}{}
+		s := sessionWithID(c.first, 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {

@@ -42,7 +42,7 @@ func (g *Group) joinSession(ctx context.Context, a *attempts) (ok bool, _ error)
 		}
 		if t != nil {
 			a.once.ticket, a.session = t, t.session.Session
-			a.request.Session, a.request.Sequence, a.request.Acked = a.session.id, t.sequence, a.session.acknowledged()
+			a.request.Session, a.request.Sequence, a.request.Acked = a.session.id, t.sequence, a.session.window.Acknowledged()
 			return true, nil
 		}
 		select {

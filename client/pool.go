@@ -83,10 +83,10 @@ func (ps *sessionPools) acquire(g *Group, needsIdle bool) (*ticket, *opening, er
 	p.retireUnusedLocked(now)
 	window := uint64(1)
 	if !needsIdle {
-		window = uint64(min(sessionWindow, 1+windowBytes/(1+p.responseBytes)))
+		window = uint64(1 + windowBytes/(1+p.responseBytes))
 	}
 	for _, s := range p.sessions {
-		if sequence, ok := s.tryAcquireSequence(window); ok {
+		if sequence, ok := s.window.TryAcquire(window); ok {
 			s.writes++
 			return &ticket{session: s, sequence: sequence, acquired: now}, nil, nil
 		}
@@ -215,7 +215,7 @@ func (t *ticket) release() {
 	if !t.isReleased {
 		t.isReleased = true
 		s.writes--
-		s.releaseSequence(t.sequence)
+		s.window.Finished(t.sequence)
 		s.closeIfDoneLocked()
 	}
 }

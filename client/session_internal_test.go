@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/sequences"
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
@@ -14,10 +15,12 @@ import (
 func TestWaitForTheWindowCountsAsTimeOfTheWrite(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := open(t, Options{Addresses: []string{nettest.Address(t)}})
-		s := &Session{group: c.first, id: 1}
-		s.mu.next, s.mu.finished = sessionWindow+1, map[uint64]struct{}{}
+		s := &Session{group: c.first, id: 1, window: sequences.NewWindow(time.UnixMicro(0))}
+		for range sequences.WindowSize {
+			s.window.TryAcquire(sequences.WindowSize)
+		}
 		begun, limit := time.Now(), c.options.Timeout
-		time.AfterFunc(limit/2, func() { s.releaseSequence(1) })
+		time.AfterFunc(limit/2, func() { s.window.Finished(1) })
 		if _, err := s.Do(context.Background(), nil); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("%v, want ErrUnavailable", err)
 		}

@@ -33,7 +33,7 @@ func (s *Session) Start(ctx context.Context, request statemachine.Request) state
 		return &pending{err: err}
 	}
 	p := s.group.start(ctx, s.attemptsOf(request, sequence))
-	p.release = func() { s.releaseSequence(sequence) }
+	p.release = func() { s.window.Finished(sequence) }
 	return p
 }
 

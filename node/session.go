@@ -2,13 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/system/sequences"
 )
 
 // Session provides exactly-once commands. It numbers each command and retries it while the outcome is unknown. The
@@ -22,15 +23,9 @@ import (
 // Concurrent commands in one session may be applied in any order, because a retry does not block later commands. To
 // order two commands, wait for the first response before sending the second command.
 type Session struct {
-	group *Group
-	id    uint64
-	room  chan struct{} // holds a token when the window may have room
-
-	mu       sync.Mutex // guards the rest
-	next     uint64     // the sequence of the next command
-	acked    uint64     // the commands up to here have ended
-	finished [apply.SessionWindow]bool
-	closed   bool
+	group  *Group
+	id     uint64
+	window *sequences.Window
 }
 
 // OpenSession opens a session. It retries unknown outcomes until ctx is done. Any unused sessions that the retries
@@ -44,10 +39,7 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: open session: %w", err)
 	}
-	// After a recovery or a restore, a client may still use a forgotten session with the same id. Sequences start at the
-	// current time to tell the two apart: the new session acknowledges all sequences of the old one from the start.
-	acked := uint64(time.Now().UnixMicro())
-	return &Session{group: g, id: id, next: acked + 1, acked: acked, room: make(chan struct{}, 1)}, nil
+	return &Session{group: g, id: id, window: sequences.NewWindow(time.Now())}, nil
 }
 
 // CloseSession closes the session with the given ID, which may have been opened on any node. It is not an error if
@@ -105,65 +97,18 @@ func (s *Session) Go(ctx context.Context, command []byte) Call {
 
 // Close closes the session. Commands still in flight fail.
 func (s *Session) Close(ctx context.Context) error {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.signal()
+	s.window.Close()
 	return s.group.CloseSession(ctx, s.id)
 }
 
 // call makes the call of the next command, as soon as the window has room for it.
 func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error) {
-	for {
-		s.mu.Lock()
-		if s.closed {
-			s.mu.Unlock()
-			s.signal() // wakes the next waiter, which fails too
-			return nil, ErrSessionExpired
-		}
-		if s.next-s.acked <= apply.SessionWindow {
-			c := newSessionCall(s.group, command, drive.SessionCall{ID: s.id, Sequence: s.next,
-				Acked: s.acked, Owner: sessionOwner{s}})
-			s.next++
-			s.mu.Unlock()
-			s.signal() // the next waiter may fit too
-			return c, nil
-		}
-		s.mu.Unlock()
-		select {
-		case <-s.room:
-		case <-ctx.Done():
-			return nil, capacityError(ctx, fmt.Sprintf("the session has %d commands in flight", apply.SessionWindow))
-		}
+	sequence, acked, err := s.window.Acquire(ctx)
+	if errors.Is(err, sequences.ErrClosed) {
+		return nil, ErrSessionExpired
 	}
-}
-
-// signal wakes one of the calls that wait for the window.
-func (s *Session) signal() { signal(s.room) }
-
-// sessionOwner is what package drive sees of a Session.
-type sessionOwner struct{ *Session }
-
-// Finished records that no caller will ask for the answer to a command again.
-func (s sessionOwner) Finished(sequence uint64) {
-	s.mu.Lock()
-	s.finished[sequence%apply.SessionWindow] = true
-	before := s.acked
-	for place := &s.finished[(s.acked+1)%apply.SessionWindow]; *place; {
-		*place = false
-		s.acked++
-		place = &s.finished[(s.acked+1)%apply.SessionWindow]
+	if err != nil {
+		return nil, capacityError(ctx, fmt.Sprintf("the session has %d commands in flight", sequences.WindowSize))
 	}
-	moved := s.acked != before
-	s.mu.Unlock()
-	if moved {
-		s.signal()
-	}
-}
-
-// Acknowledged returns the sequence up to which all commands have ended.
-func (s sessionOwner) Acknowledged() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.acked
+	return newSessionCall(s.group, command, drive.SessionCall{ID: s.id, Sequence: sequence, Acked: acked, Owner: s.window}), nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/system/sequences"
 )
 
 // limits bounds the session table. The limits determine which commands are applied, so they must be identical on
@@ -36,11 +37,8 @@ const SessionsKept = 4096
 // twice as long as package client reuses an idle session. It is part of the log format.
 const activeTime = 120e9
 
-// SessionWindow is the maximum distance between a new sequence number and the session's last acknowledged one.
-const SessionWindow = 1024
-
 func defaultLimits() limits {
-	return limits{sessions: SessionsKept, extended: 1 << 16, idle: hour, window: SessionWindow, sessionBytes: 1 << 20,
+	return limits{sessions: SessionsKept, extended: 1 << 16, idle: hour, window: sequences.WindowSize, sessionBytes: 1 << 20,
 		bytes: 64 << 20}
 }
 
