@@ -50,7 +50,7 @@ func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {
 		r, err := g.node.snaps.Load(g.id, m.Index)
 		g.snapshots.checkCorruption(m.Index, err)
 		if !errors.Is(err, snap.ErrNotFound) {
-			g.drive.RetainLog(m.Index) // the caller may ask for the log after the snapshot next
+			g.drive.Snapshots.RetainLog(m.Index) // the caller may ask for the log after the snapshot next
 			return r, err
 		}
 	}
@@ -77,16 +77,16 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 		if g.drive.Failure() != nil {
 			return g.drive.StopError() // a failed group takes no snapshots
 		}
-		if err := g.drive.RebuildError(); err != nil {
+		if err := g.drive.Rebuilder.Err(); err != nil {
 			return err
 		}
-		if _, err := g.drive.SnapshotForPeers(); err == nil {
+		if _, err := g.drive.Snapshots.ForPeers(); err == nil {
 			newest := g.drive.Snapshots.Newest()
 			if newest != nil && newest.Index >= index {
 				return nil
 			}
 			if newest != nil {
-				g.drive.MarkSnapshotCorrupt(newest.Index) // intact but too old: this forces a new snapshot
+				g.drive.Snapshots.MarkCorrupt(newest.Index) // intact but too old: this forces a new snapshot
 			}
 		}
 		select {
@@ -137,7 +137,7 @@ type LogEntry struct {
 func (g *privateGroup) OpenLog(index, term uint64) (*LogReader, error) {
 	last, log := g.drive.Applier.Applied(), g.drive.RaftLog()
 	// RetainLog comes before any read, because the log may be truncated at any moment.
-	g.drive.RetainLog(index)
+	g.drive.Snapshots.RetainLog(index)
 	if last <= index { // this node may lag behind the node that the caller has asked before
 		return &LogReader{group: g.public(), next: index + 1, last: index, term: term}, nil
 	}

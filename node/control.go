@@ -358,7 +358,7 @@ func (c *control) handleNotification(g *Group, r controlRequest) {
 	case r.Op == opPermit && r.Permit != nil:
 		g.drive.HandlePermitMessage(r.from, *r.Permit)
 	case r.Op == opRemoved && r.Membership != nil:
-		g.drive.HandleMembershipReport(r.from, r.Membership.stored())
+		g.drive.Removal.HandleMembershipReport(r.from, r.Membership.stored())
 	case r.Op == opTrace && c.node.options.tracer != nil:
 		g.traces.handleAnnouncement(r)
 	case r.Op == opMoved:

@@ -63,7 +63,7 @@ func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	o.Snapshots = d.intactSnapshots
 	o.Unreadable = func(group uint64) {
 		if g := n.driveGroup(group); g != nil {
-			g.CompactUnreadableLog()
+			g.Snapshots.CompactUnreadableLog()
 		}
 	}
 	return wal.Open(o)
@@ -136,7 +136,7 @@ func (d *directory) DeleteLog() error {
 func (d *directory) RetireSnapshots() (err error) {
 	n := d.node
 	for _, g := range n.Groups() {
-		isEmpty := g.state != nil && g.state.opened && !g.drive.HasState()
+		isEmpty := g.state != nil && g.state.opened && !g.drive.Startup.HasState()
 		err = errors.Join(err, g.closeState())
 		// An empty state may have been created after a crash, and must not overwrite the state retired before the crash.
 		if isEmpty {

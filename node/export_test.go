@@ -211,13 +211,13 @@ func RefusedAsRemoved(n *Node, member uint64) bool {
 
 // WasToldOfRemoval reports whether a member has told g who the members are, without this node.
 func WasToldOfRemoval(g *Group) bool {
-	gone := g.drive.Removal()
+	gone := g.drive.Removal.Evidence()
 	return gone != nil && gone.Told
 }
 
 // NewestSnapshot returns the newest snapshot of g as raft names it, and its file.
 func NewestSnapshot(g *Group) (*pb.Snapshot, []byte) {
-	m, err := g.drive.SnapshotForPeers()
+	m, err := g.drive.Snapshots.ForPeers()
 	if err != nil {
 		panic(err)
 	}

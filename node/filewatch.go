@@ -89,7 +89,7 @@ func (w *fileWatch) checkSegments() {
 	n.log.Warn("a WAL segment was deleted; taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
 	for _, id := range d.Groups {
 		if g := n.driveGroup(id); g != nil {
-			g.CompactUnreadableLog()
+			g.Snapshots.CompactUnreadableLog()
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (w *fileWatch) checkSnapshots() {
 		s := &g.drive.Snapshots
 		if m := s.Newest(); g.state == nil && m != nil && private.Of(w.node.snaps).IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
 			g.log.Warn("the latest snapshot was deleted; taking a new snapshot", "index", m.Index)
-			g.drive.CompactUnreadableLog()
+			g.drive.Snapshots.CompactUnreadableLog()
 		}
 	}
 }

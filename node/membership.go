@@ -147,14 +147,14 @@ func (c *control) notifyRemoved(g *Group, id uint64, now Membership) {
 func (s *membershipLoop) askWhetherRemoved() {
 	left := askedAtOnce
 	s.node.groups.each(func(g *Group) {
-		others := g.drive.PeersToQueryForRemoval(left > 0)
+		others := g.drive.Removal.PeersToQuery(left > 0)
 		if len(others) == 0 {
 			return
 		}
 		left--
 		to := others[rand.IntN(len(others))]
 		if a, ok := g.membersAt(to); ok {
-			g.drive.HandleMembershipReport(to, a.Membership.stored())
+			g.drive.Removal.HandleMembershipReport(to, a.Membership.stored())
 		}
 	})
 }
@@ -197,7 +197,7 @@ func (g *Group) roleHere() string {
 		return "absent"
 	}
 	role := drive.RoleName(raft.StateType(g.drive.Role.Load()))
-	if role == "follower" && g.drive.Learner() {
+	if role == "follower" && g.drive.Applier.Learner() {
 		return "learner"
 	}
 	return role

@@ -139,7 +139,7 @@ func (m *addressUpdater) round(groups []*Group) {
 	attempts.SetLimit(groupRequestsMax)
 	for _, g := range groups {
 		attempts.Go(func() error {
-			if n.Group(g.id) == g && !g.drive.NodeRemoved() && !m.store(g, isReached) {
+			if n.Group(g.id) == g && !g.drive.Removal.NodeRemoved() && !m.store(g, isReached) {
 				m.groups.put(g)
 			}
 			return nil

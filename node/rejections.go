@@ -22,7 +22,7 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	n := h.node
 	isNew := n.rejections.add(peer, refusal{text, removed})
 	if removed {
-		n.groups.each(func(g *Group) { g.drive.HandleRejection(peer, text) })
+		n.groups.each(func(g *Group) { g.drive.Removal.HandleRejection(peer, text) })
 	} else if isNew {
 		n.log.Error("peer rejected this node", "by", peer, "reason", text)
 		n.events.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "peer rejected this node: " + text})

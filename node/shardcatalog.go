@@ -56,7 +56,7 @@ func (n *privateNode) ShardsReady() (votesIn []uint64, err error) {
 		// A learner never campaigns, so on a node that is cut off it still reports its last leader.
 		hasLeader = hasLeader || shards.Nodes[s.Leader] != nil
 	}
-	if errors.Is(err, ErrNoLeader) && hasLeader && !first.drive.NodeRemoved() {
+	if errors.Is(err, ErrNoLeader) && hasLeader && !first.drive.Removal.NodeRemoved() {
 		err = n.drive.CatalogError()
 	}
 	return votesIn, err

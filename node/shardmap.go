@@ -23,7 +23,7 @@ func (g *Group) isMoving() bool {
 	if !g.node.drive.IsShard(g.id) || g.drive.Failure() != nil || g.drive.IsLeader() {
 		return false
 	}
-	if g.drive.NodeRemoved() || g.drive.RemovalUnconfirmed() { // the shard map lags
+	if g.drive.Removal.NodeRemoved() || g.drive.Removal.IsUnconfirmed() { // the shard map lags
 		return true
 	}
 	s, isKnown := g.node.drive.ShardMap().Shard(g.id)

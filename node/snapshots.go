@@ -157,7 +157,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	}
 	if !isFromLeader(m) {
 		if g.drive.Started.Load() {
-			return g.drive.ReceiveReplacement(manifest.Index, func() error { return s.save(ctx, from, manifest, body) })
+			return g.drive.Rebuilder.ReceiveReplacement(manifest.Index, func() error { return s.save(ctx, from, manifest, body) })
 		}
 		return s.receiveAtStartup(ctx, from, m, manifest, body)
 	}
@@ -239,7 +239,7 @@ func (s *snapshots) checkCorruption(index uint64, err error) {
 		err = s.group.node.verifySnapshot(s.group.id, index)
 	}
 	if _, isCorrupt := errors.AsType[*snap.CorruptionError](err); isCorrupt || drive.IsAny(err, snap.ErrNotFound, fs.ErrNotExist) {
-		s.group.drive.MarkSnapshotCorrupt(index)
+		s.group.drive.Snapshots.MarkCorrupt(index)
 	}
 }
 

@@ -57,7 +57,7 @@ func (n *Node) compactStates() {
 
 func (s *mapsState) canCompact() bool {
 	g := s.group
-	isRunning := g.CaughtUp.Load() && g.Failure() == nil && g.RebuildError() == nil && !g.Snapshots.Restoring()
+	isRunning := g.CaughtUp.Load() && g.Failure() == nil && g.Rebuilder.Err() == nil && !g.Snapshots.Restoring()
 	return isRunning && !g.Node.Closing.Load() && !s.node.options.Memory.Full()
 }
 

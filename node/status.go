@@ -120,7 +120,7 @@ func (g *Group) Ready() error {
 		return g.node.directory.withStrayFiles(err)
 	}
 	restoring := g.snapshots.waitsFor()
-	if err := d.RebuildError(); err != nil {
+	if err := d.Rebuilder.Err(); err != nil {
 		if restoring != nil {
 			err = fmt.Errorf("%w; %w", err, restoring)
 		}

@@ -100,8 +100,6 @@ type Applier struct {
 	lastChange        atomic.Uint64 // see LastChange
 	membership        atomic.Pointer[apply.Membership]
 	equivalentVersion atomic.Uint64 // see EquivalentVersion
-	// removalApplied is set if the applied membership no longer includes this node.
-	removalApplied atomic.Bool
 	// learner is set if this node is a learner in the applied membership.
 	learner atomic.Bool
 	// busySince is the tick at which the current task started, or 0 if the stage is idle.
@@ -181,7 +179,7 @@ func (a *Applier) Do(t Task) {
 	}
 	defer func() {
 		v := recover()
-		if err, _ := v.(error); a.group.isCorruption(err) { // a hook has read a Map
+		if err, _ := v.(error); a.group.Rebuilder.isCorruption(err) { // a hook has read a Map
 			a.fail(&t, err)
 		} else if v != nil {
 			a.group.logPanic("state machine", v)
@@ -196,7 +194,7 @@ func (a *Applier) Do(t Task) {
 // perform processes the fields of a task. In the common case only t.apply or t.Reads is set.
 func (a *Applier) perform(t *Task) error {
 	g := a.group
-	if t.Inspect != nil && !g.isRebuilding() {
+	if t.Inspect != nil && !g.Rebuilder.IsActive() {
 		t.Inspect()
 		return nil
 	}
@@ -215,7 +213,7 @@ func (a *Applier) perform(t *Task) error {
 	if t.restore != nil {
 		g.Snapshots.restoring.Add(-1) // after Post, so that later acknowledgements cannot overtake the snapshot's
 	}
-	if r := g.rebuild.Load(); r != nil {
+	if r := g.Rebuilder.current.Load(); r != nil {
 		return a.continueRebuild(r, t)
 	}
 	if err := a.applyInOrder(t); err != nil {
@@ -392,12 +390,7 @@ func (a *Applier) loadSnapshot(index uint64) error {
 // restoreState calls [apply.State.Restore] and converts a panic into an error. The recover in Do is not enough: it does not
 // cover startup, and loadSnapshot must still close the file.
 func (a *Applier) restoreState(r SnapshotReader) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			a.group.logPanic("state machine", v)
-			err = applyerror.OfPanic(v, "", r.Meta().Index)
-		}
-	}()
+	defer a.group.recoverAsError(&err, "state machine", r.Meta().Index)
 	meta := r.Meta()
 	return a.state.Restore(apply.Position{Index: meta.Index, Term: meta.Term, Clock: meta.Time,
 		Members: meta.ConfState}, r)
@@ -427,9 +420,9 @@ func (a *Applier) installSnapshot(index uint64) error {
 
 // fail stops the group, and rejects the rest of the task and all later tasks, unless a rebuild can repair err.
 func (a *Applier) fail(t *Task, err error) {
-	if started := a.group.startRebuild(err); started {
+	if started := a.group.Rebuilder.start(err); started {
 		t.Inspect = nil // it has been called
-		a.hold(a.group.rebuild.Load(), t)
+		a.hold(a.group.Rebuilder.current.Load(), t)
 		return
 	}
 	a.stopped = true
@@ -471,7 +464,7 @@ func rejectEntries(task *replica.Apply, err error) {
 
 // Close runs after the last task. It commits an on-disk state machine, and fails the remaining reads and snapshot waiters.
 func (a *Applier) Close() {
-	if !a.group.isRebuilding() {
+	if !a.group.Rebuilder.IsActive() {
 		a.commitOnClose()
 	}
 	a.Reject(Task{Reads: a.pendingReads.take()})

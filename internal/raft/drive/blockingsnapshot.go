@@ -64,9 +64,9 @@ type SnapshotStats struct {
 	Took time.Duration
 }
 
-// SnapshotStats returns the group's snapshot statistics.
-func (g *Group) SnapshotStats() SnapshotStats {
-	return SnapshotStats{time.Duration(g.Snapshots.applyBlockedTotal.Load()), time.Duration(g.Snapshots.lastTook.Load())}
+// Stats returns the group's snapshot statistics.
+func (s *Snapshots) Stats() SnapshotStats {
+	return SnapshotStats{time.Duration(s.applyBlockedTotal.Load()), time.Duration(s.lastTook.Load())}
 }
 
 // BlockedBySnapshotFor returns how long a blocking snapshot has prevented this node from serving reads. It returns 0 if no
@@ -216,7 +216,7 @@ func (d *Driver) tickBlockingSnapshot() {
 		switch {
 		case s.phase.Load() == phaseStarting:
 			if d.DiskState != nil {
-				d.requestSnapshotForPeers() // retry, because a full disk may have prevented the preceding commit
+				d.Snapshots.requestForPeers() // retry, because a full disk may have prevented the preceding commit
 			}
 		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short pause would end before the transfer
 			d.transferForSnapshot(now)
@@ -253,7 +253,7 @@ func (d *Driver) acquirePermit(now int64) {
 	c := &d.permit
 	leader := d.Leader.Load()
 	switch {
-	case d.NodeRemoved(), leader == d.Node.ID() && d.isOnlyVoter(): // waiting would not improve availability
+	case d.Removal.NodeRemoved(), leader == d.Node.ID() && d.isOnlyVoter(): // waiting would not improve availability
 		d.blockingSnapshot.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case d.isOverdue(now):
@@ -356,7 +356,7 @@ func (d *Driver) inBlockingSnapshot() bool {
 }
 
 // isUnfitToLead reports whether the state machine is unavailable because of a blocking snapshot or a rebuild.
-func (d *Driver) isUnfitToLead() bool { return d.inBlockingSnapshot() || d.isRebuilding() }
+func (d *Driver) isUnfitToLead() bool { return d.inBlockingSnapshot() || d.Rebuilder.IsActive() }
 
 // skipsElection reports whether this node suspends its election timer because it is unfit to lead. The timer resumes
 // once the group has had no leader for an election timeout.

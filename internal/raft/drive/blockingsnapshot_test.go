@@ -240,7 +240,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 	c.DiskState = aheadStage{c.Applier.state, 1}
 	c.follow()
 	c.apply(5)
-	c.requestSnapshotForPeers()
+	c.Snapshots.requestForPeers()
 	c.work()
 	c.Node.Disk.full.Store(true)
 	for range 2 * c.Node.ElectionTicks {

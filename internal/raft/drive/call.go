@@ -115,7 +115,7 @@ func (g *Group) Check(c *Call, command bool) error {
 	if !g.Started.Load() {
 		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
 	}
-	if g.isRebuilding() {
+	if g.Rebuilder.IsActive() {
 		return errRebuilding
 	}
 	if err := g.Node.checkCatalog(c, command); err != nil {
@@ -133,7 +133,7 @@ func (g *Group) Check(c *Call, command bool) error {
 // Propose posts an admitted command to the event loop, which continues in [Driver.Step].
 func (g *Group) Propose(c *Call) {
 	if g.IsDispatcher() {
-		g.dispatchCall(c)
+		g.dispatcher.dispatchCall(c)
 		return
 	}
 	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
@@ -145,7 +145,7 @@ func (g *Group) Propose(c *Call) {
 func (g *Group) Read(c *Call) {
 	if g.IsDispatcher() {
 		c.ResponseMemory.IsRead = true
-		g.dispatchCall(c)
+		g.dispatcher.dispatchCall(c)
 		return
 	}
 	var accepted bool
@@ -331,7 +331,7 @@ func (s *SessionCall) finalError(err error) error {
 // resubmit proposes a command of a session again after it has failed with err, and reports whether it did. The session
 // table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
-	if c.batch != nil || c.Group.stopped() || c.Group.isRebuilding() {
+	if c.batch != nil || c.Group.stopped() || c.Group.Rebuilder.IsActive() {
 		return false // a forwarded command is resubmitted by the node that forwarded it
 	}
 	s := c.Session

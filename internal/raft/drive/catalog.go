@@ -161,7 +161,7 @@ func (n *Node) tickCatalog() {
 	// Each node records only its own zone, so that different cluster files cannot overwrite each other's values.
 	zone := n.Shards.Zones[n.Member]
 	isRecorded := c.HasNode(n.Member) && c.Zone(n.Member) == zone
-	if !isRecorded && IsMember(members, n.ID()) && !first.NodeRemoved() {
+	if !isRecorded && IsMember(members, n.ID()) && !first.Removal.NodeRemoved() {
 		first.proposeToCatalog(apply.SetNode(n.Member, zone))
 	}
 }

@@ -355,8 +355,8 @@ func (c *Changer) hasRemovedSelf() bool {
 		return false
 	}
 	now := c.env.Membership()
-	if removal := c.group.Removal(); removal != nil && removal.Told {
-		now = c.group.reportedMembership.Load()
+	if removal := c.group.Removal.Evidence(); removal != nil && removal.Told {
+		now = c.group.Removal.ReportedMembership()
 	}
 	if now.Version > c.Report.Membership.Version {
 		c.Report.Membership, c.Report.WithoutAddress = now, nil
@@ -384,7 +384,7 @@ func (g *Group) RetryError() error {
 	if g.Failure() != nil {
 		return g.StopError()
 	}
-	if g.RemovalUnconfirmed() {
+	if g.Removal.IsUnconfirmed() {
 		return nil // a remaining member will confirm the removal soon
 	}
 	return g.ParticipationError()

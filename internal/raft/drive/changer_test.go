@@ -73,8 +73,8 @@ func TestNewestWordToARemovedNodeCounts(t *testing.T) {
 	t.Parallel()
 	o := changerAtSeven(t, Change{Add: membersAt(4), Remove: []uint64{1}})
 	o.record(reportAt(7, withLearners([]uint64{1, 2, 3}, 4)))
-	o.group.HandleMembershipReport(2, reportAt(10, voters(2, 3), 1, 4).Membership)
-	o.group.HandleMembershipReport(3, reportAt(9, voters(2, 3, 4), 1).Membership)
+	o.group.Removal.HandleMembershipReport(2, reportAt(10, voters(2, 3), 1, 4).Membership)
+	o.group.Removal.HandleMembershipReport(3, reportAt(9, voters(2, 3, 4), 1).Membership)
 	if o.hasRemovedSelf() {
 		t.Errorf("node 4 was removed again, and the change that adds it ends as complete with %s", describeMembership(o.Report.Membership))
 	}

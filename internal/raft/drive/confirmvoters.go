@@ -39,9 +39,9 @@ func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 
 // mayBecomeInitialVoter reports whether a group with an empty log may yet be bootstrapped with this replica, even if the options do
 // not list its replica ID. That excludes the first group, which is as old as the cluster, and a group with data from an earlier log.
-func (g *Group) mayBecomeInitialVoter() bool {
-	hasData := g.HasState() || len(g.Snapshots.Store.List()) > 0
-	return g.ID != apply.FirstGroup && !g.CreatedAtRuntime && !hasData
+func (s *Startup) mayBecomeInitialVoter() bool {
+	hasData := s.HasState() || len(s.group.Snapshots.Store.List()) > 0
+	return s.group.ID != apply.FirstGroup && !s.group.CreatedAtRuntime && !hasData
 }
 
 // votesWhileEmpty reports whether this replica may vote before it has received a snapshot. A group can be bootstrapped with a voter
@@ -51,9 +51,9 @@ func (g *Group) mayBecomeInitialVoter() bool {
 // messages. A replica ID belongs to one WAL (see nodeLog), and only groups of the catalog are ever deleted from a WAL. There are two
 // exceptions. A member whose ID does not fit into a random replica ID has the same replica ID in all its WALs. So does an initial
 // member of a cluster with a derived UUID, if its directory is rebuilt in the same generation.
-func (g *Group) votesWhileEmpty() bool {
-	n := g.Node
-	if !g.mayBecomeInitialVoter() || n.Member > replicaid.RandomMemberMax {
+func (s *Startup) votesWhileEmpty() bool {
+	n := s.group.Node
+	if !s.mayBecomeInitialVoter() || n.Member > replicaid.RandomMemberMax {
 		return false
 	}
 	return replicaid.JoinedAfterBootstrap(n.ID()) || !n.AdvertisedIdentity().Cluster.IsDerived()
@@ -64,13 +64,13 @@ func (r *DeferredStart) decideEmptyLog() bool {
 	d, positions := r.driver, r.positions.get()
 	for _, id := range sortedKeys(positions) {
 		if p := positions[id]; p.isNew() && len(p.Members.GetVoters()) > 0 {
-			d.proposedVoters.Store(p.Members) // that peer may need this replica's vote for the first election
+			d.Startup.proposedVoters.Store(p.Members) // that peer may need this replica's vote for the first election
 			return true
 		}
 	}
 	for _, p := range positions {
 		if !p.isNew() {
-			d.missedBootstrap.Store(true)
+			d.Startup.missedBootstrap.Store(true)
 			return true
 		}
 	}
@@ -89,7 +89,7 @@ func (r *DeferredStart) decideEmptyLog() bool {
 func (n *Node) clusterMembers() (members *pb.ConfState, isCurrent bool) {
 	var lowest *Group
 	n.Process.Each(func(g *Group) {
-		isRunning := g.Started.Load() && g.Failure() == nil && !g.NodeRemoved()
+		isRunning := g.Started.Load() && g.Failure() == nil && !g.Removal.NodeRemoved()
 		if isRunning && (lowest == nil || g.ID < lowest.ID) {
 			lowest = g
 		}
@@ -114,15 +114,15 @@ func (r *DeferredStart) updateProposal() {
 	if !isCurrent {
 		return
 	}
-	voters := d.configuredVoters()
+	voters := d.Startup.configuredVoters()
 	for _, id := range cluster.GetVoters() {
 		if i := slices.Index(voters, replicaid.Member(id)); i >= 0 && !d.CreatedAtRuntime {
 			voters[i] = id
 		}
 	}
 	slices.Sort(voters)
-	if before := d.proposedVoters.Load(); before == nil || !slices.Equal(before.GetVoters(), voters) {
-		d.proposedVoters.Store(&pb.ConfState{Voters: voters})
+	if before := d.Startup.proposedVoters.Load(); before == nil || !slices.Equal(before.GetVoters(), voters) {
+		d.Startup.proposedVoters.Store(&pb.ConfState{Voters: voters})
 		r.proposals.clear()
 		r.askNow()
 	}
@@ -130,7 +130,7 @@ func (r *DeferredStart) updateProposal() {
 
 // isProposalAccepted reports whether this replica may bootstrap the group with the voters that it has proposed.
 func (r *DeferredStart) isProposalAccepted() bool {
-	n, proposal := r.driver.Node, r.driver.proposedVoters.Load()
+	n, proposal := r.driver.Node, r.driver.Startup.proposedVoters.Load()
 	canElect := IsQuorum(proposal, func(id uint64) bool { return !n.hasSuccessor(id) })
 	cluster, _ := n.clusterMembers()
 	isClusterVoter := len(cluster.GetVoters()) == 0 || slices.Contains(cluster.GetVoters(), n.ID())
@@ -144,7 +144,7 @@ func (r *DeferredStart) isProposalAccepted() bool {
 // objections returns the proposed voters and the voters of the cluster that have not responded, and those that propose other voters.
 // It omits replicas whose member has a new replica, because they will never respond.
 func (r *DeferredStart) objections() (silent, conflicting []uint64) {
-	n, own, proposals := r.driver.Node, r.driver.initialVoters().GetVoters(), r.proposals.get()
+	n, own, proposals := r.driver.Node, r.driver.Startup.initialVoters().GetVoters(), r.proposals.get()
 	cluster, _ := n.clusterMembers()
 	for _, id := range OtherVoters(&pb.ConfState{Voters: own, VotersOutgoing: OtherVoters(cluster, n.ID())}, n.ID()) {
 		voters, hasResponded := proposals[id]
@@ -173,7 +173,7 @@ func (n *Node) serveProposal(g *Group, group, to uint64) error {
 	}
 	var payload []byte
 	if g != nil && g.NeedsVoterConfirmation.Load() {
-		proposal := g.proposedVoters.Load()
+		proposal := g.Startup.proposedVoters.Load()
 		if proposal == nil {
 			return nil
 		}

@@ -234,7 +234,7 @@ func TestEmptyReplicaVotesOnlyWithAUniqueID(t *testing.T) {
 		_, d := newFake(t, 1, 2, 3)
 		d.Group.ID, d.Node.Member = 2, replicaid.Member(c.replica)
 		d.Node.SetLog(openLog(t, logOptions(crashfs.NewMem(), c.replica)), c.cluster, clusterid.Record{})
-		if got := d.votesWhileEmpty(); got != c.want {
+		if got := d.Startup.votesWhileEmpty(); got != c.want {
 			t.Errorf("%s: votes while empty = %t, want %t", name, got, c.want)
 		}
 	}

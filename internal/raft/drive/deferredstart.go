@@ -115,7 +115,7 @@ func (r *DeferredStart) countTick() {
 
 // members returns the membership of the most up-to-date peer that has responded, or else the local one.
 func (r *DeferredStart) members() *pb.ConfState {
-	positions, newest := r.positions.get(), PeerPosition{Members: r.driver.knownMembers()}
+	positions, newest := r.positions.get(), PeerPosition{Members: r.driver.Startup.knownMembers()}
 	for _, id := range sortedKeys(positions) {
 		p := positions[id]
 		isNewer := cmp.Or(cmp.Compare(p.Term, newest.Term), cmp.Compare(p.Last, newest.Last)) > 0

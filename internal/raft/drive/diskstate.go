@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -34,12 +33,13 @@ type StateStore interface {
 
 // openDiskState opens the on-disk state, if the state machine has one, and records its position. isAhead reports that the state has
 // applied an entry that the log lacks.
-func (g *Group) openDiskState() (isAhead bool, err error) {
+func (s *Startup) openDiskState() (isAhead bool, err error) {
+	g := s.group
 	if g.DiskState == nil {
 		return false, nil
 	}
-	g.diskStateAtStart.Store(nil)
-	found, err := g.openGuarded()
+	s.diskStateAtStart.Store(nil)
+	found, err := s.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Logger.Error("on-disk state is corrupted, rebuilding it", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
@@ -52,47 +52,42 @@ func (g *Group) openDiskState() (isAhead bool, err error) {
 		return false, nil
 	}
 	at := g.Applier.state.Position()
-	g.diskStateAtStart.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replacesLog(g.diskStateAtStart.Load()) && !g.predatesLogReset(g.diskStateAtStart.Load()), nil
+	s.diskStateAtStart.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
+	return s.replacesLog(s.diskStateAtStart.Load()) && !s.predatesLogReset(s.diskStateAtStart.Load()), nil
 }
 
 // HasState reports whether a group that has not started has a non-empty on-disk state.
-func (g *Group) HasState() bool {
-	m := g.diskStateAtStart.Load()
+func (s *Startup) HasState() bool {
+	m := s.diskStateAtStart.Load()
 	return m != nil && m.Index > 0
 }
 
 // openGuarded opens the state and converts a panic to an error. No caller on this goroutine recovers panics.
-func (g *Group) openGuarded() (found bool, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			g.logPanic("state machine", v)
-			err = applyerror.OfPanic(v, "", 0)
-		}
-	}()
-	return g.DiskState.Open()
+func (s *Startup) openGuarded() (found bool, err error) {
+	defer s.group.recoverAsError(&err, "state machine", 0)
+	return s.group.DiskState.Open()
 }
 
 // resumeFromDiskState resumes from the on-disk state, unless entries after it have been compacted. The state contains only committed
 // entries, so a log that is behind it or conflicts with it is reset.
-func (g *Group) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
-	m, a := g.diskStateAtStart.Load(), g.Applier
+func (s *Startup) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
+	m, a := s.diskStateAtStart.Load(), s.group.Applier
 	if m == nil || m.Index < mark.Index {
 		return false, nil
 	}
-	if !g.continuesFrom(m, mark) && !g.replacesLog(m) {
+	if !s.continuesFrom(m, mark) && !s.replacesLog(m) {
 		return false, nil
 	}
-	if err := g.resetLogAfter(m); err != nil {
+	if err := s.resetLogAfter(m); err != nil {
 		return false, err
 	}
-	g.replicatedClock.Observe(m.Time, g.Node.Clock.Now())
+	s.group.replicatedClock.Observe(m.Time, s.group.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
-	g.ApplyStage.RunInBackground(func() { // a snapshot may be left from an earlier restore
-		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
-			g.Logger.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
+	s.group.ApplyStage.RunInBackground(func() { // a snapshot may be left from an earlier restore
+		if err := s.group.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
+			s.group.Logger.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
 		}
 	})
 	return true, nil
@@ -100,16 +95,17 @@ func (g *Group) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
 
 // discardDiskState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
 // it.
-func (g *Group) discardDiskState() error {
-	isEmpty := g.diskStateAtStart.Load() == nil && !g.Applier.partlyRestored
+func (s *Startup) discardDiskState() error {
+	g := s.group
+	isEmpty := s.diskStateAtStart.Load() == nil && !g.Applier.partlyRestored
 	if g.DiskState == nil || isEmpty {
 		return nil
 	}
-	if m := g.diskStateAtStart.Load(); m != nil {
+	if m := s.diskStateAtStart.Load(); m != nil {
 		g.Applier.stateCommits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
 		g.Logger.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.RaftLog().Mark().Index+1)
 	}
-	g.diskStateAtStart.Store(nil)
+	s.diskStateAtStart.Store(nil)
 	g.Applier.partlyRestored = false
 	return g.DiskState.Replace()
 }

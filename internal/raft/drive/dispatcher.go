@@ -24,6 +24,7 @@ import (
 //   - Commands without Call.Retry are delivered in order, and at most once.
 //   - The dispatcher's Limiter bounds the queued calls.
 type dispatcher struct {
+	group *Group
 	// lookup returns this node's replica of a group, or nil.
 	lookup func(id uint64) *Group
 	// queue holds the calls that are waiting for a reachable leader. The event loop owns it.
@@ -35,7 +36,8 @@ type dispatcher struct {
 // NewDispatcher returns the dispatcher of a shard. g needs only ID, Node, Logger, Events and Limiter. lookup returns this node's
 // replica of a group, or nil. No event loop may be running yet.
 func NewDispatcher(g *Group, l *Loop, lookup func(id uint64) *Group) *Driver {
-	g.dispatcher = &dispatcher{lookup: lookup}
+	g.initParts()
+	g.dispatcher = &dispatcher{group: g, lookup: lookup}
 	g.Applier = &Applier{group: g}
 	g.Applier.membership.Store(&apply.Membership{})
 	g.Started.Store(true)
@@ -55,7 +57,7 @@ func (g *Group) IsDispatcher() bool { return g.dispatcher != nil }
 // voter is not current, so it stops taking reads before the leader stops replicating to it. The shard map reveals a removal that the
 // replica has missed. The result affects only latency, because the replica still enforces the level of each read.
 func (g *Group) IsCurrent() bool {
-	if g.stopped() || g.NodeRemoved() || g.isRebuilding() {
+	if g.stopped() || g.Removal.NodeRemoved() || g.Rebuilder.IsActive() {
 		return false
 	}
 	// A replica with a stalled disk cannot publish a new term. A healthy one learns the term from the election, before the gossip.
@@ -74,24 +76,24 @@ func (g *Group) IsCurrent() bool {
 }
 
 // currentReplica returns the local replica of a dispatcher's shard, or nil if there is no current one.
-func (g *Group) currentReplica() *Group {
-	if local := g.dispatcher.lookup(g.ID); local != nil && local.IsCurrent() {
+func (r *dispatcher) currentReplica() *Group {
+	if local := r.lookup(r.group.ID); local != nil && local.IsCurrent() {
 		return local
 	}
 	return nil
 }
 
 // dispatchCall accepts an admitted call. If the local replica can take it, the call bypasses the dispatcher's queue.
-func (g *Group) dispatchCall(c *Call) {
-	if !c.isOrdered() || g.dispatcher.ordered.Load() == 0 {
-		if delivered := deliverLocally(g.currentReplica(), c); delivered {
+func (r *dispatcher) dispatchCall(c *Call) {
+	if !c.isOrdered() || r.ordered.Load() == 0 {
+		if delivered := deliverLocally(r.currentReplica(), c); delivered {
 			return
 		}
 	}
 	if c.isOrdered() {
-		g.dispatcher.ordered.Add(1)
+		r.ordered.Add(1)
 	}
-	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
+	if !r.group.Events.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, ErrClosed)
 	}
 }
@@ -207,7 +209,7 @@ func (d *Driver) failQueued(match func(*Call) bool, err error) {
 // The dispatcher need not wake a quiesced shard whose leader has died. The followers wake when that node's heartbeats stop.
 func (d *Driver) updateLeader() (changed bool) {
 	leader := raft.None
-	if local := d.currentReplica(); local != nil {
+	if local := d.dispatcher.currentReplica(); local != nil {
 		leader = local.Leader.Load()
 	} else if s, _ := d.Node.ShardMap().Shard(d.ID); d.Node.Peers.Alive(s.Leader) {
 		leader = s.Leader
@@ -229,7 +231,7 @@ func (d *Driver) deliverQueued() {
 	if len(r.queue) == 0 || leader == raft.None || d.Node.MissedHeartbeats(leader) {
 		return
 	}
-	ordered, local := countOrdered(r.queue...), d.currentReplica()
+	ordered, local := countOrdered(r.queue...), d.dispatcher.currentReplica()
 	var reads []*Call
 	commands := r.queue[:0]
 	for _, c := range r.queue {

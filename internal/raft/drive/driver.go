@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"go.etcd.io/raft/v3"
@@ -68,6 +69,7 @@ type Driver struct {
 
 // NewDriver returns a driver that runs g on the event loop l.
 func NewDriver(g *Group, l *Loop) *Driver {
+	g.initParts()
 	g.raftLog.Store(g.Node.WAL().Group(g.ID))
 	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
 	g.driver = &Driver{Group: g, loop: l}
@@ -296,14 +298,14 @@ func (d *Driver) tick(diskStalled bool) {
 		d.transferIfUnhealthy(diskStalled)
 	}
 	switch {
-	case d.NodeRemoved() && !d.removalOnlySuspected():
+	case d.Removal.NodeRemoved() && !d.Removal.isOnlySuspected():
 		d.core.TickRemoved()
 	case diskStalled && !isLeader, d.skipsElection(), d.awaitsVotes():
 		d.core.TickStalled()
 	default:
 		d.core.Tick()
 	}
-	if d.NodeRemoved() {
+	if d.Removal.NodeRemoved() {
 		d.failPendingOnRemoval()
 	}
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
@@ -347,7 +349,7 @@ func (d *Driver) publishStatus(changed bool) {
 	if changed {
 		d.publishLeader(&s)
 	}
-	if s.Leader != raft.None && !d.readProbeSent && !d.NodeRemoved() {
+	if s.Leader != raft.None && !d.readProbeSent && !d.Removal.NodeRemoved() {
 		if d.Node.Shards.Count > 0 && !IsMember(d.core.Members(), s.Leader) {
 			return // raft would drop the response until the snapshot arrives, and the retry takes an election timeout
 		}
@@ -394,7 +396,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 		d.Observer.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
-		d.removal.Store(nil) // a leader still treats this node as a member
+		d.Removal.clearEvidence() // a leader still treats this node as a member
 	}
 }
 
@@ -461,8 +463,12 @@ func (d *Driver) handleStepError(r peerMessage, err error) {
 
 // recover is deferred by the driver's entry points, so that a panic on the event loop stops only this group.
 func (d *Driver) recover() {
-	if v := recover(); v != nil {
-		d.failAfterPanic("event loop", v)
+	v := recover()
+	if err, _ := v.(error); errors.Is(err, errUnreadable) {
+		d.Fail(err)
+	} else if v != nil {
+		d.logPanic("event loop", v)
+		d.Fail(fmt.Errorf("panic in the event loop: %v", v))
 	}
 }
 

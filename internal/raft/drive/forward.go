@@ -79,7 +79,7 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 
 // sendCalls claims calls and sends them, in frames of about EntryBytes. It returns the calls that were certainly not
 // sent, still claimed.
-func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
+func (d *Driver) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
 	calls := all[:0]
 	for _, c := range all {
 		if !c.Claim() {
@@ -92,13 +92,13 @@ func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent [
 		n, size := 0, 0
 		for n < len(calls) {
 			need := calls[n].Command().Size()
-			if n > 0 && size+need > g.Node.EntryBytes {
+			if n > 0 && size+need > d.Node.EntryBytes {
 				break
 			}
 			size += need
 			n++
 		}
-		if !g.sendFrame(to, kind, calls[:n], size) {
+		if !d.sendFrame(to, kind, calls[:n], size) {
 			break
 		}
 		calls = calls[n:]
@@ -107,7 +107,7 @@ func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent [
 }
 
 // sendFrame sends calls in one frame. It reports false if they were certainly not sent and the caller still owns them.
-func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size int) bool {
+func (d *Driver) sendFrame(to uint64, kind transport.Kind, calls []*Call, size int) bool {
 	payload := make([]byte, 8, 8+binary.MaxVarintLen32+size)
 	payload = binary.AppendUvarint(payload, uint64(len(calls)))
 	for _, c := range calls {
@@ -118,11 +118,11 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 		}
 	}
 	payload = appendSenders(payload, calls)
-	forwards := g.Node.Forwards
+	forwards := d.Node.Forwards
 	// After Add, a lost connection may finish the calls at any moment, and their memory may be reused.
-	id := forwards.Add(SentBatch{to: to, group: g, calls: calls, sentAt: g.Node.Peers.Ticks(), kind: kind})
+	id := forwards.Add(SentBatch{to: to, group: d.Group, calls: calls, sentAt: d.Node.Peers.Ticks(), kind: kind})
 	binary.LittleEndian.PutUint64(payload, id)
-	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
+	if err := d.Node.Network.Send(to, d.ID, kind, payload); err == nil {
 		return true
 	}
 	// If Take fails, failForwards has already taken over the calls, so the caller must treat them as sent.

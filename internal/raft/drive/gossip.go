@@ -114,7 +114,7 @@ func (n *Node) replicaStates() []replicaState {
 		if !n.IsShard(g.ID) {
 			return
 		}
-		s := replicaState{group: g, membership: g.Applier.Membership(), caughtUp: g.CaughtUp.Load() && !g.isRebuilding()}
+		s := replicaState{group: g, membership: g.Applier.Membership(), caughtUp: g.CaughtUp.Load() && !g.Rebuilder.IsActive()}
 		// The term of a stopped or removed replica may be higher than the leader's, and would never be corrected.
 		if g.Failure() == nil && IsMember(s.membership.ConfState, n.ID()) {
 			s.term, s.leader = g.Term.Load(), g.Leader.Load()

@@ -2,7 +2,6 @@ package drive
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -47,24 +45,17 @@ type Group struct {
 	// CreatedAtRuntime is true if the group was created at run time. InitialMembers then comes from the log of group 1.
 	CreatedAtRuntime bool
 	Applier          *Applier
+	Startup          Startup
 	Snapshots        Snapshots
+	Removal          RemovalTracker
+	Rebuilder        Rebuilder
 	// DiskState stores the state of an on-disk state machine. It is nil for an in-memory state machine.
 	DiskState StateStore
-	// diskStateAtStart describes the on-disk state that was found at startup. It is nil if none was found.
-	diskStateAtStart atomic.Pointer[snap.Manifest]
-	// rebuild is nil unless the on-disk state is corrupt, and is being replaced while the group runs.
-	rebuild atomic.Pointer[rebuild]
 	// DeferredStart is nil if the group could start without querying its peers.
 	DeferredStart atomic.Pointer[DeferredStart]
 	raftLog       atomic.Pointer[wal.Group]
 	// progress is the leader's latest report on this replica during a rejoin, or nil.
 	progress atomic.Pointer[rejoinStatus]
-	// proposedVoters are the initial voters that a DeferredStart has proposed or adopted, or nil; see confirmvoters.go.
-	proposedVoters atomic.Pointer[pb.ConfState]
-	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
-	missedBootstrap atomic.Bool
-	// commitAtStart is the commit index that the group recovered from its log.
-	commitAtStart atomic.Uint64
 	View
 	Lifecycle
 	replicatedClock  clocks.Replicated
@@ -72,6 +63,10 @@ type Group struct {
 	handOver         shardHandOver
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
+}
+
+func (g *Group) initParts() {
+	g.Startup.group, g.Snapshots.group, g.Removal.group, g.Rebuilder.group = g, g, g, g
 }
 
 // RaftLog returns the group's part of the node's log.
@@ -114,12 +109,6 @@ type Lifecycle struct {
 	Halted atomic.Bool
 	// failed is set when the group stops. It is never cleared.
 	failed atomic.Pointer[failure]
-	// removal is a peer's report that this node was removed from the group, or nil.
-	removal atomic.Pointer[Removal]
-	// reportedMembership is the newest membership from a peer that reported this node's removal.
-	reportedMembership atomic.Pointer[apply.Membership]
-	// leaderlessRounds counts the consecutive calls of PeersToQueryForRemoval that found no leader.
-	leaderlessRounds int
 }
 
 // failure is the error that calls to a stopped group return. It wraps only ErrGroupFailed and a applyerror.Reason. If it wrapped
@@ -239,7 +228,7 @@ func (g *Group) StopError() error {
 // Fail stops the group on this node. It handles no more messages, ticks or commands, so another node takes over the
 // leadership. The other groups keep running. Corrupt Maps on disk are rebuilt instead, if the group has other members.
 func (g *Group) Fail(err error) {
-	if started := g.startRebuild(err); !started {
+	if started := g.Rebuilder.start(err); !started {
 		g.failPermanently(err)
 	}
 }
@@ -279,14 +268,12 @@ func (g *Group) stop(f *failure) (first bool) {
 	return true
 }
 
-// failAfterPanic stops the group after a panic. The other groups keep running.
-func (g *Group) failAfterPanic(where string, v any) {
-	if e, ok := v.(error); ok && errors.Is(e, errUnreadable) {
-		g.Fail(e)
-		return
+// recoverAsError, when deferred, logs a panic of the state machine at an index, and stores it in *err.
+func (g *Group) recoverAsError(err *error, where string, index uint64) {
+	if v := recover(); v != nil {
+		g.logPanic(where, v)
+		*err = applyerror.OfPanic(v, "", index)
 	}
-	g.logPanic(where, v)
-	g.Fail(fmt.Errorf("panic in the %s: %v", where, v))
 }
 
 // logPanic logs a panic with its stack.

@@ -22,11 +22,11 @@ type logRequest struct {
 }
 
 // RetainLog makes the log keep the entries after an index for a while, because a reader may ask for them again.
-func (g *Group) RetainLog(after uint64) {
-	for r := &g.Snapshots.readers; ; {
+func (s *Snapshots) RetainLog(after uint64) {
+	for r := &s.readers; ; {
 		before := r.list.Load()
-		list := slices.DeleteFunc(g.logRequests(), func(r logRequest) bool { return r.after == after })
-		list = append(list, logRequest{after, g.Node.Peers.Ticks()})
+		list := slices.DeleteFunc(s.logRequests(), func(r logRequest) bool { return r.after == after })
+		list = append(list, logRequest{after, s.group.Node.Peers.Ticks()})
 		if r.list.CompareAndSwap(before, &list) {
 			return
 		}
@@ -34,23 +34,23 @@ func (g *Group) RetainLog(after uint64) {
 }
 
 // logRequests returns the recent requests, whose entries the log still keeps, in a new slice.
-func (g *Group) logRequests() []logRequest {
-	list := g.Snapshots.readers.list.Load()
+func (s *Snapshots) logRequests() []logRequest {
+	list := s.readers.list.Load()
 	if list == nil {
 		return nil
 	}
-	now, patience := g.Node.Peers.Ticks(), max(int64(lostPinTimeouts*g.Node.ElectionTicks), int64(minReaderRetention/g.Node.Tick))
+	now, patience := s.group.Node.Peers.Ticks(), max(int64(lostPinTimeouts*s.group.Node.ElectionTicks), int64(minReaderRetention/s.group.Node.Tick))
 	return slices.DeleteFunc(slices.Clone(*list), func(r logRequest) bool { return now-r.tick > patience })
 }
 
 // readerRetentions returns what the log keeps for the recent requests of log readers.
-func (g *Group) readerRetentions() (all []retention) {
+func (s *Snapshots) readerRetentions() (all []retention) {
 	size := int64(0)
-	if m := g.Snapshots.Newest(); m != nil {
+	if m := s.Newest(); m != nil {
 		size = m.Size
 	}
-	for _, r := range g.logRequests() {
-		all = append(all, retention{index: r.after, budget: g.Node.retentionBudget(size)})
+	for _, r := range s.logRequests() {
+		all = append(all, retention{index: r.after, budget: s.group.Node.retentionBudget(size)})
 	}
 	return all
 }

@@ -3,6 +3,7 @@ package drive
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3/quorum"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -22,9 +23,6 @@ type ConfCall interface {
 }
 
 // Removal is a peer's evidence that this node was removed from a group.
-//
-// A node learns of its removal in two ways, in either order: it applies the entry (Applier.removalApplied), or a peer
-// tells it (Removal). With either, NodeRemoved is true. With only the first, RemovalUnconfirmed is true as well.
 type Removal struct {
 	How     string // for people
 	Told    bool   // a member has reported a membership without this node
@@ -114,11 +112,11 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 }
 
 // failChanges fails the configuration changes that the core has aborted.
-func (g *Group) failChanges(ends []replica.ChangeResult) {
+func (d *Driver) failChanges(ends []replica.ChangeResult) {
 	for _, e := range ends {
 		err := e.Err
 		if err == nil {
-			err = g.StopError()
+			err = d.StopError()
 		}
 		e.Change.(ConfCall).End(err, e.Unknown)
 	}
@@ -174,98 +172,121 @@ func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isMember := IsMember(d.ConfState, self)
 	toCome := replicaid.JoinedAfterBootstrap(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
-	a.removalApplied.Store(len(d.ConfState.GetVoters()) > 0 && !isMember && !toCome)
+	g.Removal.isApplied.Store(len(d.ConfState.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.ConfState.GetLearners(), g.Node.ID()))
 	g.Observer.OnMembershipChange(d, same)
 	if isMember {
-		g.removal.Store(nil)
+		g.Removal.clearEvidence()
 	}
 }
-
-// RemovalUnconfirmed reports whether this node has applied its removal, and no remaining member has confirmed that it
-// has applied it too. A leader announces a commit before the commit index is durable in its own log. Until a remaining
-// member has it on disk, the group may need this node's vote once more, so the node must not be switched off.
-func (g *Group) RemovalUnconfirmed() bool {
-	return g.Applier.removalApplied.Load() && g.removal.Load() == nil
-}
-
-// NodeRemoved reports whether this node considers itself removed from the group. It then accepts no commands or reads,
-// and does not stand for election unless removalOnlySuspected is true.
-func (g *Group) NodeRemoved() bool { return g.removal.Load() != nil || g.Applier.removalApplied.Load() }
 
 // IsOnlyVoter reports whether this node is the only voter, so that no other node can be elected without it.
 func (g *Group) IsOnlyVoter() bool {
 	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
 
-// removalOnlySuspected reports whether a peer's rejection is the only sign that this node was removed. The node still stands for election:
-// the peer may have rejected it only because it has not started this group yet, and the other voters may need this node's vote or
-// log. If the node really was removed, it gets no votes.
-func (g *Group) removalOnlySuspected() bool {
-	removal := g.removal.Load()
-	return removal != nil && removal.By != 0 && !g.Applier.removalApplied.Load()
+// Learner reports whether this node is a learner in the membership that is applied here.
+func (a *Applier) Learner() bool { return a.learner.Load() }
+
+// RemovalTracker records whether this node was removed from a group. Any goroutine may use it.
+//
+// A node learns of its removal in two ways, in either order: it applies the entry (isApplied), or a peer
+// tells it (evidence). With either, NodeRemoved is true. With only the first, IsUnconfirmed is true as well.
+//
+// Invariant: a new leader, or a newly applied membership that includes this node, clears the evidence.
+type RemovalTracker struct {
+	group *Group
+	// isApplied is set if the applied membership no longer includes this node. Only the apply stage writes it.
+	isApplied atomic.Bool
+	// evidence is a peer's report that this node was removed from the group, or nil.
+	evidence atomic.Pointer[Removal]
+	// reported is the newest membership from a peer that reported this node's removal.
+	reported atomic.Pointer[apply.Membership]
+	// leaderlessRounds counts the consecutive calls of PeersToQuery that found no leader. Only one goroutine makes them.
+	leaderlessRounds int
 }
 
-// Learner reports whether this node is a learner in the membership that is applied here.
-func (g *Group) Learner() bool { return g.Applier.learner.Load() }
+// IsUnconfirmed reports whether this node has applied its removal, and no remaining member has confirmed that it
+// has applied it too. A leader announces a commit before the commit index is durable in its own log. Until a remaining
+// member has it on disk, the group may need this node's vote once more, so the node must not be switched off.
+func (t *RemovalTracker) IsUnconfirmed() bool {
+	return t.isApplied.Load() && t.evidence.Load() == nil
+}
 
-// Removal returns a peer's evidence that this node was removed, or nil.
-func (g *Group) Removal() *Removal { return g.removal.Load() }
+// NodeRemoved reports whether this node considers itself removed from the group. It then accepts no commands or reads,
+// and does not stand for election unless isOnlySuspected is true.
+func (t *RemovalTracker) NodeRemoved() bool { return t.evidence.Load() != nil || t.isApplied.Load() }
 
-// LearnRemoval records a peer's evidence that this node was removed.
-func (g *Group) LearnRemoval(removal Removal) {
-	if before := g.removal.Load(); before != nil && before.Told && !removal.Told {
+// isOnlySuspected reports whether a peer's rejection is the only sign that this node was removed. The node still stands for election:
+// the peer may have rejected it only because it has not started this group yet, and the other voters may need this node's vote or
+// log. If the node really was removed, it gets no votes.
+func (t *RemovalTracker) isOnlySuspected() bool {
+	removal := t.evidence.Load()
+	return removal != nil && removal.By != 0 && !t.isApplied.Load()
+}
+
+// Evidence returns a peer's evidence that this node was removed, or nil.
+func (t *RemovalTracker) Evidence() *Removal { return t.evidence.Load() }
+
+func (t *RemovalTracker) clearEvidence() { t.evidence.Store(nil) }
+
+// ReportedMembership returns the newest membership from a peer that reported this node's removal, or nil.
+func (t *RemovalTracker) ReportedMembership() *apply.Membership { return t.reported.Load() }
+
+// Learn records a peer's evidence that this node was removed.
+func (t *RemovalTracker) Learn(removal Removal) {
+	if before := t.evidence.Load(); before != nil && before.Told && !removal.Told {
 		return // the stored evidence is better
 	}
-	before := g.removal.Swap(&removal)
-	if g.outdated(&removal) {
-		g.removal.CompareAndSwap(&removal, nil)
+	before := t.evidence.Swap(&removal)
+	if t.outdated(&removal) {
+		t.evidence.CompareAndSwap(&removal, nil)
 		return
 	}
-	if before == nil && !g.Node.IsShard(g.ID) { // shards move routinely
-		g.Logger.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
+	if before == nil && !t.group.Node.IsShard(t.group.ID) { // shards move routinely
+		t.group.Logger.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
 	}
 }
 
 // outdated reports whether this node has heard of a leader, or was added again, since the caller judged the evidence.
 // Either event clears the stored Removal, but may have come before it was stored. If the Removal then stayed, a leader
 // would keep leading and reject all commands.
-func (g *Group) outdated(removal *Removal) bool {
+func (t *RemovalTracker) outdated(removal *Removal) bool {
 	if !removal.Told {
-		return g.Leader.Load() != 0 && !g.Applier.removalApplied.Load()
+		return t.group.Leader.Load() != 0 && !t.isApplied.Load()
 	}
-	d := g.Applier.Membership()
-	return d.Version > removal.Version && IsMember(d.ConfState, g.Node.ID())
+	d := t.group.Applier.Membership()
+	return d.Version > removal.Version && IsMember(d.ConfState, t.group.Node.ID())
 }
 
 // HandleMembershipReport records this node's removal if the membership that a peer has reported proves it.
-func (g *Group) HandleMembershipReport(from uint64, d *apply.Membership) {
-	if !g.provesRemoval(from, d.Version, IsMember(d.ConfState, g.Node.ID())) {
+func (t *RemovalTracker) HandleMembershipReport(from uint64, d *apply.Membership) {
+	if !t.provesRemoval(from, d.Version, IsMember(d.ConfState, t.group.Node.ID())) {
 		return
 	}
-	g.Logger.Info("peer reports that this node is not a member", "from", from)
-	reason := fmt.Sprintf("node %d is no longer a member: %s", g.Node.Member, describeMembership(d))
-	if before := g.reportedMembership.Load(); before != nil && before.Version > d.Version {
+	t.group.Logger.Info("peer reports that this node is not a member", "from", from)
+	reason := fmt.Sprintf("node %d is no longer a member: %s", t.group.Node.Member, describeMembership(d))
+	if before := t.ReportedMembership(); before != nil && before.Version > d.Version {
 		d = before // this peer lags
 	}
-	g.reportedMembership.Store(d)
-	g.LearnRemoval(Removal{How: reason, Told: true, Version: d.Version})
+	t.reported.Store(d)
+	t.Learn(Removal{How: reason, Told: true, Version: d.Version})
 }
 
 // provesRemoval takes a membership that a peer has reported: its version, and whether it has this node. It reports
 // whether that proves this node's removal. A peer reports only what is committed, so a newer version without this node
 // does. So does the same version from a remaining member, if this node has applied its removal and waits for
 // confirmation. If the membership has this node, a rejection by the same peer is withdrawn.
-func (g *Group) provesRemoval(from, version uint64, has bool) bool {
-	d := g.Applier.Membership()
+func (t *RemovalTracker) provesRemoval(from, version uint64, has bool) bool {
+	d := t.group.Applier.Membership()
 	if has {
-		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {
-			g.Logger.Info("peer confirmed that this node is still a member", "from", from)
+		if removal := t.evidence.Load(); removal != nil && removal.By == from && t.evidence.CompareAndSwap(removal, nil) {
+			t.group.Logger.Info("peer confirmed that this node is still a member", "from", from)
 		}
 		return false
 	}
-	missed := version > d.Version && IsMember(d.ConfState, g.Node.ID())
-	confirmed := version >= d.Version && IsMember(d.ConfState, from) && g.RemovalUnconfirmed()
+	missed := version > d.Version && IsMember(d.ConfState, t.group.Node.ID())
+	confirmed := version >= d.Version && IsMember(d.ConfState, from) && t.IsUnconfirmed()
 	return missed || confirmed
 }
 
@@ -276,16 +297,17 @@ func (g *Group) provesRemoval(from, version uint64, has bool) bool {
 //
 // The rejection only means that this node is in none of the groups that the peer has started, and the peer may not have
 // started this group yet. So the only voter, without which no member can be removed, ignores it. Any other node keeps
-// asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have rejected
+// asking the members (PeersToQuery): the peer may accept connections again, and other members may never have rejected
 // them.
-func (g *Group) HandleRejection(peer uint64, text string) {
+func (t *RemovalTracker) HandleRejection(peer uint64, text string) {
+	g := t.group
 	isNew := g.NeedsVoterConfirmation.Load()
 	isRecovering := !g.Started.Load() && g.DeferredStart.Load() != nil
-	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
+	alone := g.Leader.Load() == 0 || t.IsUnconfirmed()
 	members := g.Applier.Membership().ConfState
 	isPlausible := g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0
 	if isNew || isRecovering || isPlausible {
-		g.LearnRemoval(Removal{How: text, By: peer})
+		t.Learn(Removal{How: text, By: peer})
 	}
 }
 
@@ -293,22 +315,22 @@ func (g *Group) HandleRejection(peer uint64, text string) {
 // removed.
 const leaderlessRoundsMax = 4
 
-// PeersToQueryForRemoval is called every half election timeout. It returns the other members when it is time to ask one of them
+// PeersToQuery is called every half election timeout. It returns the other members when it is time to ask one of them
 // whether this node was removed. A node can miss the entry that removes it, because the leader stops replicating to it.
 // If mayAsk is false the group stays due for the next call.
-func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
-	removal := g.removal.Load()
-	hasLeader := g.Leader.Load() != 0 && !g.RemovalUnconfirmed()
+func (t *RemovalTracker) PeersToQuery(mayAsk bool) (others []uint64) {
+	removal := t.evidence.Load()
+	hasLeader := t.group.Leader.Load() != 0 && !t.IsUnconfirmed()
 	isConfirmed := removal != nil && removal.By == 0
-	if hasLeader || isConfirmed || !g.Started.Load() {
-		g.leaderlessRounds = 0
+	if hasLeader || isConfirmed || !t.group.Started.Load() {
+		t.leaderlessRounds = 0
 		return nil
 	}
-	if g.leaderlessRounds++; g.leaderlessRounds < leaderlessRoundsMax || !mayAsk {
+	if t.leaderlessRounds++; t.leaderlessRounds < leaderlessRoundsMax || !mayAsk {
 		return nil
 	}
-	g.leaderlessRounds = 0
-	return slices.DeleteFunc(AllIDs(g.Applier.Membership().ConfState), func(id uint64) bool { return id == g.Node.ID() })
+	t.leaderlessRounds = 0
+	return slices.DeleteFunc(AllIDs(t.group.Applier.Membership().ConfState), func(id uint64) bool { return id == t.group.Node.ID() })
 }
 
 // ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is rejected, was
@@ -337,10 +359,10 @@ func (g *Group) membershipError() error {
 		return nil // what peers say of this replica does not apply to the next one
 	}
 	self := g.Node.ID()
-	if removal := g.removal.Load(); removal != nil {
+	if removal := g.Removal.Evidence(); removal != nil {
 		return fmt.Errorf("%w: group %d: %s", ErrRemoved, g.ID, removal.How)
 	}
-	if g.RemovalUnconfirmed() {
+	if g.Removal.IsUnconfirmed() {
 		return fmt.Errorf("%w: group %d has removed node %d, and no remaining member has confirmed it yet: "+
 			"keep this node running", ErrNoLeader, g.ID, replicaid.Member(self))
 	}
@@ -350,16 +372,16 @@ func (g *Group) membershipError() error {
 	if why := g.Node.Process.Rejection(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Started.Load() && !g.isRecoveringState() && !IsMember(g.Applier.Membership().ConfState, self) {
+	if g.Started.Load() && !g.Startup.IsRecoveringState() && !IsMember(g.Applier.Membership().ConfState, self) {
 		return g.notAdded()
 	}
 	return nil
 }
 
 // markCaughtUp records that the probe read was served.
-func (g *Group) markCaughtUp() {
-	if !g.CaughtUp.Swap(true) {
-		g.Logger.Info("caught up", "applied", g.Applier.Applied())
-		g.Observer.OnCaughtUp()
+func (a *Applier) markCaughtUp() {
+	if !a.group.CaughtUp.Swap(true) {
+		a.group.Logger.Info("caught up", "applied", a.Applied())
+		a.group.Observer.OnCaughtUp()
 	}
 }

@@ -140,8 +140,8 @@ func TestWordThatComesTooLateDoesNotCount(t *testing.T) {
 		g.Applier.state.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 		g.Applier.publish()
 		g.Leader.Store(c.leader)
-		g.LearnRemoval(c.gone)
-		if stands := g.Removal() != nil; stands != c.stands {
+		g.Removal.Learn(c.gone)
+		if stands := g.Removal.Evidence() != nil; stands != c.stands {
 			t.Errorf("%s: the node counts as removed: %v, want %v", c.name, stands, c.stands)
 		}
 	}
@@ -179,8 +179,8 @@ func TestWhoBelievesARefusal(t *testing.T) {
 			if test.asks {
 				d.DeferredStart.Store(new(DeferredStart))
 			}
-			d.HandleRejection(2, "node 1 was removed")
-			if got := d.Removal() != nil; got != test.want {
+			d.Removal.HandleRejection(2, "node 1 was removed")
+			if got := d.Removal.Evidence() != nil; got != test.want {
 				t.Errorf("it takes itself for removed: %v, want %v", got, test.want)
 			}
 		})
@@ -194,25 +194,25 @@ func TestRefusalIsTakenBack(t *testing.T) {
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
-	d.HandleRejection(2, "node 1 was removed")
+	d.Removal.HandleRejection(2, "node 1 was removed")
 	var asked []uint64
 	for range leaderlessRoundsMax {
-		asked = d.PeersToQueryForRemoval(true)
+		asked = d.Removal.PeersToQuery(true)
 	}
-	if d.Removal() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
-		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal() != nil, asked)
+	if d.Removal.Evidence() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
+		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal.Evidence() != nil, asked)
 	}
-	d.provesRemoval(3, 1, true)
-	if d.Removal() == nil {
+	d.Removal.provesRemoval(3, 1, true)
+	if d.Removal.Evidence() == nil {
 		t.Error("the refusal of node 2 ends with the word of node 3, which may have been removed too")
 	}
-	d.provesRemoval(2, 1, true)
-	if d.Removal() != nil {
+	d.Removal.provesRemoval(2, 1, true)
+	if d.Removal.Evidence() != nil {
 		t.Error("the node still counts as removed when node 2 takes it for a member")
 	}
-	d.LearnRemoval(Removal{How: "told", Told: true, Version: 8})
+	d.Removal.Learn(Removal{How: "told", Told: true, Version: 8})
 	for range leaderlessRoundsMax {
-		asked = d.PeersToQueryForRemoval(true)
+		asked = d.Removal.PeersToQuery(true)
 	}
 	if len(asked) > 0 {
 		t.Errorf("a node that was told of its removal asks %v", asked)

@@ -25,6 +25,6 @@ func (g *Group) Suspect(peer uint64) {
 		return
 	}
 	g.Do(func(r *replica.Replica) {
-		r.Suspect(peer, !g.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot())
+		r.Suspect(peer, !g.Removal.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot())
 	})
 }

@@ -163,7 +163,7 @@ func (n *Node) MayReject() func(peer uint64) bool {
 		switch {
 		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
 			hasLeader = true
-		case !g.NodeRemoved(), g.removalOnlySuspected():
+		case !g.Removal.NodeRemoved(), g.Removal.isOnlySuspected():
 			isLost = true
 		}
 	})

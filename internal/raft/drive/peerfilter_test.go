@@ -35,7 +35,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 				rejoiner{Driver: c.Driver}.applies(voters())
 			}
 			c.Leader.Store(s.leader)
-			c.Applier.removalApplied.Store(s.isLeft)
+			c.Removal.isApplied.Store(s.isLeft)
 			if first == nil {
 				first = c
 			} else {

@@ -146,7 +146,7 @@ func (d *Driver) tickPins() {
 		d.publishPins()
 	}
 	if removed {
-		d.compact()
+		d.Snapshots.compact()
 	}
 }
 
@@ -168,12 +168,12 @@ func (d *Driver) publishPins() {
 
 // retentions returns the retention requests that can be honored. If the log exceeds its budget, only the requests with the
 // lowest index are dropped, because that may free enough space.
-func (g *Group) retentions(oldest uint64) []retention {
-	all := g.readerRetentions()
-	if published := g.Snapshots.pinned.Load(); published != nil {
+func (s *Snapshots) retentions(oldest uint64) []retention {
+	all := s.readerRetentions()
+	if published := s.pinned.Load(); published != nil {
 		all = append(all, *published...)
 	}
-	first, level := g.RaftLog().FirstIndex(), g.Node.Disk.Shortage()
+	first, level := s.group.RaftLog().FirstIndex(), s.group.Node.Disk.Shortage()
 	all = slices.DeleteFunc(all, func(h retention) bool {
 		alreadyCompacted := h.index+1 < first
 		idleOnLowDisk := level == OnlySmall && !h.active
@@ -190,9 +190,9 @@ func (g *Group) retentions(oldest uint64) []retention {
 			budget = max(budget, h.budget)
 		}
 	}
-	if size := g.RaftLog().Bytes(); size > budget {
-		g.Logger.Info("log retention limit exceeded; no longer retaining entries for the slowest follower or backup", "index", lowest, "bytes", size,
-			"budget", budget)
+	if size := s.group.RaftLog().Bytes(); size > budget {
+		s.group.Logger.Info("log retention limit exceeded; no longer retaining entries for the slowest follower or backup",
+			"index", lowest, "bytes", size, "budget", budget)
 		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}
 	return all

@@ -44,14 +44,14 @@ func TestPinnedLogIsBounded(t *testing.T) {
 			f.grow(100)
 			d.Snapshots.compactUpTo.Store(80)
 			d.Snapshots.pinned.Store(&test.held)
-			d.compact()
+			d.Snapshots.compact()
 			if first := d.RaftLog().FirstIndex(); first != test.first {
 				t.Errorf("the log begins at %d, want %d", first, test.first)
 			}
 			// What is gone holds nothing back later.
 			d.Snapshots.compactUpTo.Store(95)
 			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
-			d.compact()
+			d.Snapshots.compact()
 			if first := d.RaftLog().FirstIndex(); first != 96 {
 				t.Errorf("the log begins at %d, want 96: a pin whose log is gone counts", first)
 			}
@@ -78,11 +78,11 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		{0, 1, 90, 91},
 	} {
 		if step.after != 0 {
-			d.RetainLog(step.after)
+			d.Snapshots.RetainLog(step.after)
 		}
 		d.Node.Peers.now.Add(step.ticks)
 		d.Snapshots.compactUpTo.Store(step.oldest)
-		d.compact()
+		d.Snapshots.compact()
 		if first := d.RaftLog().FirstIndex(); first != step.first {
 			t.Errorf("%+v: the log begins at %d", step, first)
 		}
@@ -112,8 +112,8 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 		{"it has arrived", pins{2: sent}, members, nil, 0},
 		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
-		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.MarkSnapshotCorrupt(40) }, 0},
-		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.compactLog(50) }, 0},
+		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.Snapshots.MarkCorrupt(40) }, 0},
+		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.Snapshots.compactLog(50) }, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, d := newFake(t, 1)
@@ -223,7 +223,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 			Term: new(uint64(1)), ConfState: c.core.Members()}}})
 	}
 	for i, index := range []uint64{40, 60} {
-		c.MarkSnapshotCorrupt(index)
+		c.Snapshots.MarkCorrupt(index)
 		s.ends[i](snap.ErrNotFound)
 		c.work()
 	}

@@ -163,7 +163,7 @@ func (d *Driver) wakeOnActivity(in *Input) {
 
 // runMissedTicks gives the core the ticks for which the leader's node was silent during the quiescence, minus four (see above).
 func (d *Driver) runMissedTicks(silent int64) {
-	if d.NodeRemoved() {
+	if d.Removal.NodeRemoved() {
 		return // a removed node stands for no election
 	}
 	for range min(silent, d.Node.Peers.Ticks()-d.quiescedAt) - 4 {

@@ -87,7 +87,7 @@ func hasWithdrawn(round replica.ReadRound) bool {
 // that node applies no more entries.
 func (a *Applier) sweep() {
 	failReads(a.pendingReads.sweep(), ErrNoLeader)
-	if !a.group.NodeRemoved() {
+	if !a.group.Removal.NodeRemoved() {
 		return
 	}
 	for _, round := range a.pendingReads.take() {
@@ -137,7 +137,7 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 		if read, ok := r.(*membershipRead); ok {
 			read.respond()
 		}
-		a.group.markCaughtUp()
+		a.markCaughtUp()
 		return nil
 	}
 	if !call.Claim() {
@@ -174,7 +174,7 @@ func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err err
 		return nil
 	}
 	if err != nil {
-		if started := a.group.startRebuild(err); started {
+		if started := a.group.Rebuilder.start(err); started {
 			call.Finish(Result{}, errRebuilding)
 			return err
 		}

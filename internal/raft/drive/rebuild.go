@@ -28,6 +28,13 @@ const (
 	receivePauseTimeouts = lostPinTimeouts + 2*dropTimeouts
 )
 
+// Rebuilder runs the rebuilds of a group, one at a time. Any goroutine may start one; only the apply stage ends it.
+type Rebuilder struct {
+	group *Group
+	// current is nil unless the on-disk state is corrupt, and is being replaced while the group runs.
+	current atomic.Pointer[rebuild]
+}
+
 // rebuild is the state of one such replacement.
 type rebuild struct {
 	cause error
@@ -44,9 +51,9 @@ type rebuild struct {
 	ticks int
 }
 
-// RebuildError returns an error that wraps statemachine.ErrCorrupt while the on-disk state is being rebuilt, and otherwise nil.
-func (g *Group) RebuildError() error {
-	if r := g.rebuild.Load(); r != nil {
+// Err returns an error that wraps statemachine.ErrCorrupt while the on-disk state is being rebuilt, and otherwise nil.
+func (b *Rebuilder) Err() error {
+	if r := b.current.Load(); r != nil {
 		return fmt.Errorf("waiting for an intact member's snapshot to rebuild the state: %w", r.cause)
 	}
 	return nil
@@ -55,21 +62,23 @@ func (g *Group) RebuildError() error {
 // errRebuilding is the error of calls during a rebuild. Clients and peers of all releases retry after ErrNoLeader.
 var errRebuilding = fmt.Errorf("%w: this replica is rebuilding its corrupt on-disk state", ErrNoLeader)
 
-func (g *Group) isRebuilding() bool { return g.rebuild.Load() != nil }
+// IsActive reports whether a rebuild is in progress.
+func (b *Rebuilder) IsActive() bool { return b.current.Load() != nil }
 
 // isCorruption reports whether err shows that the group's Maps on disk are corrupt. Other on-disk states are rebuilt only at startup,
 // because they must not be closed while reads or snapshots are running.
-func (g *Group) isCorruption(err error) bool {
-	_, hasMaps := g.DiskState.(RetryingStore)
+func (b *Rebuilder) isCorruption(err error) bool {
+	_, hasMaps := b.group.DiskState.(RetryingStore)
 	return hasMaps && errors.Is(err, statemachine.ErrCorrupt)
 }
 
-// startRebuild reports whether a rebuild can repair err, and if so starts one unless it is in progress. Any goroutine may call it.
-func (g *Group) startRebuild(err error) bool {
-	if !g.isCorruption(err) || !g.Started.Load() || g.stopped() || len(g.otherMembers()) == 0 {
+// start reports whether a rebuild can repair err, and if so starts one unless it is in progress. Any goroutine may call it.
+func (b *Rebuilder) start(err error) bool {
+	g := b.group
+	if !b.isCorruption(err) || !g.Started.Load() || g.stopped() || len(b.otherMembers()) == 0 {
 		return false
 	}
-	if g.rebuild.CompareAndSwap(nil, &rebuild{cause: err}) {
+	if b.current.CompareAndSwap(nil, &rebuild{cause: err}) {
 		g.Logger.Error("on-disk state is corrupted, rebuilding it from a peer", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: g.Applier.Applied(), Detail: err.Error()})
 		g.ApplyStage.Enqueue(Task{})
@@ -78,20 +87,20 @@ func (g *Group) startRebuild(err error) bool {
 	return true
 }
 
-func (g *Group) otherMembers() []uint64 {
-	return slices.DeleteFunc(AllIDs(g.conf.Load()), func(id uint64) bool { return id == g.Node.ID() })
+func (b *Rebuilder) otherMembers() []uint64 {
+	return slices.DeleteFunc(AllIDs(b.group.conf.Load()), func(id uint64) bool { return id == b.group.Node.ID() })
 }
 
 // tickRebuild transfers leadership, and requests a snapshot from each live member in turn.
 func (d *Driver) tickRebuild() {
-	r, n := d.rebuild.Load(), d.Node
+	r, n := d.Rebuilder.current.Load(), d.Node
 	if r == nil {
 		return
 	}
 	if d.IsLeader() {
 		d.transferToAvailable(func(uint64) uint64 { return 1 }) // equal ranks, so that a member that declines is not chosen again
 	}
-	peers := slices.DeleteFunc(d.otherMembers(), func(id uint64) bool { return !n.Peers.Alive(id) })
+	peers := slices.DeleteFunc(d.Rebuilder.otherMembers(), func(id uint64) bool { return !n.Peers.Alive(id) })
 	if len(peers) == 0 || r.wanted.Load() == 0 || r.isAccepted.Load() || n.Peers.Ticks() < r.pausedUntil.Load() {
 		return
 	}
@@ -109,21 +118,21 @@ func (d *Driver) tickRebuild() {
 }
 
 // ReceiveReplacement calls save to store a peer's snapshot, if a rebuild is waiting for one with that index.
-func (g *Group) ReceiveReplacement(index uint64, save func() error) error {
-	r := g.rebuild.Load()
+func (b *Rebuilder) ReceiveReplacement(index uint64, save func() error) error {
+	r := b.current.Load()
 	isWanted := r != nil && r.wanted.Load() != 0 && index >= r.wanted.Load()
 	if !isWanted || !r.isAccepted.CompareAndSwap(false, true) {
 		return errors.New("node: the group does not need this snapshot")
 	}
 	if err := save(); err != nil {
 		if failures := r.failures.Add(1); failures%receiveAttempts == 0 {
-			r.pausedUntil.Store(g.Node.Peers.Ticks() + int64(receivePauseTimeouts*g.Node.ElectionTicks))
+			r.pausedUntil.Store(b.group.Node.Peers.Ticks() + int64(receivePauseTimeouts*b.group.Node.ElectionTicks))
 		}
 		r.isAccepted.Store(false)
 		return err
 	}
 	r.stored.Store(index)
-	g.ApplyStage.Enqueue(Task{})
+	b.group.ApplyStage.Enqueue(Task{})
 	return nil
 }
 
@@ -185,7 +194,7 @@ func (a *Applier) hold(r *rebuild, t *Task) {
 // replaceState installs a peer's snapshot, which ends any rebuild. A failure stops the group, so that another attempt cannot overwrite
 // the renamed state.
 func (a *Applier) replaceState(index uint64) error {
-	g, r := a.group, a.group.rebuild.Load()
+	g, r := a.group, a.group.Rebuilder.current.Load()
 	var err error
 	if r != nil {
 		err = g.DiskState.Replace()
@@ -198,7 +207,7 @@ func (a *Applier) replaceState(index uint64) error {
 		return err
 	}
 	if r != nil {
-		g.rebuild.Store(nil)
+		g.Rebuilder.current.Store(nil)
 		g.Logger.Info("on-disk state rebuilt", "index", index)
 		g.Observer.Emit(Notification{Kind: CorruptionRepaired, Index: index})
 		for _, t := range append(r.deferred, Task{}) { // any task resumes the retained entries

@@ -65,7 +65,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	peer.Term.Store(7)
 	peer.Applier.applied.Store(10)
 	peer.Snapshots.newest.Store(&snap.Manifest{Meta: meta})
-	if err := peer.serveSnapshot(1, binary.LittleEndian.AppendUint64(nil, 8)); err != nil || env.message == nil {
+	if err := peer.Snapshots.serveSnapshot(1, binary.LittleEndian.AppendUint64(nil, 8)); err != nil || env.message == nil {
 		t.Fatalf("no snapshot is sent: %v", err)
 	}
 

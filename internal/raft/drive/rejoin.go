@@ -412,7 +412,7 @@ func (r *Rejoin) groupsWithData() []uint64 {
 		ids = append(ids, contents.States...)
 	}
 	for _, g := range n.deferredGroups() {
-		if isUnidentified || g.HasState() {
+		if isUnidentified || g.Startup.HasState() {
 			ids = append(ids, g.ID)
 		}
 	}

@@ -108,7 +108,7 @@ func (r *Rejoin) inspectGroups() {
 		if !g.Started.Load() || g.Failure() != nil || n.IsShard(g.ID) {
 			return
 		}
-		if !g.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
+		if !g.Removal.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
 			r.groups.isListedInAnyGroup = true
 		}
 		progress, leader := g.progress.Load(), g.Leader.Load()
@@ -118,7 +118,7 @@ func (r *Rejoin) inspectGroups() {
 			delete(r.groups.replaced, g.ID)
 		case r.groups.requestPending[g.ID]: // wait for the pending response
 		case progress != nil && progress.state == memberAbsent && r.round%memberAbsentRounds != 0: // poll less often
-		case leader != 0 && !g.NodeRemoved():
+		case leader != 0 && !g.Removal.NodeRemoved():
 			r.queryGroup(g, GroupRequest{Kind: InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
 			r.queryGroup(g, GroupRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
@@ -129,9 +129,9 @@ func (r *Rejoin) inspectGroups() {
 func (r *Rejoin) needsReport(g *Group) bool {
 	self, members := r.node.ID(), g.Applier.Membership().ConfState
 	switch {
-	case len(r.dialsForOtherReplicas) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
+	case len(r.dialsForOtherReplicas) > 0 && (g.Leader.Load() == 0 || g.Removal.NodeRemoved()):
 		return true // this replica may have been replaced
-	case g.NodeRemoved():
+	case g.Removal.NodeRemoved():
 		return false
 	case IsMember(members, self):
 		return len(OtherReplicas(members, self)) > 0
@@ -209,7 +209,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	}
 
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
-	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
+	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.Removal.NodeRemoved() || IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
 	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
@@ -322,11 +322,11 @@ func (r *Rejoin) isReplaced() bool {
 // RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining,
 // or if that is not known yet.
 func (g *Group) RejoinError() error {
-	if g.isRecoveringState() {
+	if g.Startup.IsRecoveringState() {
 		return nil
 	}
 	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
-	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.NodeRemoved() || n.IsShard(g.ID) {
+	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.Removal.NodeRemoved() || n.IsShard(g.ID) {
 		return nil
 	}
 	// The rejoin is complete only after the joint configuration: until then the predecessor counts as an unreachable voter.

@@ -201,7 +201,7 @@ func TestWhoAsksTheLeader(t *testing.T) {
 		}
 	}
 	k := newRejoiner(t, newDisk)
-	k.LearnRemoval(Removal{How: "removed", Told: true})
+	k.Removal.Learn(Removal{How: "removed", Told: true})
 	if k.rejoin.needsReport(k.Group) {
 		t.Error("a replica that was removed asks")
 	}

@@ -63,7 +63,7 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		d.Node.Disk.SetShortage(test.level)
 		d.setPin(2, pin{state: test.state, index: 40})
 		d.Snapshots.compactUpTo.Store(80)
-		if d.compact(); d.RaftLog().FirstIndex() != test.first {
+		if d.Snapshots.compact(); d.RaftLog().FirstIndex() != test.first {
 			t.Errorf("%+v: the log begins at %d", test, d.RaftLog().FirstIndex())
 		}
 	}

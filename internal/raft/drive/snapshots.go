@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -57,6 +56,7 @@ type SnapshotWriter interface {
 // Invariant: the log is compacted only up to an index that a durable snapshot, or a commit of an on-disk state machine,
 // covers.
 type Snapshots struct {
+	group *Group
 	Store SnapshotStore
 	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
@@ -168,7 +168,7 @@ func (a *Applier) takeSnapshot(hasWaiters bool) {
 	a.snapshotting = true
 	a.stateCommits.snapshotIndex = a.Applied()
 	g.ApplyStage.RunInBackground(func() {
-		m, err := g.commitSnapshot(w, writeView)
+		m, err := g.Snapshots.commitSnapshot(w, writeView)
 		took := time.Duration(g.Node.Clock.Now().Mono - start)
 		g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{m, took, paused, w.IsDryRun(), err}})
 	})
@@ -185,7 +185,7 @@ func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
 	if a.group.DiskState != nil { // let a panic stop the group, because the on-disk state must not be committed afterwards
 		err = a.state.Snapshot(w)
 	} else {
-		err = a.group.writeState(a.state.Snapshot, w)
+		err = a.group.Snapshots.writeState(a.state.Snapshot, w)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abort())
@@ -194,14 +194,14 @@ func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
 }
 
 // commitSnapshot writes the frozen view, if there is one, and makes the file durable. It runs in the background.
-func (g *Group) commitSnapshot(w SnapshotWriter, writeView func(io.Writer) error) (snap.Manifest, error) {
+func (s *Snapshots) commitSnapshot(w SnapshotWriter, writeView func(io.Writer) error) (snap.Manifest, error) {
 	if writeView != nil {
-		if s, ok := w.(interface{ SyncIncrementally() }); ok {
-			s.SyncIncrementally()
+		if syncer, ok := w.(interface{ SyncIncrementally() }); ok {
+			syncer.SyncIncrementally()
 		}
-		if err := g.writeState(writeView, cancelableWriter{g, w}); err != nil {
-			if g.isCorruption(err) {
-				g.Fail(err)
+		if err := s.writeState(writeView, cancelableWriter{s.group, w}); err != nil {
+			if s.group.Rebuilder.isCorruption(err) {
+				s.group.Fail(err)
 			}
 			return snap.Manifest{}, errors.Join(err, w.Abort())
 		}
@@ -266,27 +266,26 @@ func (a *Applier) publishSnapshot(index uint64) error {
 	s.newest.Store(&kept[0])
 	s.stale.Store(false)
 	if s.logUnreadable.Swap(false) {
-		g.compactLog(index)
+		g.Snapshots.compactLog(index)
 		return nil
 	}
 	if len(kept) < keep || g.DiskState != nil { // an on-disk state machine compacts the log when it commits
 		return nil
 	}
 	s.compactUpTo.Store(kept[len(kept)-1].Index)
-	g.compact()
+	g.Snapshots.compact()
 	return nil
 }
 
 // compact removes old snapshots and compacts the log. It retains the files and entries that a follower or a backup still
 // needs.
-func (g *Group) compact() {
-	s := &g.Snapshots
+func (s *Snapshots) compact() {
 	oldest := s.compactUpTo.Load()
 	if oldest == 0 {
 		return // too few snapshots
 	}
 	upTo, keepIndexes := oldest, []uint64(nil)
-	for _, retention := range g.retentions(oldest) {
+	for _, retention := range s.retentions(oldest) {
 		upTo = min(upTo, retention.index)
 		if retention.snapshot != 0 {
 			keepIndexes = append(keepIndexes, retention.snapshot)
@@ -294,22 +293,23 @@ func (g *Group) compact() {
 	}
 	// An on-disk state machine may compact the log past the newest snapshot, which makes that snapshot useless to followers.
 	newest := s.index()
-	if leavesGap := g.DiskState != nil && newest < upTo; leavesGap {
+	if leavesGap := s.group.DiskState != nil && newest < upTo; leavesGap {
 		s.stale.Store(true)
 	} else {
 		keepIndexes = append(keepIndexes, newest)
 	}
-	g.ApplyStage.RunInBackground(func() {
+	s.group.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, keepIndexes...); err != nil {
-			g.Logger.Warn("failed to remove old snapshots", "before", oldest, "error", err)
+			s.group.Logger.Warn("failed to remove old snapshots", "before", oldest, "error", err)
 		}
 	})
-	g.compactLog(upTo)
+	s.compactLog(upTo)
 }
 
 // compactLog discards the entries up to index, on the log writer. It retries after a tick if the disk is full, or if raft's
 // applied index is still below index, which can happen with an on-disk state machine.
-func (g *Group) compactLog(index uint64) {
+func (s *Snapshots) compactLog(index uint64) {
+	g := s.group
 	n := g.Node
 	n.Process.Maintain(func() {
 		if g.Halted.Load() {
@@ -322,7 +322,7 @@ func (g *Group) compactLog(index uint64) {
 		err := n.WAL().Compact(g.ID, upTo)
 		isPartial := err == nil && upTo < index
 		if isPartial || errors.Is(err, wal.ErrDiskFull) {
-			n.Process.MaintainNextTick(func() { g.compactLog(index) })
+			n.Process.MaintainNextTick(func() { s.compactLog(index) })
 			return
 		}
 		if err != nil {
@@ -337,13 +337,8 @@ type abortedWriter struct{}
 func (abortedWriter) Write([]byte) (int, error) { return 0, errors.New("snapshot aborted") }
 
 // writeState calls write and converts a panic into an error, so that only the snapshot fails.
-func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			g.logPanic("state machine snapshot", v)
-			err = applyerror.OfPanic(v, "", 0)
-		}
-	}()
+func (s *Snapshots) writeState(write func(io.Writer) error, w io.Writer) (err error) {
+	defer s.group.recoverAsError(&err, "state machine snapshot", 0)
 	return write(w)
 }
 
@@ -411,14 +406,14 @@ func (o *Options) backoffTicks(n int) int { return min(1<<min(n, 10)-1, o.Electi
 // CompactUnreadableLog takes a snapshot and compacts the log up to it, in order to discard an unreadable entry. Such an
 // entry prevents the WAL, which all groups share, from freeing segments. Followers that need the discarded entries receive
 // the snapshot.
-func (g *Group) CompactUnreadableLog() {
-	if g.Started.Load() {
-		g.Snapshots.logUnreadable.Store(true)
-		if g.DiskState != nil {
-			g.ApplyStage.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
+func (s *Snapshots) CompactUnreadableLog() {
+	if s.group.Started.Load() {
+		s.logUnreadable.Store(true)
+		if s.group.DiskState != nil {
+			s.group.ApplyStage.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}
-		g.Snapshots.stale.Store(true)
-		g.requestSnapshotForPeers()
+		s.stale.Store(true)
+		s.requestForPeers()
 	}
 }

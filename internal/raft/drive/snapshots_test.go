@@ -153,7 +153,7 @@ func TestWantedSnapshot(t *testing.T) {
 	work()
 	expect("nothing was applied since", end{2, nil})
 
-	d.MarkSnapshotCorrupt(2)
+	d.Snapshots.MarkCorrupt(2)
 	ask()
 	work()
 	expect("the newest one is damaged, and another one is written")
@@ -185,7 +185,7 @@ func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
 	}
 	for range 2 {
 		for range 100 {
-			if _, err := d.SnapshotForPeers(); err == nil {
+			if _, err := d.Snapshots.ForPeers(); err == nil {
 				t.Fatal("there is one")
 			}
 		}
@@ -198,7 +198,7 @@ func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
 		f.tasks = nil
 	}
 	store.err = nil
-	d.CompactUnreadableLog()
+	d.Snapshots.CompactUnreadableLog()
 	d.Applier.Do(f.tasks[0])
 	d.Applier.Do(f.tasks[1])
 	if m := d.Snapshots.Newest(); m == nil {

@@ -29,7 +29,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	if resumable := s.driver.resumableSnapshot(); resumable != nil {
 		return resumable, nil
 	}
-	snapshot, err := s.driver.SnapshotForPeers()
+	snapshot, err := s.driver.Snapshots.ForPeers()
 	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
 		s.driver.Logger.Error("failed to prepare snapshot for sending", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
@@ -37,17 +37,17 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	return snapshot, err
 }
 
-// SnapshotForPeers returns the manifest of the newest snapshot, in raft's form. If there is no usable snapshot, it requests
+// ForPeers returns the manifest of the newest snapshot, in raft's form. If there is no usable snapshot, it requests
 // one and returns raft.ErrSnapshotTemporarilyUnavailable; the caller retries later.
-func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
-	m := g.Snapshots.sendable(g.conf.Load())
+func (s *Snapshots) ForPeers() (*pb.Snapshot, error) {
+	m := s.sendable(s.group.conf.Load())
 	if m == nil {
-		if g.Node.Peers.Ticks() >= g.Snapshots.backoffUntil.Load() {
-			g.requestSnapshotForPeers()
+		if s.group.Node.Peers.Ticks() >= s.backoffUntil.Load() {
+			s.requestForPeers()
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	g.Snapshots.lastUsed.Store(g.Node.Peers.Ticks())
+	s.lastUsed.Store(s.group.Node.Peers.Ticks())
 	data, err := m.AppendBinary(nil)
 	if err != nil {
 		return nil, fmt.Errorf("node: encode manifest of snapshot %d: %w", m.Index, err)
@@ -72,11 +72,11 @@ func includesMembers(snapshot, current *pb.ConfState) bool {
 	return !slices.ContainsFunc(AllIDs(current), func(id uint64) bool { return !IsMember(snapshot, id) })
 }
 
-// requestSnapshotForPeers requests a snapshot for followers, unless a request is already queued. The apply stage continues in
+// requestForPeers requests a snapshot for followers, unless a request is already queued. The apply stage continues in
 // Applier.maybeSnapshot.
-func (g *Group) requestSnapshotForPeers() {
-	if g.Snapshots.requestQueued.CompareAndSwap(false, true) {
-		g.ApplyStage.Enqueue(Task{snapshotForPeer: true})
+func (s *Snapshots) requestForPeers() {
+	if s.requestQueued.CompareAndSwap(false, true) {
+		s.group.ApplyStage.Enqueue(Task{snapshotForPeer: true})
 	}
 }
 
@@ -168,11 +168,11 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 	return oldest
 }
 
-// MarkSnapshotCorrupt prevents an unreadable snapshot from being sent. If it is the newest snapshot, raft's next request
+// MarkCorrupt prevents an unreadable snapshot from being sent. If it is the newest snapshot, raft's next request
 // causes a new one to be taken.
-func (g *Group) MarkSnapshotCorrupt(index uint64) {
-	g.Snapshots.corruptIndex.Store(index)
-	if index == g.Snapshots.index() {
-		g.Snapshots.stale.Store(true)
+func (s *Snapshots) MarkCorrupt(index uint64) {
+	s.corruptIndex.Store(index)
+	if index == s.index() {
+		s.stale.Store(true)
 	}
 }

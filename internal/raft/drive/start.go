@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -16,6 +17,21 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
+// Startup chooses the state and the initial voters that a group starts from, and loads that state.
+//
+// Invariant: only Driver.Start and the group's DeferredStart write the fields, before the core runs. Any goroutine may read them.
+type Startup struct {
+	group *Group
+	// diskStateAtStart describes the on-disk state that was found at startup. It is nil if none was found.
+	diskStateAtStart atomic.Pointer[snap.Manifest]
+	// proposedVoters are the initial voters that a DeferredStart has proposed or adopted, or nil; see confirmvoters.go.
+	proposedVoters atomic.Pointer[pb.ConfState]
+	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
+	missedBootstrap atomic.Bool
+	// commitAtStart is the commit index that the group recovered from its log.
+	commitAtStart atomic.Uint64
+}
+
 // Start starts the group from this node's log and snapshots, which is the normal case after a restart or a crash.
 //
 // It returns mustWait if the local data is not sufficient. The caller then creates a DeferredStart and calls its Step method until
@@ -25,17 +41,17 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	// Start runs again after a WAL reset, so drop everything that refers to the previous log.
 	d.startedWith = n.ownLog.Load()
 	d.raftLog.Store(n.WAL().Group(d.ID))
-	d.removal.Store(nil)
-	d.proposedVoters.Store(nil)
+	d.Removal.clearEvidence()
+	d.Startup.proposedVoters.Store(nil)
 	if n.HasTombstone(d.ID) {
-		d.missedBootstrap.Store(true) // an initial voter that failed to start is evicted with an empty log
+		d.Startup.missedBootstrap.Store(true) // an initial voter that failed to start is evicted with an empty log
 	}
 
-	isDiskStateAhead, err := d.openDiskState()
+	isDiskStateAhead, err := d.Startup.openDiskState()
 	if err != nil {
 		return false, err
 	}
-	hasLostTail, err := d.checkLog(isDiskStateAhead)
+	hasLostTail, err := d.Startup.checkLog(isDiskStateAhead)
 	if err != nil {
 		return false, err
 	}
@@ -48,12 +64,12 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
 	// replica cannot be an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
 	// election, because the membership can change after that. The initial voters of a shard are in the catalog.
-	votersAlreadyAgreed := d.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
-	cannotBeInitialVoter := d.awaitsLeaderSnapshot() && !d.mayBecomeInitialVoter()
+	votersAlreadyAgreed := d.Startup.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
+	cannotBeInitialVoter := d.Startup.awaitsLeaderSnapshot() && !d.Startup.mayBecomeInitialVoter()
 	if cannotBeInitialVoter || votersAlreadyAgreed || n.IsShard(d.ID) {
 		d.NeedsVoterConfirmation.Store(false)
 	}
-	hasPeers := !d.isOnlyReplica()
+	hasPeers := !d.Startup.isOnlyReplica()
 	needsConfirmation := d.NeedsVoterConfirmation.Load() && (hasPeers || n.hasOtherVoters())
 	needsRepair := d.RaftLog().Corruption() != nil
 	if needsConfirmation || needsRepair {
@@ -80,11 +96,11 @@ func (d *Driver) startCore() error {
 	if covered := private.Of(d.RaftLog()).CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "harmless, covered by a snapshot: " + covered.Error()})
 	}
-	isNewGroup := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()
-	if err := d.bootstrapIfNew(); err != nil {
+	isNewGroup := d.HasEmptyLog() && !d.Startup.awaitsLeaderSnapshot()
+	if err := d.Startup.bootstrapIfNew(); err != nil {
 		return err
 	}
-	if err := d.recoverState(); err != nil {
+	if err := d.Startup.recoverState(); err != nil {
 		return err
 	}
 	if err := d.clearTombstone(); err != nil {
@@ -99,10 +115,10 @@ func (d *Driver) startCore() error {
 	}
 	d.Term.Store(state.Term)
 	d.Commit.Store(state.Commit)
-	d.commitAtStart.Store(state.Commit)
+	d.Startup.commitAtStart.Store(state.Commit)
 	d.raftAppliedIndex.Store(applied)
 	if !isNewGroup && !d.HasEmptyLog() {
-		d.logReplay(applied, state.Commit)
+		d.Startup.logReplay(applied, state.Commit)
 	}
 	d.Logger.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.RaftLog().LastIndex())
@@ -116,72 +132,72 @@ func (d *Driver) startCore() error {
 
 // logReplay logs the state that recoverState has loaded, and how many entries follow it. Those after the persisted commit index
 // are applied only once a leader confirms them.
-func (g *Group) logReplay(applied, commit uint64) {
+func (s *Startup) logReplay(applied, commit uint64) {
 	source, index := "snapshot_index", uint64(0)
-	if g.diskStateAtStart.Load() != nil {
+	if s.diskStateAtStart.Load() != nil {
 		source, index = "disk_state_index", applied
-	} else if snapshot := g.Snapshots.newest.Load(); snapshot != nil {
+	} else if snapshot := s.group.Snapshots.newest.Load(); snapshot != nil {
 		index = snapshot.Index
 	}
-	g.Logger.Info("replaying the WAL", source, index, "entries", max(commit, applied)-applied,
-		"unconfirmed_entries", g.RaftLog().LastIndex()-commit)
+	s.group.Logger.Info("replaying the WAL", source, index, "entries", max(commit, applied)-applied,
+		"unconfirmed_entries", s.group.RaftLog().LastIndex()-commit)
 }
 
-// isRecoveringState reports whether the group has yet to load its state or to replay the committed part of its log. Until then the
+// IsRecoveringState reports whether the group has yet to load its state or to replay the committed part of its log. Until then the
 // applied membership is empty or outdated, and does not show whether this replica is a member.
-func (g *Group) isRecoveringState() bool {
-	if !g.Started.Load() {
-		return g.RaftLog().LastIndex() > 0
+func (s *Startup) IsRecoveringState() bool {
+	if !s.group.Started.Load() {
+		return s.group.RaftLog().LastIndex() > 0
 	}
-	return g.Applier.Applied() < g.commitAtStart.Load()
+	return s.group.Applier.Applied() < s.commitAtStart.Load()
 }
 
 // recoverState restores the state machine from the first source that works: its on-disk state, the newest usable snapshot, an
 // older snapshot, or the initial state if the log was never compacted.
-func (g *Group) recoverState() error {
-	mark, a := g.RaftLog().Mark(), g.Applier // the mark is the position up to which the log is compacted
-	if resumed, err := g.resumeFromDiskState(mark); resumed || err != nil {
+func (s *Startup) recoverState() error {
+	mark, a := s.group.RaftLog().Mark(), s.group.Applier // the mark is the position up to which the log is compacted
+	if resumed, err := s.resumeFromDiskState(mark); resumed || err != nil {
 		return err
 	}
 	var failures []error
 	if a.stateCommits.failure != nil {
 		failures = append(failures, a.stateCommits.failure)
 	}
-	for _, m := range g.usableSnapshots(mark) {
+	for _, m := range s.usableSnapshots(mark) {
 		err := a.loadSnapshot(m.Index)
 		if err == nil {
-			g.Snapshots.newest.Store(&m)
-			g.diskStateAtStart.Store(nil)
-			if err := g.resetLogAfter(&m); err != nil {
+			s.group.Snapshots.newest.Store(&m)
+			s.diskStateAtStart.Store(nil)
+			if err := s.resetLogAfter(&m); err != nil {
 				return err
 			}
 			return a.persistRestoredDiskState()
 		}
-		if g.Node.Closing.Load() {
+		if s.group.Node.Closing.Load() {
 			return ErrClosed // closing aborts the read, and the state machine need not wrap that error
 		}
 		if errors.Is(err, ErrClosed) || errors.Is(err, apply.ErrOtherVersion) { // the snapshot is intact
 			return err
 		}
-		g.Logger.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)
-		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
+		s.group.Logger.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)
+		s.group.Observer.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
-		if err := g.discardDiskState(); err != nil {
+		if err := s.discardDiskState(); err != nil {
 			return err
 		}
 	}
-	if err := g.discardDiskState(); err != nil {
+	if err := s.discardDiskState(); err != nil {
 		return err
 	}
 	if a.partlyRestored { // replaying the log would apply the restored part twice
 		return fmt.Errorf("the state machine cannot restore its snapshot: %w", errors.Join(failures...))
 	}
-	if g.requiresSnapshot(mark) {
+	if s.requiresSnapshot(mark) {
 		return fmt.Errorf("the log begins at index %d and %w: %w", mark.Index+1, errNoSnapshot,
 			cmp.Or(errors.Join(failures...), errors.New("no snapshot found")))
 	}
 	first := mark.ConfState
-	if g.awaitsLeaderSnapshot() {
+	if s.awaitsLeaderSnapshot() {
 		first = &pb.ConfState{}
 	}
 	// Addresses are omitted: they come from each node's options, and the membership must be identical on all replicas.
@@ -192,16 +208,16 @@ func (g *Group) recoverState() error {
 
 // requiresSnapshot reports whether the group must not start from the initial state, because its log was compacted or the replica
 // was evicted.
-func (g *Group) requiresSnapshot(mark wal.Mark) bool {
-	return mark.Index > 1 || g.Node.HasTombstone(g.ID)
+func (s *Startup) requiresSnapshot(mark wal.Mark) bool {
+	return mark.Index > 1 || s.group.Node.HasTombstone(s.group.ID)
 }
 
 // markRunning lets the group admit commands, which are queued behind EventStart. The event loop may handle EventStart before or
 // after Start returns, so both call markRunning.
-func (g *Group) markRunning() {
-	g.NeedsVoterConfirmation.Store(false)
-	g.startedAt.Store(g.Node.Peers.Ticks())
-	g.Started.Store(true)
+func (d *Driver) markRunning() {
+	d.NeedsVoterConfirmation.Store(false)
+	d.startedAt.Store(d.Node.Peers.Ticks())
+	d.Started.Store(true)
 }
 
 // newCore creates the Raft core on the group's log.
@@ -217,7 +233,7 @@ func (d *Driver) newCore(state wal.State, isNewGroup bool) (*replica.Replica, er
 		Version:              members.Version,
 		Lease:                o.Lease,
 		Bootstrapped:         isNewGroup,
-		VotesWhileEmpty:      d.votesWhileEmpty(),
+		VotesWhileEmpty:      d.Startup.votesWhileEmpty(),
 		EntryBytes:           o.EntryBytes,
 		InflightBytes:        uint64(o.InflightBytes),
 		AppendsAhead:         appendsAhead,
@@ -240,36 +256,36 @@ const bootstrapTerm = 1
 // bootstrapIfNew writes the initial state of a new group, and does nothing on a restart. All initial members start from the same
 // implicit snapshot at index 1, which holds the membership and an empty state machine. Any other node stays empty until a leader
 // sends it a snapshot.
-func (g *Group) bootstrapIfNew() error {
-	if g.RaftLog().LastIndex() > 0 || g.RaftLog().State() != (wal.State{}) || g.awaitsLeaderSnapshot() {
+func (s *Startup) bootstrapIfNew() error {
+	if s.group.RaftLog().LastIndex() > 0 || s.group.RaftLog().State() != (wal.State{}) || s.awaitsLeaderSnapshot() {
 		return nil
 	}
-	return g.Node.Process.Append(wal.Update{
-		Group: g.ID,
+	return s.group.Node.Process.Append(wal.Update{
+		Group: s.group.ID,
 		State: &wal.State{Term: bootstrapTerm, Commit: 1},
-		Mark:  &wal.Mark{Index: 1, Term: bootstrapTerm, ConfState: g.initialVoters()},
+		Mark:  &wal.Mark{Index: 1, Term: bootstrapTerm, ConfState: s.initialVoters()},
 	})
 }
 
 // initialVoters returns the group's initial configuration.
-func (g *Group) initialVoters() *pb.ConfState {
-	if proposal := g.proposedVoters.Load(); proposal != nil {
+func (s *Startup) initialVoters() *pb.ConfState {
+	if proposal := s.proposedVoters.Load(); proposal != nil {
 		return &pb.ConfState{Voters: slices.Clone(proposal.GetVoters())}
 	}
-	return &pb.ConfState{Voters: g.configuredVoters()}
+	return &pb.ConfState{Voters: s.configuredVoters()}
 }
 
 // configuredVoters returns a copy of the initial voters according to the bootstrap, the options or the catalog.
-func (g *Group) configuredVoters() []uint64 {
-	if g.usesBootstrapVoters() {
-		return slices.Clone(g.Node.ownLog.Load().initialVoters)
+func (s *Startup) configuredVoters() []uint64 {
+	if s.usesBootstrapVoters() {
+		return slices.Clone(s.group.Node.ownLog.Load().initialVoters)
 	}
-	return slices.Sorted(slices.Values(g.InitialMembers))
+	return slices.Sorted(slices.Values(s.group.InitialMembers))
 }
 
 // usesBootstrapVoters reports whether the initial voters of the group are those that were agreed in the bootstrap.
-func (g *Group) usesBootstrapVoters() bool {
-	return !g.CreatedAtRuntime && g.Node.ownLog.Load().initialVoters != nil
+func (s *Startup) usesBootstrapVoters() bool {
+	return !s.group.CreatedAtRuntime && s.group.Node.ownLog.Load().initialVoters != nil
 }
 
 // HasEmptyLog reports whether the group's log is empty and not corrupted.
@@ -280,29 +296,30 @@ func (g *Group) HasEmptyLog() bool {
 // awaitsLeaderSnapshot reports whether the group must wait for a snapshot from a leader: its log is empty and this replica is not an
 // initial voter, as after a rejoin. Such a replica must not bootstrap, because its configured initial voters may be out of date,
 // and applying configuration changes to the wrong initial voters would produce the wrong membership.
-func (g *Group) awaitsLeaderSnapshot() bool {
-	isInitialVoter := slices.Contains(g.initialVoters().GetVoters(), g.Node.ID()) && !g.missedBootstrap.Load() && g.RaftLog().State() == (wal.State{})
-	return g.RaftLog().LastIndex() == 0 && !isInitialVoter
+func (s *Startup) awaitsLeaderSnapshot() bool {
+	isInitialVoter := slices.Contains(s.initialVoters().GetVoters(), s.group.Node.ID()) && !s.missedBootstrap.Load() &&
+		s.group.RaftLog().State() == (wal.State{})
+	return s.group.RaftLog().LastIndex() == 0 && !isInitialVoter
 }
 
 // predatesLogReset reports whether a snapshot or on-disk state was kept from before a WAL reset: the new log is empty, and m's
 // membership lacks the new replica ID. The group can start from such data, because it contains only committed entries.
-func (g *Group) predatesLogReset(m *snap.Manifest) bool {
-	self := g.Node.ID()
-	return replicaid.JoinedAfterBootstrap(self) && g.RaftLog().LastIndex() == 0 && !IsMember(m.ConfState, self)
+func (s *Startup) predatesLogReset(m *snap.Manifest) bool {
+	self := s.group.Node.ID()
+	return replicaid.JoinedAfterBootstrap(self) && s.group.RaftLog().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
 
 // isOnlyReplica reports whether no other node can have a copy of the group's data. A learner in the newest snapshot counts as a
 // copy. Without a snapshot, members may have been added since the bootstrap, so any configured peer counts too.
-func (g *Group) isOnlyReplica() bool {
-	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
-	return known && (len(g.Snapshots.Store.List()) > 0 || g.diskStateAtStart.Load() != nil || !g.Node.HasConfiguredPeers)
+func (s *Startup) isOnlyReplica() bool {
+	known := slices.Equal(AllIDs(s.knownMembers()), []uint64{s.group.Node.ID()})
+	return known && (len(s.group.Snapshots.Store.List()) > 0 || s.diskStateAtStart.Load() != nil || !s.group.Node.HasConfiguredPeers)
 }
 
 // knownMembers returns the newest membership on disk, for a group that has not started.
-func (g *Group) knownMembers() *pb.ConfState {
-	snapshots, mark := g.Snapshots.Store.List(), g.RaftLog().Mark()
-	if m := g.diskStateAtStart.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
+func (s *Startup) knownMembers() *pb.ConfState {
+	snapshots, mark := s.group.Snapshots.Store.List(), s.group.RaftLog().Mark()
+	if m := s.diskStateAtStart.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
 		return m.ConfState
 	}
 	switch {
@@ -311,7 +328,7 @@ func (g *Group) knownMembers() *pb.ConfState {
 	case mark.ConfState != nil: // may be older than the index of the mark
 		return mark.ConfState
 	}
-	return g.initialVoters()
+	return s.initialVoters()
 }
 
 // IsFencedByRetire reports whether d is a fence that Retire wrote in an earlier run. Such an error has no File, unlike newly
@@ -324,69 +341,69 @@ var errNoSnapshot = errors.New("no usable snapshot covers the entries before it"
 // usableSnapshots returns the snapshots that the group can start from, in order of preference. A snapshot that is ahead of the
 // log, or conflicts with the log, came from a leader just before the node stopped and was never installed. It is tried last, and
 // only if the group requires a snapshot.
-func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
+func (s *Startup) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var preferred, lastResort []snap.Manifest
-	for _, m := range g.Snapshots.Store.List() {
-		if g.replacesLog(&m) && !g.predatesLogReset(&m) {
+	for _, m := range s.group.Snapshots.Store.List() {
+		if s.replacesLog(&m) && !s.predatesLogReset(&m) {
 			lastResort = append(lastResort, m)
-		} else if g.continuesFrom(&m, mark) || g.predatesLogReset(&m) {
+		} else if s.continuesFrom(&m, mark) || s.predatesLogReset(&m) {
 			preferred = append(preferred, m)
 		}
 	}
-	if g.requiresSnapshot(mark) {
+	if s.requiresSnapshot(mark) {
 		return append(preferred, lastResort...)
 	}
 	return preferred
 }
 
 // continuesFrom reports whether the log matches the index and term of a snapshot.
-func (g *Group) continuesFrom(m *snap.Manifest, mark wal.Mark) bool {
-	if m.Index < mark.Index || m.Index > g.RaftLog().LastIndex() {
+func (s *Startup) continuesFrom(m *snap.Manifest, mark wal.Mark) bool {
+	if m.Index < mark.Index || m.Index > s.group.RaftLog().LastIndex() {
 		return false
 	}
-	term, err := g.RaftLog().Term(m.Index)
+	term, err := s.group.RaftLog().Term(m.Index)
 	return err == nil && term == m.Term
 }
 
 // replacesLog reports whether a snapshot is ahead of the log or conflicts with it. A snapshot contains only committed entries,
 // so it takes precedence.
-func (g *Group) replacesLog(m *snap.Manifest) bool {
-	if m.Index > g.RaftLog().LastIndex() {
+func (s *Startup) replacesLog(m *snap.Manifest) bool {
+	if m.Index > s.group.RaftLog().LastIndex() {
 		return true
 	}
-	term, err := g.RaftLog().Term(m.Index)
+	term, err := s.group.RaftLog().Term(m.Index)
 	return err == nil && term != m.Term
 }
 
 // resetLogAfter discards the log and restarts it after a snapshot, if the snapshot replaces the log.
-func (g *Group) resetLogAfter(m *snap.Manifest) error {
-	if !g.replacesLog(m) {
+func (s *Startup) resetLogAfter(m *snap.Manifest) error {
+	if !s.replacesLog(m) {
 		return nil
 	}
-	state := g.RaftLog().State()
+	state := s.group.RaftLog().State()
 	if m.Term > state.Term {
 		state.Term, state.Vote = m.Term, 0
 	}
 	state.Commit = m.Index
-	return g.Node.Process.Append(wal.Update{Group: g.ID, State: &state,
+	return s.group.Node.Process.Append(wal.Update{Group: s.group.ID, State: &state,
 		Mark: &wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState}})
 }
 
 // checkLog retires the replica if its on-disk state shows that the log has lost its tail. (SetLog handles a lost tail that the
 // WAL itself detects.) It returns an error if no peer can have the lost data. A corrupted range that is followed by intact
 // entries is left for DeferredStart to repair.
-func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
-	n, corruption := d.Node, d.RaftLog().Corruption()
+func (s *Startup) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
+	n, corruption := s.group.Node, s.group.RaftLog().Corruption()
 	if corruption == nil && !isDiskStateAhead {
 		return false, nil
 	}
 	if corruption != nil && n.Retirement() != nil { // otherwise the repair reports it
-		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: corruption.FirstIndex, Detail: corruption.Error()})
+		s.group.Observer.Emit(Notification{Kind: CorruptionFound, Index: corruption.FirstIndex, Detail: corruption.Error()})
 	}
 	// The log is known to have reached index corruption.Floor, even if the entries before it are unreadable. The tail is proven lost
 	// only if the on-disk state machine has applied a later index.
-	hasLostTail = isDiskStateAhead && (corruption == nil || d.diskStateAtStart.Load().Index > corruption.Floor)
-	isOnlyReplica := d.isOnlyReplica()
+	hasLostTail = isDiskStateAhead && (corruption == nil || s.diskStateAtStart.Load().Index > corruption.Floor)
+	isOnlyReplica := s.isOnlyReplica()
 	if !hasLostTail {
 		if isOnlyReplica && !IsFencedByRetire(corruption) {
 			return false, OnlyVoterError(corruption)
@@ -394,12 +411,12 @@ func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
 		return false, nil
 	}
 
-	applied := d.diskStateAtStart.Load().Index
+	applied := s.diskStateAtStart.Load().Index
 	err = fmt.Errorf("the log has lost its tail: its last index is %d, but the on-disk state has applied index %d",
-		d.RaftLog().LastIndex(), applied)
-	d.Observer.Emit(Notification{Kind: CorruptionFound, Index: applied, Detail: err.Error()})
+		s.group.RaftLog().LastIndex(), applied)
+	s.group.Observer.Emit(Notification{Kind: CorruptionFound, Index: applied, Detail: err.Error()})
 	if !isOnlyReplica || n.HasConfiguredPeers { // other groups share the WAL, and may have lost entries too
-		err = n.Retire(d.ID, err)
+		err = n.Retire(s.group.ID, err)
 	}
 	if isOnlyReplica {
 		return true, OnlyVoterError(err)

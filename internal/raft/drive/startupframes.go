@@ -48,7 +48,7 @@ func (n *Node) HandleStartupFrame(g *Group, group, from uint64, kind transport.K
 	case KindFetch:
 		return g.serveFetch(from, payload)
 	case KindSnapshotRequest:
-		return g.serveSnapshot(from, payload)
+		return g.Snapshots.serveSnapshot(from, payload)
 	case KindTermRequest:
 		return g.serveTerm(from)
 	case KindEntries:
@@ -156,7 +156,8 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 
 // serveSnapshot sends the newest snapshot to a peer that has none. If its index is below the requested one, a new snapshot is
 // taken, and the peer retries.
-func (g *Group) serveSnapshot(to uint64, payload []byte) error {
+func (s *Snapshots) serveSnapshot(to uint64, payload []byte) error {
+	g := s.group
 	d := codec.NewReader(payload)
 	wanted := d.U64()
 	if d.Failed() {
@@ -165,10 +166,10 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	if !g.Started.Load() || g.Failure() != nil || g.Applier.Applied() < wanted {
 		return nil
 	}
-	if g.Snapshots.index() < wanted {
-		g.Snapshots.stale.Store(true)
+	if s.index() < wanted {
+		s.stale.Store(true)
 	}
-	snapshot, err := g.SnapshotForPeers()
+	snapshot, err := s.ForPeers()
 	if err != nil {
 		return nil // a snapshot is being taken
 	}

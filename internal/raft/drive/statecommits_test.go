@@ -139,7 +139,7 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 	manifest := snap.Manifest{Meta: snap.Meta{Group: 1, Index: 40, Term: 1, ConfState: d.Applier.Membership().ConfState}, Size: 1}
 	d.Snapshots.newest.Store(&manifest)
 	d.conf.Store(manifest.ConfState)
-	sent, err := d.SnapshotForPeers()
+	sent, err := d.Snapshots.ForPeers()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	}
 	in = f.inbox.Take()
 	d.Step(&in)
-	d.compactLog(last - 5)
+	d.Snapshots.compactLog(last - 5)
 	if first := d.RaftLog().FirstIndex(); first != last-4 {
 		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)
 	}

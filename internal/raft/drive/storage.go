@@ -74,7 +74,7 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 		}
 		g.Logger.Error("failed to read applied log entry; compacting the log to discard it", "index", next, "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
-		g.CompactUnreadableLog()
+		g.Snapshots.CompactUnreadableLog()
 		return nil, raft.ErrCompacted
 	}
 	return entries, nil

@@ -128,7 +128,7 @@ func (p *process) dial() {
 		}
 		if q.checkHandshake(p) == wasRemoved {
 			for _, g := range p.groups {
-				g.drive.HandleRejection(q.id, "refused")
+				g.drive.Removal.HandleRejection(q.id, "refused")
 			}
 		}
 	}

@@ -326,7 +326,7 @@ func (w *world) equal() string {
 			if !w.sameSnapshots(g.stage, o.stage) {
 				return "group " + idString(o.id) + " of node " + idString(h.id) + " has another state, or other sessions"
 			}
-			if g.drive.NodeRemoved() {
+			if g.drive.Removal.NodeRemoved() {
 				return fmt.Sprintf("node %d believes that it was removed from group %d", h.id, o.id)
 			}
 		}

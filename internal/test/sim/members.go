@@ -74,7 +74,7 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	id, from := g.id, g.p.id
 	_ = g.w.net.sendRequest(g.p, to, func(p *process) {
-		p.group(id).drive.HandleMembershipReport(from, d)
+		p.group(id).drive.Removal.HandleMembershipReport(from, d)
 	})
 }
 
@@ -114,7 +114,7 @@ func (p *process) registerIncarnations() {
 // askWhetherRemoved asks on behalf of groups that have had no leader for long.
 func (p *process) askWhetherRemoved() {
 	for _, g := range p.groups {
-		others := g.drive.PeersToQueryForRemoval(true)
+		others := g.drive.Removal.PeersToQuery(true)
 		if len(others) == 0 {
 			continue
 		}

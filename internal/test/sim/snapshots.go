@@ -140,7 +140,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	case body == nil:
 		g.p.after(0, func() { done(errors.New("snapshot is gone")) })
 	case body.corrupt:
-		g.drive.MarkSnapshotCorrupt(index)
+		g.drive.Snapshots.MarkCorrupt(index)
 		g.p.after(0, func() { done(errRotten) })
 	default:
 		g.w.net.sendSnapshot(g.p, to, g.id, m, body, done)

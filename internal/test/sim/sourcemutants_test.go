@@ -175,7 +175,7 @@ var sourceMutants = []sourceMutant{
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "	a.stateCommits.snapshotIndex = a.Applied()\n",
-			"	a.stateCommits.snapshotIndex = a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
+			"	a.stateCommits.snapshotIndex = a.Applied()\n	g.Snapshots.compactLog(a.Applied())\n"}}, shape{}},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
@@ -247,7 +247,7 @@ var sourceMutants = []sourceMutant{
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostTail()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "d.checkLog(isDiskStateAhead)", "d.checkLog(false && isDiskStateAhead)"}},
+		{"internal/raft/drive/start.go", "d.Startup.checkLog(isDiskStateAhead)", "d.Startup.checkLog(false && isDiskStateAhead)"}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
 	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
@@ -293,7 +293,7 @@ var sourceMutants = []sourceMutant{
 		under(faultWipe).with(rejoining(3, 1))},
 	{"voter leaves a dead learner of its member", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "return len(OtherReplicas(members, self)) > 0",
-			"return len(OtherReplicas(members, self)) > 0 && g.Learner()"}},
+			"return len(OtherReplicas(members, self)) > 0 && g.Applier.Learner()"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"state that names this replica inherited", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
@@ -331,7 +331,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "return !g.CreatedAtRuntime && g.Node.ownLog", "return false && g.Node.ownLog"},
+		{"internal/raft/drive/start.go", "return !s.group.CreatedAtRuntime && s.group.Node.ownLog", "return false && s.group.Node.ownLog"},
 		{"internal/raft/drive/confirmvoters.go", "return !slices.Contains(peers, id) &&", "return false &&"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
