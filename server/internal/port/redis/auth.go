@@ -67,14 +67,14 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 	return err
 }
 
-func (c *connection) isAnonymous() bool {
+func (c *link) isAnonymous() bool {
 	return c.backend.Auth.Role(&c.client.grant) == access.None
 }
 
 // handleAnonymous handles a command from an unauthenticated client. Service commands never run, even if they override AUTH or
 // HELLO. Any open transaction is discarded, because its user has lost access.
 func (c *connection) handleAnonymous(argv [][]byte) {
-	c.transaction.end(c)
+	c.transaction.end()
 	if b := c.builtins.find(argv[0]); b != nil {
 		switch b.Name {
 		case "auth", "hello", "quit", "reset":
@@ -83,11 +83,11 @@ func (c *connection) handleAnonymous(argv [][]byte) {
 		}
 	}
 	c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
-	c.refuse(auth.ErrNoAuth.Error())
+	c.pipeline.refuse(auth.ErrNoAuth.Error())
 }
 
 // permit returns a RESP error if the client may not run a service command.
-func (c *connection) permit(spec *commands.Spec) error {
+func (c *link) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
 		return errClosedDuringStall
 	}

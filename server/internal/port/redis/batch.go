@@ -31,113 +31,109 @@ type commandBuffer struct {
 }
 
 // submit starts a command, or buffers it if it would have to wait for the calls in flight.
-func (c *connection) submit(part blockPart) {
-	p, kind := &c.pipeline, part.spec.Kind
-	if part.spec.Allocates != nil && c.backend.Heap.Limit() > 0 {
+func (p *pipeline) submit(part blockPart) {
+	kind := part.spec.Kind
+	if part.spec.Allocates != nil && p.backend.Heap.Limit() > 0 {
 		// The leader may propose such commands one at a time. It cannot split a transaction, and in-flight calls share one timeout.
-		if c.startBuffered(); len(p.calls) >= bufferedCommandsMax {
-			c.awaitReplies()
+		if p.startBuffered(); len(p.calls) >= bufferedCommandsMax {
+			p.awaitReplies()
 		}
-		c.startPart(&part)
+		p.startPart(&part)
 		return
 	}
-	if len(p.buffered.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !c.mayBuffer()) {
-		c.startPart(&part)
+	if len(p.buffered.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !p.mayBuffer()) {
+		p.startPart(&part)
 		return
 	}
 	b, size := &p.buffered, partBytes+len(part.command)
-	limit := int(min(bufferedBytesMax, c.backend.Config.Limits.Command-partBytes))
-	if kind == commands.Read && !c.canBufferRead(&part) || size > limit || c.needsOwnCall(kind) {
-		c.startBuffered()
-		c.startPart(&part)
+	limit := int(min(bufferedBytesMax, p.backend.Config.Limits.Command-partBytes))
+	if kind == commands.Read && !p.canBufferRead(&part) || size > limit || p.listener.needsOwnCall(kind) {
+		p.startBuffered()
+		p.startPart(&part)
 		return
 	}
 	if b.bytes+size > limit {
-		c.startBuffered()
+		p.startBuffered()
 	}
 	if b.parts = append(b.parts, part); kind == commands.Read {
 		b.reads++
 	}
-	if b.bytes += size; len(b.parts) == bufferedCommandsMax || b.reads == p.reads || b.reads == c.maxBufferedReads() {
-		c.startBuffered()
+	if b.bytes += size; len(b.parts) == bufferedCommandsMax || b.reads == p.reads || b.reads == p.maxBufferedReads() {
+		p.startBuffered()
 	}
 }
 
 // canBufferRead reports whether a read may go through the log. A command's first call may not, because its speed is unknown.
-func (c *connection) canBufferRead(read *blockPart) bool {
-	return read.spec.IsQuick.Load() && c.backend.CheckSupportedInLog(read.spec, read.command) == nil
+func (p *pipeline) canBufferRead(read *blockPart) bool {
+	return read.spec.IsQuick.Load() && p.backend.CheckSupportedInLog(read.spec, read.command) == nil
 }
 
 // maxBufferedReads limits the reads in one transaction, so that their responses fit in one message even if each is as large as
 // limits.command. Past response sizes are not a reliable predictor.
-func (c *connection) maxBufferedReads() int {
-	return int(max(1, responseBytesMax/c.backend.Config.Limits.Command))
+func (p *pipeline) maxBufferedReads() int {
+	return int(max(1, responseBytesMax/p.backend.Config.Limits.Command))
 }
 
 // mayBuffer reports whether recent responses were small enough for batching. Batching is disabled under memory pressure, because a
 // write that frees memory would be rejected together with the rest of its transaction.
-func (c *connection) mayBuffer() bool {
-	return c.pipeline.isAdapted && c.pipeline.reads >= bufferedReadsMin && !c.backend.Node.MemoryFull()
+func (p *pipeline) mayBuffer() bool {
+	return p.isAdapted && p.reads >= bufferedReadsMin && !p.backend.Node.MemoryFull()
 }
 
 // startBuffered starts the buffered commands, as one transaction if they mix reads and writes.
-func (c *connection) startBuffered() {
-	p := &c.pipeline
+func (p *pipeline) startBuffered() {
 	b := p.buffered
 	if len(b.parts) == 0 {
 		return
 	}
 	p.buffered = commandBuffer{}
-	if b.reads == 0 || b.reads == len(b.parts) || c.backend.CheckFeature(commands.TxnFeature, "") != nil {
+	if b.reads == 0 || b.reads == len(b.parts) || p.backend.CheckFeature(commands.TxnFeature, "") != nil {
 		for i := range b.parts {
-			c.startPart(&b.parts[i])
+			p.startPart(&b.parts[i])
 		}
 		return
 	}
 	if p.txReads+b.reads > p.reads {
-		c.awaitReplies()
+		p.awaitReplies()
 	}
 	all := txn.Txn{Parts: make([]txn.Part, len(b.parts))}
 	for i, part := range b.parts {
 		all.Parts[i] = txn.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
-	c.start(c.client.group, all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
-		replyFormat{version: c.client.version, tx: implicitTx, parts: b.parts})
+	p.start(p.client.group, all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
+		replyFormat{version: p.client.version, tx: implicitTx, parts: b.parts})
 	p.txReads += b.reads
 }
 
-func (c *connection) startPart(part *blockPart) {
-	c.start(c.client.group, part.command, part.spec.Kind, replyFormat{version: c.client.version, spec: part.spec, receivers: part.receivers})
+func (p *pipeline) startPart(part *blockPart) {
+	p.start(p.client.group, part.command, part.spec.Kind, replyFormat{version: p.client.version, spec: part.spec, receivers: part.receivers})
 }
 
 // appendMixedReplies appends the replies to an implicit transaction. If it was not applied, because the disk is full or the leader
 // changed, its reads are retried individually. They must not observe later writes, so this requires that all later calls failed
 // too.
-func (c *connection) appendMixedReplies(ctx context.Context, i int, o outcome) {
-	p := &c.pipeline
+func (p *pipeline) appendMixedReplies(ctx context.Context, i int, o outcome) {
 	format := &p.calls[i].format
 	if o.err == nil {
-		responses, _, _ := txn.ParseResponses(o.response) // an implicit transaction has no guard, and appendAnswers reports missing responses
+		responses, _, _ := txn.ParseResponses(o.result.Answer) // an implicit transaction has no guard, and appendAnswers reports missing responses
 		for j, part := range format.parts[:min(len(format.parts), len(responses))] {
-			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil, time.Since(p.started))
+			p.backend.Observe(p.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil, time.Since(p.started))
 		}
-		c.out = c.appendAnswers(c.out, format.version, format.parts, responses)
+		p.out = p.appendAnswers(p.out, format.version, format.parts, responses)
 		return
 	}
-	reads := c.noneApplied(ctx, i, o)
+	reads := p.noneApplied(ctx, i, o)
 	for _, part := range format.parts {
 		o := o
 		if reads && part.spec.Kind == commands.Read {
-			result, err := c.client.group.Read(ctx, part.command, node.Linearizable)
-			o = outcome{result.Answer, err}
+			o.result, o.err = p.client.group.Read(ctx, part.command, node.Linearizable)
 		}
-		c.appendReply(c.client.group, &replyFormat{version: format.version, spec: part.spec}, part.spec.Kind, o)
+		p.appendReply(p.client.group, &replyFormat{version: format.version, spec: part.spec}, part.spec.Kind, o)
 	}
 }
 
 // noneApplied reports whether call i, whose outcome is o, and all later calls were certainly not applied.
-func (c *connection) noneApplied(ctx context.Context, i int, o outcome) bool {
-	p := &c.pipeline
+func (p *pipeline) noneApplied(ctx context.Context, i int, o outcome) bool {
 	for ; ; o = p.early[i] {
 		if o.err == nil || node.OutcomeOf(o.err) != node.NotApplied {
 			return false
@@ -147,7 +143,7 @@ func (c *connection) noneApplied(ctx context.Context, i int, o outcome) bool {
 		if i == len(p.calls) {
 			return true
 		}
-		later := c.wait(ctx, i)
+		later := p.wait(ctx, i)
 		if p.early == nil {
 			p.early = map[int]outcome{}
 		}

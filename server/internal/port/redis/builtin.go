@@ -67,20 +67,20 @@ func (t builtinTable) find(name []byte) *builtin {
 
 // handleBuiltin handles a command that the service does not declare.
 func (c *connection) handleBuiltin(argv [][]byte) {
-	c.startBuffered() // the builtin may change a setting that buffered commands depend on
+	c.pipeline.startBuffered() // the builtin may change a setting that buffered commands depend on
 	b := c.builtins.find(argv[0])
 	switch {
 	case b == nil:
 		c.rejectUnknown(argv)
 	case !b.Accepts(len(argv)):
-		c.refuse(commands.WrongArity(b.Name))
+		c.pipeline.refuse(commands.WrongArity(b.Name))
 	default:
 		if strings.HasSuffix(b.Name, "subscribe") || b.Name == "pubsub" {
-			c.awaitReplies() // an earlier command may publish, and blocking here must not delay its timeout
+			c.pipeline.awaitReplies() // an earlier command may publish, and blocking here must not delay its timeout
 		}
 		c.backend.Metrics.Builtin.Inc()
 		c.lastCommand = &b.Spec
-		c.reply(b.handle(c, nil, argv))
+		c.pipeline.reply(b.handle(c, nil, argv))
 	}
 }
 
@@ -90,7 +90,7 @@ func (c *connection) rejectUnknown(argv [][]byte) {
 	if name := strings.ToLower(string(argv[0])); name == "post" || name == "host:" {
 		c.closing = true
 	}
-	c.refuse(commands.Unknown(argv[0], argv[1:]))
+	c.pipeline.refuse(commands.Unknown(argv[0], argv[1:]))
 }
 
 func handlePing(c *connection, dst []byte, argv [][]byte) []byte {

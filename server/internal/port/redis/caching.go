@@ -18,23 +18,23 @@ const (
 
 const notOptIn = "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
 
-func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
+func (c *clientState) clientTracking(dst []byte, args [][]byte) []byte {
 	switch {
 	case is(args[0], "off"):
-		c.client.caching = notCaching
-	case is(args[0], "on") && len(args) == 2 && is(args[1], "optin") && c.client.version == resp.V3:
-		c.client.caching = mayCache
+		c.caching = notCaching
+	case is(args[0], "on") && len(args) == 2 && is(args[1], "optin") && c.version == resp.V3:
+		c.caching = mayCache
 	default:
 		return resp.AppendError(dst, "ERR this service does not track key changes: only OFF and ON OPTIN (with RESP3) are supported")
 	}
 	return resp.AppendOK(dst)
 }
 
-func (c *connection) clientCaching(dst []byte, arg []byte) []byte {
-	if c.client.caching == notCaching || !is(arg, "yes") {
+func (c *clientState) clientCaching(dst []byte, arg []byte) []byte {
+	if c.caching == notCaching || !is(arg, "yes") {
 		return resp.AppendError(dst, notOptIn)
 	}
-	c.client.caching = cachingNext
+	c.caching = cachingNext
 	return resp.AppendOK(dst)
 }
 
@@ -43,8 +43,8 @@ func (c *connection) invalidate() {
 	if c.client.caching != cachingNext || c.transaction.isOpen {
 		return
 	}
-	if c.client.caching = mayCache; c.tracking() != nil {
+	if c.client.caching = mayCache; c.listener.tracking != nil {
 		return
 	}
-	c.reply(resp.V3.AppendNull(resp.AppendBulk(resp.AppendPush(nil, 2), "invalidate")))
+	c.pipeline.reply(resp.V3.AppendNull(resp.AppendBulk(resp.AppendPush(nil, 2), "invalidate")))
 }

@@ -43,47 +43,20 @@ func (c *clientState) isInitial(b *backend.Backend) bool {
 		c.caching == notCaching && c.grant.User() == ""
 }
 
-const (
-	badName = "ERR Client names cannot contain spaces, newlines or special characters."
-)
+const badName = "ERR Client names cannot contain spaces, newlines or special characters."
 
 // handleSelect selects the group for subsequent commands, or the database if the service has databases. Both 0, which client
 // libraries send, and 1 select group 1. In-flight calls complete first, to preserve command order across groups.
 func handleSelect(c *connection, dst []byte, argv [][]byte) []byte {
-	group, database, err := c.parseSelect(argv[1])
+	group, database, err := c.selector.parseSelect(argv[1])
 	if err != "" {
 		return resp.AppendError(dst, err)
 	}
 	if group != c.client.group {
-		c.awaitReplies()
+		c.pipeline.awaitReplies()
 	}
 	c.client.group, c.client.database = group, database
 	return resp.AppendOK(dst)
-}
-
-// parseSelect returns the group and database that an argument of SELECT names, or an error in RESP form.
-func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, errText string) {
-	id, err := strconv.ParseUint(string(index), 10, 64)
-	if databases := c.backend.Databases; databases > 0 {
-		switch {
-		case err != nil:
-			return nil, 0, "ERR invalid DB index"
-		case id >= uint64(databases):
-			return nil, 0, commands.NoDatabase
-		}
-		return c.client.group, id, ""
-	}
-	if err != nil {
-		return nil, 0, "ERR invalid DB index: want a group ID"
-	}
-	if k := c.layout; k != nil && id < uint64(k.Count()) {
-		return c.resolveNumber(id)
-	}
-	if group = c.backend.Group(id); group == nil {
-		c.mayProxy = true
-		return nil, 0, backend.NoGroup(id)
-	}
-	return group, 0, ""
 }
 
 // handleHello negotiates the protocol version. On error, no setting changes.
@@ -126,20 +99,20 @@ func handleHello(c *connection, dst []byte, argv [][]byte) []byte {
 	}
 	next.sentHello = true
 	c.client = next
-	return c.appendHello(dst)
+	return c.client.appendHello(dst)
 }
 
 // appendHello describes the server. Every node reports the role "master", because every node accepts writes.
-func (c *connection) appendHello(dst []byte) []byte {
-	return commands.AppendTree(dst, c.client.version, fields("server", "connect", "version", redisVersion,
-		"proto", int64(c.client.version), "id", c.client.id, "mode", "standalone", "role", "master", "modules", []any{}))
+func (c *clientState) appendHello(dst []byte) []byte {
+	return commands.AppendTree(dst, c.version, fields("server", "connect", "version", redisVersion,
+		"proto", int64(c.version), "id", c.id, "mode", "standalone", "role", "master", "modules", []any{}))
 }
 
 func handleReset(c *connection, dst []byte, _ [][]byte) []byte {
-	c.awaitReplies()
-	c.transaction.end(c)
-	c.closeSubscriptions()
-	c.closeListener()
+	c.pipeline.awaitReplies()
+	c.transaction.end()
+	c.subscriptions.close()
+	c.listener.close()
 	next := newClientState(c.backend, c.client.id)
 	next.connectedAt = c.client.connectedAt
 	c.client = next
@@ -159,7 +132,7 @@ func isClientName(name []byte) bool {
 func handleClient(c *connection, dst []byte, argv [][]byte) []byte {
 	name := strings.ToLower(string(argv[1]))
 	if c.pubsub.HasChanges() {
-		if reply, ok := c.handleTracking(dst, name, argv[2:]); ok {
+		if reply, ok := c.listener.handleTracking(dst, name, argv[2:]); ok {
 			return reply
 		}
 	}
@@ -178,7 +151,7 @@ func handleClient(c *connection, dst []byte, argv [][]byte) []byte {
 		c.client.name = string(args[0])
 		return resp.AppendOK(dst)
 	case name == "setinfo" && len(args) == 2:
-		return c.setInfo(dst, args[0], args[1])
+		return c.client.setInfo(dst, args[0], args[1])
 	case name == "info" && len(args) == 0:
 		c.publishInfo()
 		return c.client.version.AppendVerbatim(dst, c.listing.line())
@@ -191,14 +164,14 @@ func handleClient(c *connection, dst []byte, argv [][]byte) []byte {
 	case (name == "no-evict" || name == "no-touch") && len(args) == 1 && (is(args[0], "on") || is(args[0], "off")):
 		return resp.AppendOK(dst) // nothing is ever evicted
 	case name == "tracking" && len(args) > 0:
-		return c.clientTracking(dst, args)
+		return c.client.clientTracking(dst, args)
 	case name == "caching" && len(args) == 1:
-		return c.clientCaching(dst, args[0])
+		return c.client.clientCaching(dst, args[0])
 	}
 	return unknownSubcommand(dst, argv)
 }
 
-func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {
+func (c *clientState) setInfo(dst []byte, attribute, text []byte) []byte {
 	i := 0
 	switch {
 	case is(attribute, "lib-ver"):
@@ -210,6 +183,6 @@ func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {
 		return resp.AppendError(dst, fmt.Sprintf("ERR %s cannot contain spaces, newlines or special characters.",
 			strings.ToLower(string(attribute))))
 	}
-	c.client.library[i] = string(text)
+	c.library[i] = string(text)
 	return resp.AppendOK(dst)
 }

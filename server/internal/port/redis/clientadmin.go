@@ -34,7 +34,7 @@ func (c *connection) findClients(filters ...clientFilter) []*clientEntry {
 	})
 }
 
-func (c *connection) mayAccess(other *clientInfo) bool {
+func (c *link) mayAccess(other *clientInfo) bool {
 	return other.user == c.client.grant.User() || c.backend.Auth.Role(&c.client.grant) == access.Admin
 }
 
@@ -94,7 +94,7 @@ func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 	if isAddress {
 		args = [][]byte{[]byte("addr"), args[0], []byte("skipme"), []byte("no")}
 	}
-	filters, err := c.parseKillFilters(args)
+	filters, err := parseKillFilters(&c.listing, args)
 	if err = cmp.Or(c.permitWrite("client|kill"), err); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
@@ -116,7 +116,7 @@ func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 }
 
 // parseKillFilters parses name-value pairs. As in Redis, the last value for a name wins.
-func (c *connection) parseKillFilters(args [][]byte) (filters []clientFilter, err error) {
+func parseKillFilters(self *clientEntry, args [][]byte) (filters []clientFilter, err error) {
 	if len(args)%2 != 0 {
 		return nil, errSyntax
 	}
@@ -125,7 +125,7 @@ func (c *connection) parseKillFilters(args [][]byte) (filters []clientFilter, er
 		values[strings.ToLower(string(pair[0]))] = pair[1]
 	}
 	for name, value := range values {
-		filter, err := c.parseKillFilter(name, value)
+		filter, err := parseKillFilter(self, name, value)
 		if err != nil {
 			return nil, err
 		}
@@ -134,7 +134,7 @@ func (c *connection) parseKillFilters(args [][]byte) (filters []clientFilter, er
 	return filters, nil
 }
 
-func (c *connection) parseKillFilter(name string, value []byte) (clientFilter, error) {
+func parseKillFilter(self *clientEntry, name string, value []byte) (clientFilter, error) {
 	switch {
 	case name == "id":
 		id, err := strconv.ParseInt(string(value), 10, 64)
@@ -151,7 +151,7 @@ func (c *connection) parseKillFilter(name string, value []byte) (clientFilter, e
 	case name == "user":
 		return func(_ *clientEntry, f *clientInfo) bool { return cmp.Or(f.user, defaultUser) == string(value) }, nil
 	case name == "skipme" && (is(value, "yes") || is(value, "no")):
-		return func(l *clientEntry, _ *clientInfo) bool { return l != &c.listing || is(value, "no") }, nil
+		return func(l *clientEntry, _ *clientInfo) bool { return l != self || is(value, "no") }, nil
 	}
 	return nil, errSyntax
 }

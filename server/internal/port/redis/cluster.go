@@ -28,14 +28,14 @@ var clusterLibraries = []string{"go-redis", "ioredis", "node-redis", "redis-py"}
 // rueidis sends CLUSTER SLOTS to every server, however many addresses it has. If that succeeds, it panics on cross-slot keys and
 // bypasses load balancers. It always sends HELLO, but its library name may be changed or omitted. StackExchange.Redis probes with
 // CLUSTER NODES.
-func (c *connection) mayBeProbing(subcommand string) bool {
-	switch library := c.client.library[0]; {
+func (c *clientState) mayBeProbing(subcommand string) bool {
+	switch library := c.library[0]; {
 	case subcommand == "nodes":
 		return true
 	case subcommand != "slots" && subcommand != "info":
 		return false
 	case library == "":
-		return c.client.sentHello
+		return c.sentHello
 	case subcommand == "info": // only ioredis needs this; otherwise it comes from the application
 		return !strings.HasPrefix(library, "ioredis")
 	default:
@@ -44,46 +44,47 @@ func (c *connection) mayBeProbing(subcommand string) bool {
 }
 
 func handleCluster(c *connection, dst []byte, argv [][]byte) []byte {
+	t := topology{c.backend, c.conn.LocalAddr()}
 	switch name := strings.ToLower(string(argv[1])); {
-	case !c.backend.Config.Redis.Cluster && c.mayBeProbing(name):
+	case !c.backend.Config.Redis.Cluster && c.client.mayBeProbing(name):
 		return resp.AppendError(dst, noCluster)
 	case name == "keyslot" && len(argv) == 3:
 		return resp.AppendInt(dst, int64(shard.Slot(argv[2])))
 	case len(argv) > 2:
 	case name == "myid":
-		return resp.AppendBulk(dst, c.self().id)
+		return resp.AppendBulk(dst, t.self().id)
 	case name == "info":
-		return c.client.version.AppendVerbatim(dst, c.clusterInfo())
-	case (name == "slots" || name == "shards" || name == "nodes") && !c.canBeMaster():
+		return c.client.version.AppendVerbatim(dst, t.clusterInfo())
+	case (name == "slots" || name == "shards" || name == "nodes") && !t.canBeMaster():
 		return resp.AppendError(dst, nodeIsDown)
 	case name == "slots":
-		return commands.AppendTree(dst, c.client.version, c.clusterSlots())
+		return commands.AppendTree(dst, c.client.version, t.clusterSlots())
 	case name == "shards":
-		return commands.AppendTree(dst, c.client.version, c.clusterShards())
+		return commands.AppendTree(dst, c.client.version, t.clusterShards())
 	case name == "nodes":
-		return c.client.version.AppendVerbatim(dst, c.clusterNodes())
+		return c.client.version.AppendVerbatim(dst, t.clusterNodes())
 	}
 	return unknownSubcommand(dst, argv)
 }
 
 // shard returns the master, and then the replicas.
-func (c *connection) shard() []endpoint { return append([]endpoint{c.self()}, c.otherMembers()...) }
+func (t topology) shard() []endpoint { return append([]endpoint{t.self()}, t.otherMembers()...) }
 
-func (c *connection) clusterSlots() []any {
+func (t topology) clusterSlots() []any {
 	all := []any{int64(0), int64(slots - 1)}
-	for _, e := range c.shard() {
+	for _, e := range t.shard() {
 		all = append(all, []any{e.host, e.port, e.id, []value.Member{}})
 	}
 	return []any{all}
 }
 
-func (c *connection) clusterShards() []any {
+func (t topology) clusterShards() []any {
 	var nodes []any
 	role := "master"
-	for _, e := range c.shard() {
+	for _, e := range t.shard() {
 		node := fields("id", e.id, "port", e.port, "ip", e.host, "endpoint", e.host, "role", role, "replication-offset", int64(0),
 			"health", "online")
-		if c.backend.TLS.Clients != auth.TLSOff {
+		if t.backend.TLS.Clients != auth.TLSOff {
 			node = append(node, fields("tls-port", e.port)...)
 		}
 		nodes, role = append(nodes, node), "replica"
@@ -91,27 +92,27 @@ func (c *connection) clusterShards() []any {
 	return []any{fields("slots", []any{int64(0), int64(slots - 1)}, "nodes", nodes)}
 }
 
-func (c *connection) clusterNodes() string {
-	self := c.self()
+func (t topology) clusterNodes() string {
+	self := t.self()
 	text := fmt.Sprintf("%s %s:%d@0 myself,master - 0 0 1 connected 0-%d\n", self.id, self.host, self.port, slots-1)
-	for _, e := range c.otherMembers() {
+	for _, e := range t.otherMembers() {
 		text += fmt.Sprintf("%s %s:%d@0 slave %s 0 0 1 connected\n", e.id, e.host, e.port, self.id)
 	}
 	return text
 }
 
-func (c *connection) clusterInfo() string {
+func (t topology) clusterInfo() string {
 	state, served := "ok", slots
-	if !c.canBeMaster() {
+	if !t.canBeMaster() {
 		state, served = "fail", 0
 	}
 	return fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%d\r\ncluster_slots_pfail:0\r\n"+
-		"cluster_slots_fail:%d\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n", state, slots, served, slots-served, len(c.shard()))
+		"cluster_slots_fail:%d\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n", state, slots, served, slots-served, len(t.shard()))
 }
 
 // clusterEnabled returns the INFO field by which redis-py and monitoring tools detect Redis Cluster.
-func (c *connection) clusterEnabled() int {
-	if c.backend.Config.Redis.Cluster {
+func (p *Protocol) clusterEnabled() int {
+	if p.backend.Config.Redis.Cluster {
 		return 1
 	}
 	return 0

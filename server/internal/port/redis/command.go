@@ -14,7 +14,7 @@ import (
 func handleCommand(c *connection, dst []byte, argv [][]byte) []byte {
 	known := c.allCommands()
 	if len(argv) == 1 {
-		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)))
+		return appendCommands(dst, c.client.version, known, slices.Sorted(maps.Keys(known)))
 	}
 	names := make([]string, 0, len(argv)-2)
 	for _, arg := range argv[2:] {
@@ -29,9 +29,9 @@ func handleCommand(c *connection, dst []byte, argv [][]byte) []byte {
 		if len(names) == 0 {
 			names = slices.Sorted(maps.Keys(known))
 		}
-		return c.appendCommands(dst, known, names)
+		return appendCommands(dst, c.client.version, known, names)
 	case is(argv[1], "docs"):
-		return c.appendDocs(dst, known, names)
+		return appendDocs(dst, c.client.version, known, names)
 	case is(argv[1], "getkeys") && len(names) > 0:
 		return appendKeysOf(dst, cmp.Or(c.backend.Commands.Find(argv[2:]), known[names[0]]), argv[2:])
 	}
@@ -67,13 +67,13 @@ func withExtension(s *commands.Spec) *commands.Spec {
 	return &merged
 }
 
-func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string) []byte {
+func appendCommands(dst []byte, v resp.Version, known map[string]*commands.Spec, names []string) []byte {
 	dst = resp.AppendArray(dst, len(names))
 	for _, name := range names {
 		if spec := known[name]; spec != nil {
-			dst = appendCommandInfo(dst, c.client.version, spec)
+			dst = appendCommandInfo(dst, v, spec)
 		} else {
-			dst = c.client.version.AppendNullArray(dst)
+			dst = v.AppendNullArray(dst)
 		}
 	}
 	return dst

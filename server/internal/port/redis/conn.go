@@ -8,59 +8,48 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
-	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-const (
-	outBytesFlush = 256 << 10 // replies of this size are sent before the end of their batch
-	outBytesKeep  = 64 << 10  // a larger buffer is dropped after a flush
-
-	// stuckWrite is after how long a client is taken to be still sending its pipeline. A long pipeline usually waits for it once.
-	stuckWrite = 200 * time.Millisecond
-)
+// stuckWrite is after how long a client is taken to be still sending its pipeline. A long pipeline usually waits for it once.
+const stuckWrite = 200 * time.Millisecond
 
 // connection serves one client on one goroutine. The commands that the client has pipelined are one batch: they are
 // started before the first answer is awaited, and their replies leave in one write.
+//
+// connection reads the input and dispatches each command to its parts, which are used only on that goroutine.
 type connection struct {
-	*Protocol
-	port   *clientport.Port
-	conn   *socket.Duplex
-	in     *socket.Buffer
-	parser resp.Parser
+	*link
+	in          *socket.Buffer
+	parser      resp.Parser
+	hasDeadline bool // reading has a deadline
 
-	client      clientState
-	transaction transaction
-	pipeline    pipeline
-	databases   databases.Set // as of the last time that the connection had to ask
+	pipeline      pipeline
+	transaction   transaction
+	selector      selector
+	subscriptions subscriptions
+	listener      listener
+
+	arena       []byte // commands are encoded into its spare capacity
 	presence    callerState
-
-	subscriptions *subscriptions // nil = it follows no reads
-	listener      *listener      // nil = it hears no announcements
-
 	listing     clientEntry // what other clients see of this one
 	lastCommand *commands.Spec
 
 	attempts int // to authenticate, with a wrong password
 	expiry   auth.ExpiryTimer
-
-	out         []byte // replies that were not sent yet
-	mayProxy    bool   // check before the next batch whether another member has to serve the client
-	closing     bool   // nothing more is read
-	leftInStall bool   // the client closed its side while the process stalled; see clientport/stall.go
-	hasDeadline bool   // reading has a deadline
-
-	clientCheck *time.Ticker // ticks while writes are awaited; nil until the first write
-	isLate      bool         // a command of this batch got no answer in time
 }
 
 func (p *Protocol) newConn(client clientport.Client) *connection {
-	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, &p.readAhead), in: client.In, mayProxy: true,
-		listing: clientEntry{id: client.ID, conn: client.Conn},
-		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowInitial, writes: windowInitial},
+	l := &link{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, &p.readAhead), mayProxy: true,
+		client: newClientState(p.backend, client.ID)}
+	c := &connection{link: l, in: client.In, listing: clientEntry{id: client.ID, conn: client.Conn},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
+	c.transaction.link, c.selector.link, c.subscriptions.link, c.listener.link = l, l, l, l
+	c.pipeline = pipeline{link: l, listener: &c.listener, reads: windowInitial, writes: windowInitial,
+		runBuiltin: func(b *builtin, dst []byte, argv [][]byte) []byte { return b.handle(c, dst, argv) }}
+	return c
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
@@ -74,9 +63,9 @@ func (c *connection) serve() {
 	c.publishInfo()
 	c.clients.add(&c.listing)
 	defer c.clients.remove(&c.listing)
-	defer c.transaction.end(c)
-	defer c.closeSubscriptions()
-	defer c.closeListener()
+	defer c.transaction.end()
+	defer c.subscriptions.close()
+	defer c.listener.close()
 	for {
 		if c.mayProxy {
 			c.mayProxy = false
@@ -85,9 +74,9 @@ func (c *connection) serve() {
 			}
 		}
 		c.leftInStall = c.leftInStall || c.port.RecentlyStalled() && !c.isConnected()
-		c.deliver()
+		c.listener.deliver()
 		c.answerBatch()
-		c.deliver()
+		c.listener.deliver()
 		c.publishInfo()
 		if err := c.flush(); err != nil {
 			return
@@ -158,7 +147,7 @@ func (c *connection) receive() error {
 func (c *connection) closeWithError(err error) {
 	c.backend.Metrics.ProtocolErrors.Inc()
 	c.closing = true
-	c.reply(resp.AppendError(nil, err.Error()))
+	c.pipeline.reply(resp.AppendError(nil, err.Error()))
 }
 
 // answerBatch answers every complete command in the buffer.
@@ -189,7 +178,7 @@ func (c *connection) answerBatch() {
 	}
 	c.backend.Metrics.Processed.Add(count)
 	c.parser.Forget()
-	c.awaitReplies()
+	c.pipeline.awaitReplies()
 }
 
 // refuseSkipped answers a command that the parser has skipped.
@@ -201,52 +190,6 @@ func (c *connection) refuseSkipped(err error) {
 	case err == resp.ErrTooLarge:
 		text = c.backend.Failure(node.ErrTooLarge, commands.Write).Text
 	}
-	c.transaction.abort(c)
-	c.refuse(text)
-}
-
-func (c *connection) refuse(text string) {
-	c.backend.Metrics.Refused.Inc()
-	c.reply(resp.AppendError(nil, text))
-}
-
-// reply queues a finished reply after the calls in flight. It also bounds the queue and the unsent bytes, because a
-// command of two bytes may have a reply of dozens.
-func (c *connection) reply(reply []byte) {
-	c.startBuffered()
-	if len(c.pipeline.calls) == windowCommands || len(reply) > outBytesKeep {
-		c.awaitReplies()
-	}
-	if len(c.pipeline.calls) == 0 {
-		c.out = append(c.out, reply...)
-		c.flushIfFull()
-		return
-	}
-	c.pipeline.calls = append(c.pipeline.calls, pendingReply{reply: reply})
-}
-
-// flushIfFull bounds the memory of replies. If the write fails, the next flush fails too.
-func (c *connection) flushIfFull() {
-	if len(c.out) < outBytesFlush {
-		return
-	}
-	if err := c.flush(); err != nil {
-		c.closing = true
-	}
-}
-
-// flush sends the replies.
-func (c *connection) flush() error {
-	if len(c.out) == 0 {
-		return nil
-	}
-	if len(c.out) > outBytesKeep {
-		defer c.backend.HoldResponse(c.pipeline.kind, len(c.out))()
-	}
-	err := c.conn.Send(c.out, c.backend.Config.Limits.RequestTimeout)
-	c.out = c.out[:0]
-	if cap(c.out) > outBytesKeep {
-		c.out = nil
-	}
-	return err
+	c.transaction.abort()
+	c.pipeline.refuse(text)
 }

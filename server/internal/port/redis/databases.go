@@ -10,8 +10,10 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -25,25 +27,56 @@ func (t builtinTable) addPartDB() {
 		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), handlePartDB, true}
 }
 
+// selector resolves the numbers of SELECT, and the names of keys in the selected database. It does not change the selection.
+type selector struct {
+	*link
+	databases databases.Set // as of the last time that the connection had to ask
+}
+
+// parseSelect returns the group and database that an argument of SELECT names, or an error in RESP form.
+func (s *selector) parseSelect(index []byte) (group *node.Group, database uint64, errText string) {
+	id, err := strconv.ParseUint(string(index), 10, 64)
+	if databases := s.backend.Databases; databases > 0 {
+		switch {
+		case err != nil:
+			return nil, 0, "ERR invalid DB index"
+		case id >= uint64(databases):
+			return nil, 0, commands.NoDatabase
+		}
+		return s.client.group, id, ""
+	}
+	if err != nil {
+		return nil, 0, "ERR invalid DB index: want a group ID"
+	}
+	if k := s.layout; k != nil && id < uint64(k.Count()) {
+		return s.resolveNumber(id)
+	}
+	if group = s.backend.Group(id); group == nil {
+		s.mayProxy = true
+		return nil, 0, backend.NoGroup(id)
+	}
+	return group, 0, ""
+}
+
 // resolveNumber resolves a SELECT argument that may be a database or a group.
-func (c *connection) resolveNumber(number uint64) (group *node.Group, database uint64, errText string) {
-	b := c.backend
+func (s *selector) resolveNumber(number uint64) (group *node.Group, database uint64, errText string) {
+	b := s.backend
 	if number <= 1 {
 		return b.DefaultGroup, number, ""
 	}
-	if b.Group(number) == nil && !c.databases.Has(number) {
-		if err := c.refreshDatabases(); err != nil {
-			c.closing = true // pipelined commands would run against the previous selection
+	if b.Group(number) == nil && !s.databases.Has(number) {
+		if err := s.refreshDatabases(); err != nil {
+			s.closing = true // pipelined commands would run against the previous selection
 			return nil, 0, err.Error()
 		}
 	}
 	if group = b.Group(number); group != nil {
 		return group, 0, ""
 	}
-	if c.databases.Has(number) {
+	if s.databases.Has(number) {
 		return b.DefaultGroup, number, ""
 	}
-	c.mayProxy = true
+	s.mayProxy = true
 	if errText = backend.NoGroup(number); !slices.Contains(private.Of(b.Node).KnownGroups(), number) {
 		errText += ". To use this number as a database, an operator must run PARTDB"
 	}
@@ -51,12 +84,12 @@ func (c *connection) resolveNumber(number uint64) (group *node.Group, database u
 }
 
 // refreshDatabases reads the set of database numbers from group 1. The error is in RESP form.
-func (c *connection) refreshDatabases() error {
-	set, err := c.layout.Current(c.timeout.Context())
+func (s *selector) refreshDatabases() error {
+	set, err := s.layout.Current(s.timeout.Context())
 	if err != nil {
-		return c.failure(err, commands.Read)
+		return s.failure(err, commands.Read)
 	}
-	c.databases = set
+	s.databases = set
 	return nil
 }
 
@@ -75,34 +108,59 @@ func (c *connection) awaitLayout(spec *commands.Spec) error {
 }
 
 // databaseVersions returns the qualified names and the versions of keys in the selected database.
-func (c *connection) databaseVersions(keys []string) (names []string, v versions, err error) {
-	database := c.client.database
-	if !c.databases.IsSplit() {
+func (s *selector) databaseVersions(keys []string) (names []string, v versions, err error) {
+	if s.layout == nil || s.client.group != s.backend.DefaultGroup {
+		v, err = s.versions(keys)
+		return keys, v, err
+	}
+	database := s.client.database
+	if !s.databases.IsSplit() {
 		// Unqualified names are valid only if the keyspace is still unsplit after the read.
-		v, err = c.versions(keys)
+		v, err = s.versions(keys)
 		if err != nil || !slices.ContainsFunc(keys, func(key string) bool { return !databases.IsUnqualified(database, key) }) {
 			return keys, v, err
 		}
-		if err = c.refreshDatabases(); err != nil || !c.databases.IsSplit() {
+		if err = s.refreshDatabases(); err != nil || !s.databases.IsSplit() {
 			return keys, v, err
 		}
 	}
 	for _, key := range keys {
-		names = append(names, c.databases.Name(database, key))
+		names = append(names, s.databases.Name(database, key))
 	}
-	v, err = c.versions(names)
+	v, err = s.versions(names)
 	return names, v, err
 }
 
-func (c *connection) databaseCount() int {
-	if k := c.layout; k != nil && k.Local(c.timeout.Context()).IsSplit() {
+// versions has the versions of some keys at an index of the log.
+type versions struct {
+	numbers []uint64 // nil = the service does not tell them
+	index   uint64
+}
+
+// versions reads the versions of keys in the chosen group. The error is in RESP form.
+func (s *selector) versions(names []string) (versions, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&s.backend.Config.Limits))
+	defer cancel()
+	result, err := s.client.group.Read(ctx, txn.AppendVersionsOf(nil, names), node.Linearizable)
+	if err != nil {
+		return versions{}, errors.New(s.backend.Failure(err, commands.Read).Text)
+	}
+	numbers, err := txn.ParseVersions(result.Answer, len(names))
+	if err != nil {
+		return versions{}, errors.New(commands.ErrorText(err))
+	}
+	return versions{numbers, result.Index}, nil
+}
+
+func (p *Protocol) databaseCount() int {
+	if k := p.layout; k != nil && k.Local(p.timeout.Context()).IsSplit() {
 		return k.Count()
 	}
-	return max(c.backend.Databases, 1)
+	return max(p.backend.Databases, 1)
 }
 
 func handlePartDB(c *connection, dst []byte, argv [][]byte) []byte {
-	c.awaitReplies()
+	c.pipeline.awaitReplies()
 	target, err := c.checkPartDB(string(argv[1]))
 	if err != nil {
 		return resp.AppendError(dst, err.Error())

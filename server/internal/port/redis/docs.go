@@ -10,15 +10,15 @@ import (
 )
 
 // appendDocs implements COMMAND DOCS, which redis-cli uses for hints. If names is empty, it documents all commands.
-func (c *connection) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
+func appendDocs(dst []byte, v resp.Version, known map[string]*commands.Spec, names []string) []byte {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(known))
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return known[name] == nil })
-	dst = c.client.version.AppendMap(dst, len(names))
+	dst = v.AppendMap(dst, len(names))
 	for _, name := range names {
 		dst = resp.AppendBulk(dst, name)
-		dst = appendDoc(dst, c.client.version, known[name])
+		dst = appendDoc(dst, v, known[name])
 	}
 	return dst
 }

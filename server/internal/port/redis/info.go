@@ -104,8 +104,7 @@ func handleConfig(c *connection, dst []byte, argv [][]byte) []byte {
 	case len(argv) < 3:
 		return resp.AppendError(dst, commands.WrongArity("config|get"))
 	}
-	parameters := c.parameters()
-	parameters = slices.DeleteFunc(parameters, func(p infoField) bool {
+	parameters := slices.DeleteFunc(c.parameters(), func(p infoField) bool {
 		return !slices.ContainsFunc(argv[2:], func(pattern []byte) bool {
 			matched, err := path.Match(strings.ToLower(string(pattern)), p.name)
 			return err == nil && matched

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
@@ -29,18 +30,17 @@ type listener struct {
 	tracking *tracking // nil if tracking is off
 }
 
-// listen returns the connection's listener, creating it if necessary. It lasts until RESET.
-func (c *connection) listen() *listener {
-	if c.listener == nil {
-		c.listener = &listener{pushState: c.newPushState(), mailbox: c.pubsub.NewMailbox(c.client.id), probed: map[uint64]bool{}}
-		c.listener.messages = c.listener.mailbox.Wake()
+// listen opens the listener if necessary. It stays open until RESET.
+func (l *listener) listen() {
+	if !l.isOpen() {
+		l.open()
+		l.mailbox, l.probed = l.pubsub.NewMailbox(l.client.id), map[uint64]bool{}
+		l.messages = l.mailbox.Wake()
 	}
-	return c.listener
 }
 
-func (c *connection) closeListener() {
-	l := c.listener
-	if l == nil {
+func (l *listener) close() {
+	if !l.isOpen() {
 		return
 	}
 	for _, subscriptions := range l.byName {
@@ -50,79 +50,67 @@ func (c *connection) closeListener() {
 	}
 	if t := l.tracking; t != nil {
 		if t.tracker.Close(); t.redirect != 0 {
-			c.pubsub.Forward(t.redirect, nil) // flush the target's cache, which will get no further invalidations
+			l.pubsub.Forward(t.redirect, nil) // flush the target's cache, which will get no further invalidations
 		}
 	}
 	l.watches.Close()
 	l.mailbox.Close()
-	c.listener = nil
+	*l = listener{pushState: pushState{link: l.link}}
 }
 
-func (c *connection) failListener(cause error) {
-	if !c.listener.hasFailed {
-		c.listener.hasFailed = true
-		c.backend.Logger.Debug("subscriber disconnected", "client", c.conn.RemoteAddr(), "error", cause)
+func (l *listener) fail(cause error) {
+	if !l.hasFailed {
+		l.hasFailed = true
+		l.backend.Logger.Debug("subscriber disconnected", "client", l.conn.RemoteAddr(), "error", cause)
 	}
 }
 
 // deliver appends pending messages before and after each batch. Messages queued before a command therefore precede its reply, and
 // the invalidations that it causes are sent together with the reply.
-func (c *connection) deliver() {
-	l := c.listener
-	if l == nil {
+func (l *listener) deliver() {
+	if !l.isOpen() {
 		return
 	}
 	l.caughtUp = nil
 	if l.tracking != nil && l.tracking.isBroadcast { // the client may have selected another group
-		if err := l.startProbe(c.client.group); err != nil {
-			c.failListener(err)
+		if err := l.startProbe(l.client.group); err != nil {
+			l.fail(err)
 		}
 	}
-	if !c.closing && c.appendPending() != nil {
-		c.closing = true
+	if !l.closing && l.appendPending() != nil {
+		l.closing = true
 	}
 	if l.hasFailed {
-		c.closing = true
-		_ = c.pushUntil(c.client.connectedAt.Add(connectionAgeMin)) // the connection is closing anyway
+		l.closing = true
+		_ = l.pushUntilMinAge(l.push) // the connection is closing anyway
 	}
-	if c.closing {
-		c.closeListener()
+	if l.closing {
+		l.close()
 	}
 }
 
-// pushDuringWait sends messages while a command is blocked. It returns false if the connection must be closed.
-func (c *connection) pushDuringWait() bool {
-	return c.push() == nil && !c.listener.hasFailed
-}
-
-// signals returns the channels that are signaled when there may be something to push. l may be nil.
-func (l *listener) signals() (probe, messages <-chan struct{}) {
-	if l == nil {
-		return nil, nil
-	}
-	return l.ready(), l.messages
-}
+// push sends the pending messages.
+func (l *listener) push() error { return cmp.Or(l.appendPending(), l.flush()) }
 
 // appendPending appends the queued messages. It stops after about the initial backlog, so that the client's commands are not
 // starved.
-func (c *connection) appendPending() error {
-	l := c.listener
-	if c.isAnonymous() {
+func (l *listener) appendPending() error {
+	if l.isAnonymous() {
 		if !l.hasFailed {
-			c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+			l.backend.Auth.Deny(metrics.PortClient, l.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 		}
-		c.failListener(auth.ErrNoAuth)
+		l.fail(auth.ErrNoAuth)
 		return nil
 	}
-	c.checkProbes()
+	l.checkProbes()
 	defer func() { clear(l.taken[:cap(l.taken)]) }()
 	for left := l.mailbox.Len(); ; {
 		var missed error
 		if l.taken, missed = l.mailbox.Take(l.taken[:0]); missed != nil {
-			c.failListener(missed)
+			l.fail(missed)
 		}
 		for _, d := range l.taken {
-			if err := c.appendDelivery(d); err != nil {
+			if err := l.appendDelivery(d); err != nil {
 				return err
 			}
 		}
@@ -132,19 +120,19 @@ func (c *connection) appendPending() error {
 	}
 }
 
-func (c *connection) appendDelivery(d pubsub.Delivery) error {
+func (l *listener) appendDelivery(d pubsub.Delivery) error {
 	s := d.Subscription
 	switch {
 	case s == nil:
-		return c.appendInvalidation(d)
+		return l.appendInvalidation(d)
 	case isSentinelEvent(d.Channel):
 		return nil
 	case s.Kind == pubsub.Pattern:
-		c.out = resp.AppendBulk(resp.AppendBulk(c.appendPush(c.out, 4), "pmessage"), s.Name)
+		l.out = resp.AppendBulk(resp.AppendBulk(l.client.appendPush(l.out, 4), "pmessage"), s.Name)
 	case s.Kind == pubsub.Shard:
-		c.out = c.appendPushHead(c.out, "smessage")
+		l.out = l.client.appendPushHead(l.out, "smessage")
 	default:
-		c.out = c.appendPushHead(c.out, "message")
+		l.out = l.client.appendPushHead(l.out, "message")
 	}
-	return c.pushTail(d.Channel, d.Text)
+	return l.pushTail(d.Channel, d.Text)
 }

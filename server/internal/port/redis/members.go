@@ -32,21 +32,27 @@ func endpointOf(id uint64, address string) endpoint {
 	return endpoint{id: fmt.Sprintf("%040x", id), host: host, port: number}
 }
 
+// topology describes the members to one client. It changes nothing.
+type topology struct {
+	backend *backend.Backend
+	local   net.Addr // the address that the client connected to
+}
+
 // self returns this node with its advertised client address, which also works behind NAT.
-func (c *connection) self() endpoint {
-	m := c.backend.Config.Self()
+func (t topology) self() endpoint {
+	m := t.backend.Config.Self()
 	if e := endpointOf(m.ID, admin.Dialable(m.Client, m.Peer)); e.port != 0 {
 		return e
 	}
-	return endpointOf(m.ID, c.conn.LocalAddr().String()) // the application supplied its own listener
+	return endpointOf(m.ID, t.local.String()) // the application supplied its own listener
 }
 
 // otherMembers returns the connected members, which clients use as fallbacks if this node fails.
-func (c *connection) otherMembers() (list []endpoint) {
-	membership, peers := c.backend.DefaultGroup.Membership(), c.backend.Node.Peers()
+func (t topology) otherMembers() (list []endpoint) {
+	membership, peers := t.backend.DefaultGroup.Membership(), t.backend.Node.Peers()
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
 		isConnected := slices.ContainsFunc(peers, func(p transport.PeerStats) bool { return p.ID == m.ID && p.Connected })
-		if e := endpointOf(m.ID, admin.Dialable(c.backend.ClientAddress(m.ID), m.Address)); isConnected && e.port != 0 {
+		if e := endpointOf(m.ID, admin.Dialable(t.backend.ClientAddress(m.ID), m.Address)); isConnected && e.port != 0 {
 			list = append(list, e)
 		}
 	}
@@ -58,7 +64,7 @@ const nodeIsDown = "CLUSTERDOWN this node is not ready, see /readyz; try another
 
 // canBeMaster reports whether clients should use this node. It stays true during a normal election, because commands wait for the
 // new leader.
-func (c *connection) canBeMaster() bool {
-	err := c.backend.Ready(backend.FirstGroup)
-	return err == nil || errors.Is(err, node.ErrNoLeader) && !private.Of(c.backend.DefaultGroup).LeaderIsOverdue()
+func (t topology) canBeMaster() bool {
+	err := t.backend.Ready(backend.FirstGroup)
+	return err == nil || errors.Is(err, node.ErrNoLeader) && !private.Of(t.backend.DefaultGroup).LeaderIsOverdue()
 }

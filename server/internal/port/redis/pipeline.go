@@ -1,11 +1,9 @@
 package redis
 
 import (
-	"errors"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -15,17 +13,19 @@ const (
 	windowCommands = 1024    // maximum in-flight commands per connection
 	windowInitial  = 16      // the initial limit for reads and for writes; see adaptWindow
 	windowBytes    = 1 << 20 // target size of the responses in one window
-	arenaBytesMin  = 256     // initial size of the encoding arena, small to keep idle connections cheap
-	arenaBytes     = 4 << 10 // each new arena doubles in size, up to this limit
 )
 
 // pipeline holds a connection's in-flight commands. They are either all reads or all writes, so that a read observes all earlier
-// writes and no later ones.
+// writes and no later ones. Every reply passes through the pipeline, which appends them to the output in command order.
 type pipeline struct {
+	*link
+	listener    *listener                                          // tracks the keys of each call
+	runBuiltin  func(b *builtin, dst []byte, argv [][]byte) []byte // runs a builtin of a transaction when its reply is due
+	clientCheck *time.Ticker                                       // ticks while writes are awaited; nil until the first write
+
 	calls    []pendingReply // in reply order
 	kind     commands.Kind
 	started  time.Time // when the first call was started
-	arena    []byte    // commands are encoded into its spare capacity
 	buffered commandBuffer
 
 	reads     int  // read window, at most windowCommands
@@ -39,9 +39,10 @@ type pipeline struct {
 	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
 
+// outcome is the result of node.Call.Wait, which may be called only once.
 type outcome struct {
-	response []byte
-	err      error
+	result node.Result
+	err    error
 }
 
 // pendingReply is an in-flight call, or a finished reply queued behind one.
@@ -51,7 +52,7 @@ type pendingReply struct {
 	payload []byte
 	reply   []byte
 	format  replyFormat
-	awaited *attempt // the result of call, if retryKeepsOrder has waited for it
+	awaited *outcome // the result of call, if retryKeepsOrder has waited for it
 }
 
 // replyFormat describes how to convert a state machine response to a RESP reply.
@@ -74,11 +75,11 @@ const (
 	implicitTx        // batched pipeline: one reply per command
 )
 
-func (f *replyFormat) append(dst []byte, c *connection, response []byte) []byte {
+func (f *replyFormat) append(dst []byte, p *pipeline, response []byte) []byte {
 	switch {
 	case f.tx != noTx:
-		return c.appendBlock(dst, f, response)
-	case c.isPublished(f.spec, response):
+		return p.appendBlock(dst, f, response)
+	case p.isPublished(f.spec, response):
 		return resp.AppendInt(dst, int64(f.receivers))
 	case f.spec.Declaration != nil:
 		return commands.AppendTypedResponse(dst, f.version, f.spec.Declaration, response)
@@ -86,115 +87,36 @@ func (f *replyFormat) append(dst []byte, c *connection, response []byte) []byte 
 	return append(dst, f.spec.Final(response)...) // commands in a transaction never block
 }
 
-// dispatch starts one command, or queues its reply if there is nothing to wait for.
-func (c *connection) dispatch(argv [][]byte) {
-	if c.isAnonymous() {
-		c.handleAnonymous(argv)
-		return
-	}
-	if c.isInSubscribedMode() {
-		c.handleInSubscribedMode(argv)
-		return
-	}
-	if c.transaction.isOpen {
-		c.queue(argv)
-		return
-	}
-	spec := c.backend.Commands.Find(argv)
-	if spec == nil {
-		c.handleBuiltin(argv)
-		return
-	}
-	c.lastCommand = spec
-	if spec.Change != nil {
-		c.changeState(spec, argv)
-		return
-	}
-	payload, err := c.admit(spec, argv)
-	if err != nil {
-		c.refuse(err.Error())
-		return
-	}
-	if c.isSharded() {
-		c.startOnShard(spec, payload)
-		return
-	}
-	if spec.Waits {
-		c.handleBlocking(spec, payload)
-		return
-	}
-	c.submit(blockPart{spec: spec, command: payload, receivers: c.receiversOf(spec, argv)})
+func (p *pipeline) refuse(text string) {
+	p.backend.Metrics.Refused.Inc()
+	p.reply(resp.AppendError(nil, text))
 }
 
-// admit checks a command and returns it encoded for the log. The error is in RESP form.
-func (c *connection) admit(spec *commands.Spec, argv [][]byte) ([]byte, error) {
-	if !spec.Accepts(len(argv)) {
-		return nil, errors.New(spec.WrongArity())
+// reply queues a finished reply after the calls in flight. It also bounds the queue and the unsent bytes, because a
+// command of two bytes may have a reply of dozens.
+func (p *pipeline) reply(reply []byte) {
+	p.startBuffered()
+	if len(p.calls) == windowCommands || len(reply) > outBytesKeep {
+		p.awaitReplies()
 	}
-	if err := c.permit(spec); err != nil {
-		return nil, err
+	if len(p.calls) == 0 {
+		p.out = append(p.out, reply...)
+		p.flushIfFull()
+		return
 	}
-	if !c.layout.IsDecided() {
-		if err := c.awaitLayout(spec); err != nil {
-			return nil, err
-		}
-	}
-	args := argv[spec.NameArgs():]
-	if spec.Check != nil {
-		if err := spec.CheckArguments(commands.Request{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
-			return nil, err
-		}
-	}
-	payload, err := c.encode(spec, args)
-	if err != nil {
-		return nil, errors.New(commands.ValidationErrorText(err))
-	}
-	return payload, c.backend.CheckSupported(spec, payload)
-}
-
-// setting returns the connection settings that are passed to the state machine with each command.
-func (c *connection) setting() wire.Setting {
-	s := wire.Setting{Database: c.transaction.database(c), Text: c.client.state}
-	if c.client.version == resp.V3 {
-		s.Version = uint8(resp.V3)
-	}
-	s.IsDisguised = s.Database == 1 && c.layout != nil // so that the older releases can apply it
-	if s.Version != 0 && (s.Database == 0 || s.IsDisguised) && s.Text == "" && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
-		s.Version = 0 // use RESP2, which RESP3 clients also accept, until all members are upgraded
-	}
-	return s
-}
-
-// encode encodes a command for the log. The node takes ownership of the result, which must not be modified.
-func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
-	if spec.Declaration != nil {
-		defer c.backend.ReserveDecoding(wire.CommandBytes("", args))()
-		return spec.Declaration.EncodeRESP(args, c.client.grant.Identity())
-	}
-	p, setting := &c.pipeline, c.settingFor(spec)
-	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)
-	if size > arenaBytes {
-		return wire.AppendCommandWith(make([]byte, 0, size), setting, spec.Name, args), nil // too large for an arena
-	}
-	if cap(p.arena)-len(p.arena) < size {
-		p.arena = make([]byte, 0, max(size, min(arenaBytes, max(arenaBytesMin, 2*cap(p.arena)))))
-	}
-	start := len(p.arena)
-	p.arena = wire.AppendCommandWith(p.arena, setting, spec.Name, args)
-	return p.arena[start:len(p.arena):len(p.arena)], nil
+	p.calls = append(p.calls, pendingReply{reply: reply})
 }
 
 // start starts a command on a group. It first waits for the calls in flight if they are of the other kind, or fill
 // the window.
-func (c *connection) start(g *node.Group, payload []byte, kind commands.Kind, format replyFormat) {
-	p := &c.pipeline
+func (p *pipeline) start(g *node.Group, payload []byte, kind commands.Kind, format replyFormat) {
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
-		c.awaitReplies()
+		p.awaitReplies()
 	}
 	if len(p.calls) == 0 {
-		p.kind, p.started = kind, time.Now()
+		p.kind, p.outKind, p.started = kind, kind, time.Now()
 	}
-	c.expect(payload, kind)
+	p.listener.expect(payload, kind)
 	p.calls = append(p.calls, pendingReply{call: backend.Start(nil, g, payload, kind), group: g, payload: payload, format: format})
 }
 
@@ -232,33 +154,32 @@ func (p *pipeline) adapt(totalBytes, txBytes int) {
 }
 
 // awaitReplies waits for all calls in flight and appends their replies.
-func (c *connection) awaitReplies() {
-	c.startBuffered()
-	p := &c.pipeline
+func (p *pipeline) awaitReplies() {
+	p.startBuffered()
 	if len(p.calls) == 0 {
 		return
 	}
-	ctx, end := c.waitContext()
+	ctx, end := p.waitContext()
 	defer end()
 	allBytes, txBytes := 0, 0
 	for i := range p.calls {
 		waiting := &p.calls[i]
 		if waiting.call == (node.Call{}) {
-			c.out = append(c.out, waiting.reply...)
+			p.out = append(p.out, waiting.reply...)
 			continue
 		}
-		o := c.wait(ctx, i)
-		allBytes += len(o.response)
+		o := p.wait(ctx, i)
+		allBytes += len(o.result.Answer)
 		if waiting.format.tx == implicitTx {
-			txBytes += len(o.response)
-			c.appendMixedReplies(ctx, i, o)
+			txBytes += len(o.result.Answer)
+			p.appendMixedReplies(ctx, i, o)
 		} else {
-			c.appendReply(waiting.group, &waiting.format, p.kind, o)
+			p.appendReply(waiting.group, &waiting.format, p.kind, o)
 		}
-		c.flushIfFull()
+		p.flushIfFull()
 	}
 	p.adapt(allBytes, txBytes)
-	c.settle(ctx)
+	p.listener.settle(ctx)
 	p.txReads, p.readIndex, p.early = 0, 0, nil
 	clear(p.shardReadIndexes)
 	clear(p.calls)
@@ -266,15 +187,15 @@ func (c *connection) awaitReplies() {
 }
 
 // appendReply records a command's metrics and appends its reply.
-func (c *connection) appendReply(g *node.Group, format *replyFormat, kind commands.Kind, o outcome) {
-	took := time.Since(c.pipeline.started)
-	c.backend.Observe(g, format.spec, kind, o.response, o.err, took)
+func (p *pipeline) appendReply(g *node.Group, format *replyFormat, kind commands.Kind, o outcome) {
+	took := time.Since(p.started)
+	p.backend.Observe(g, format.spec, kind, o.result.Answer, o.err, took)
 	if kind == commands.Read {
 		format.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
-		c.out = resp.AppendError(c.out, c.failure(o.err, kind).Error())
+		p.out = resp.AppendError(p.out, p.failure(o.err, kind).Error())
 		return
 	}
-	c.out = format.append(c.out, c, o.response)
+	p.out = format.append(p.out, p, o.result.Answer)
 }

@@ -41,8 +41,7 @@ func (l *listener) stopIdleProbes() {
 }
 
 // checkProbes handles failed probes and restarts them when due.
-func (c *connection) checkProbes() {
-	l := c.listener
+func (l *listener) checkProbes() {
 	for m, ok := l.watches.Next(); ok; m, ok = l.watches.Next() {
 		hasSubscribers := l.count() > 0 && m.Tag == l.group.ID()
 		if m.Err == nil {
@@ -52,24 +51,24 @@ func (c *connection) checkProbes() {
 			continue
 		}
 		delete(l.probed, m.Tag)
-		if c.invalidateCache(m.Err); hasSubscribers {
-			c.retryProbe(m.Err)
+		if l.invalidateCache(m.Err); hasSubscribers {
+			l.retryProbe(m.Err)
 		}
 	}
 	if l.count() > 0 && !l.hasFailed && !l.probed[l.group.ID()] && !time.Now().Before(l.retryAt) {
 		if err := l.startProbe(l.group); err != nil {
-			c.retryProbe(err)
+			l.retryProbe(err)
 		}
 	}
 }
 
 // invalidateCache handles a possible loss of invalidations. A BCAST client is disconnected. Any other client flushes its cache, and
 // its next read restarts the probe.
-func (c *connection) invalidateCache(cause error) {
-	switch t := c.tracking(); {
+func (l *listener) invalidateCache(cause error) {
+	switch t := l.tracking; {
 	case t == nil:
 	case t.isBroadcast:
-		c.failListener(cause)
+		l.fail(cause)
 	default:
 		t.tracker.Flush()
 	}
@@ -77,15 +76,15 @@ func (c *connection) invalidateCache(cause error) {
 
 // retryProbe schedules a restart of the subscriptions' probe, or fails the listener if the error is permanent or the grace period
 // has expired.
-func (c *connection) retryProbe(cause error) {
-	l, now, timeout := c.listener, time.Now(), c.backend.ElectionTimeout()
+func (l *listener) retryProbe(cause error) {
+	now, timeout := time.Now(), l.backend.ElectionTimeout()
 	if l.lostAt.IsZero() {
 		l.lostAt = now
 	}
 	advice := node.AdviceOf(cause).Ask
 	isTransient := advice == node.RetryOnAnyNode || advice == node.RetryOnLeader
 	if !isTransient || now.Sub(l.lostAt) >= graceTimeouts*timeout {
-		c.failListener(cause)
+		l.fail(cause)
 		return
 	}
 	l.retryAt = now.Add(timeout / 10)

@@ -21,29 +21,28 @@ func (t builtinTable) addPubSub() {
 	for kind, noun := range [...]string{pubsub.Channel: "channel", pubsub.Pattern: "pattern", pubsub.Shard: "shardchannel"} {
 		kind, prefix := pubsub.Kind(kind), kindPrefixes[kind]
 		t[prefix+"subscribe"] = &builtin{
-			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Subscribes to messages published from now on."),
-			handle: func(c *connection, dst []byte, argv [][]byte) []byte { return c.subscribeTo(dst, kind, argv[1:]) }}
+			Spec: declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Subscribes to messages published from now on."),
+			handle: func(c *connection, dst []byte, argv [][]byte) []byte {
+				return c.listener.subscribeTo(dst, kind, argv[1:])
+			}}
 		t[prefix+"unsubscribe"] = &builtin{
 			Spec: declare(prefix+"unsubscribe", -1, "["+noun+" ...]",
 				"Cancels the given subscriptions, or all of this type if none is given."),
-			handle: func(c *connection, dst []byte, argv [][]byte) []byte { return c.unsubscribeFrom(dst, kind, argv[1:]) }}
+			handle: func(c *connection, dst []byte, argv [][]byte) []byte {
+				return c.listener.unsubscribeFrom(dst, kind, argv[1:])
+			}}
 	}
 	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Reports the subscriptions on all nodes."),
 		handle: handlePubSub}
 }
 
-// count returns the number of subscriptions. l may be nil.
+// count returns the number of subscriptions.
 func (l *listener) count() int {
 	return l.countOf(pubsub.Channel) + l.countOf(pubsub.Pattern) + l.countOf(pubsub.Shard)
 }
 
-// countOf returns the number of subscriptions of a kind. l may be nil.
-func (l *listener) countOf(kind pubsub.Kind) int {
-	if l == nil {
-		return 0
-	}
-	return len(l.byName[kind])
-}
+// countOf returns the number of subscriptions of a kind.
+func (l *listener) countOf(kind pubsub.Kind) int { return len(l.byName[kind]) }
 
 // confirmationCount returns the count to report in a confirmation. Redis counts channels and patterns together, and shard channels
 // separately.
@@ -55,38 +54,39 @@ func (l *listener) confirmationCount(kind pubsub.Kind) int {
 }
 
 // subscribeTo implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. It subscribes to all names or none.
-func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
-	l, isInTransaction := c.listen(), len(dst) > 0 // in a transaction, dst holds the start of the EXEC reply
-	if l.count() > 0 && l.group != c.client.group {
+func (l *listener) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
+	l.listen()
+	isInTransaction := len(dst) > 0 // in a transaction, dst holds the start of the EXEC reply
+	if l.count() > 0 && l.group != l.client.group {
 		return resp.AppendError(dst, "ERR all subscriptions of a connection must be in the same group; nothing was subscribed")
 	}
-	added, err := c.addSubscriptions(kind, names)
+	added, err := l.addSubscriptions(kind, names)
 	switch {
 	case err == nil:
 	case isInTransaction, errors.Is(err, statemachine.ErrWatchLimit):
 		l.stopIdleProbes()
-		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+		return resp.AppendError(dst, l.backend.Failure(err, commands.Read).Text)
 	default: // libraries resubscribe after a disconnect, but not after an error; see push.go
-		c.failListener(err)
-		c.closing = true
+		l.fail(err)
+		l.closing = true
 		return dst
 	}
-	if l.group = c.client.group; l.byName[kind] == nil {
+	if l.group = l.client.group; l.byName[kind] == nil {
 		l.byName[kind] = map[string]*pubsub.Subscription{}
 	}
 	for _, name := range names {
 		if len(added) > 0 && added[0].Name == string(name) {
 			l.byName[kind][added[0].Name], added = added[0], added[1:]
 		}
-		dst = c.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmationCount(kind))
+		dst = l.client.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmationCount(kind))
 	}
 	return dst
 }
 
 // addSubscriptions subscribes to the new names, in order. It first waits for this node to catch up, so that a lagging node does not
 // deliver messages published before the subscription.
-func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubsub.Subscription, error) {
-	l, g := c.listener, c.client.group
+func (l *listener) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubsub.Subscription, error) {
+	g := l.client.group
 	var fresh []string
 	isListed := map[string]bool{}
 	for _, arg := range names {
@@ -101,7 +101,7 @@ func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubs
 		return nil, err
 	}
 	if l.caughtUp != g {
-		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
+		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&l.backend.Config.Limits))
 		defer cancel()
 		if err := g.CatchUp(ctx); err != nil {
 			return nil, err
@@ -112,10 +112,10 @@ func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubs
 }
 
 // unsubscribeFrom implements the three forms of UNSUBSCRIBE. Like Redis, it also confirms names that were not subscribed.
-func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
-	l, command := c.listener, kindPrefixes[kind]+"unsubscribe"
+func (l *listener) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
+	command := kindPrefixes[kind] + "unsubscribe"
 	if l.countOf(kind) == 0 {
-		return c.appendNoChange(dst, command, names, l.confirmationCount(kind))
+		return l.client.appendNoChange(dst, command, names, l.confirmationCount(kind))
 	}
 	if len(names) == 0 {
 		for _, name := range slices.Sorted(maps.Keys(l.byName[kind])) {
@@ -127,7 +127,7 @@ func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byt
 			s.Cancel()
 			delete(l.byName[kind], s.Name)
 		}
-		dst = c.appendConfirmation(dst, command, string(name), l.confirmationCount(kind))
+		dst = l.client.appendConfirmation(dst, command, string(name), l.confirmationCount(kind))
 	}
 	l.stopIdleProbes()
 	return dst
@@ -135,7 +135,7 @@ func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byt
 
 // receiversOf returns the number of local subscriptions that a PUBLISH or SPUBLISH will reach. It counts before the command starts,
 // because a subscriber may unsubscribe as soon as it receives the message.
-func (c *connection) receiversOf(spec *commands.Spec, argv [][]byte) int {
+func (c *link) receiversOf(spec *commands.Spec, argv [][]byte) int {
 	switch {
 	case len(argv) < 2:
 	case spec == c.publish:

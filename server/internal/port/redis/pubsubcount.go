@@ -66,7 +66,7 @@ func (c *connection) appendClusterCounts(dst []byte, query pubsub.CountQuery, ap
 		return resp.AppendError(dst, countTimedOut)
 	}
 	ctx := c.timeout.Context()
-	counts, err := c.countOnAllNodes(ctx, query)
+	counts, err := c.countOnAllNodes(ctx, c.client.group, query)
 	switch c.isLate = ctx.Err() != nil; {
 	case errors.Is(err, node.ErrTooLarge):
 		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", peerrpc.RequestBytesMax>>10))
@@ -81,17 +81,16 @@ func (c *connection) appendClusterCounts(dst []byte, query pubsub.CountQuery, ap
 	return appendCounts(counts)
 }
 
-// countOnAllNodes sums the selected group's subscriptions across nodes. The result is incomplete if ctx is done.
-func (c *connection) countOnAllNodes(ctx context.Context, query pubsub.CountQuery) (pubsub.Counts, error) {
-	g := c.client.group
+// countOnAllNodes sums a group's subscriptions across nodes. The result is incomplete if ctx is done.
+func (p *Protocol) countOnAllNodes(ctx context.Context, g *node.Group, query pubsub.CountQuery) (pubsub.Counts, error) {
 	if err := g.CatchUp(ctx); err != nil { // a partitioned node would return only its own counts
 		return nil, err
 	}
-	responses, err := c.backend.PeerRPC.Broadcast(ctx, g.ID(), query.EncodeRequest())
+	responses, err := p.backend.PeerRPC.Broadcast(ctx, g.ID(), query.EncodeRequest())
 	if err != nil {
 		return nil, err
 	}
-	counts := c.pubsub.Count(ctx, g.ID(), query)
+	counts := p.pubsub.Count(ctx, g.ID(), query)
 	for _, response := range responses {
 		if err := counts.Add(response); err != nil {
 			return nil, err

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -33,27 +32,29 @@ const (
 
 // pushState is the state common to subscriptions and listener. A service uses at most one of the two.
 type pushState struct {
-	watches     *watch.Stream
+	*link
+	watches     *watch.Stream    // nil while the part is closed
 	hasMore     bool             // watches was not drained, so its Wake channel will not be signaled
 	messages    <-chan struct{}  // Wake channel of a listener's mailbox
 	accessCheck <-chan time.Time // nil for a server without users
 	hasFailed   bool             // a watch failed, so the connection must be closed
 }
 
-func (c *connection) newPushState() pushState {
-	s := pushState{watches: c.backend.Watches.NewStream()}
-	if c.backend.Auth != nil {
+func (s *pushState) isOpen() bool { return s.watches != nil }
+
+func (s *pushState) open() {
+	s.watches = s.backend.Watches.NewStream()
+	if s.backend.Auth != nil {
 		s.accessCheck = time.Tick(accessCheckPeriod)
 	}
-	return s
 }
 
 // pushState returns nil if the connection receives no push messages.
 func (c *connection) pushState() *pushState {
 	switch {
-	case c.subscriptions != nil:
+	case c.subscriptions.isOpen():
 		return &c.subscriptions.pushState
-	case c.listener != nil:
+	case c.listener.isOpen():
 		return &c.listener.pushState
 	}
 	return nil
@@ -61,49 +62,55 @@ func (c *connection) pushState() *pushState {
 
 // fillAndPush waits for input like Buffer.Fill, and pushes messages in the meantime. It sets closing if a watch fails.
 func (c *connection) fillAndPush() error {
-	s := c.pushState()
+	s, push := c.pushState(), c.listener.push
+	if c.subscriptions.isOpen() {
+		push = c.subscriptions.push
+	}
 	filled := make(chan error, 1)
 	go func() { filled <- c.in.Fill(c.conn) }()
-	err := c.startChannels()
+	err := c.subscriptions.startChannels()
 	for err == nil && !s.hasFailed {
 		select {
 		case err := <-filled:
 			if err != nil && c.port.IsStopping() {
-				_ = c.push() // best effort: deliver the watches' shutdown errors
+				_ = push() // best effort: deliver the watches' shutdown errors
 			}
 			return err
 		case <-s.ready():
 		case <-s.messages:
 		case <-s.accessCheck:
 		}
-		err = c.push()
+		err = push()
 	}
 	_ = c.port.ReadUntil(c.conn, time.Now()) // if that fails, the read fails too
 	<-filled
 	if c.closing = true; err != nil {
 		return err
 	}
-	return c.pushUntil(c.client.connectedAt.Add(connectionAgeMin))
+	return s.pushUntilMinAge(push)
 }
 
-// pushUntil serves the remaining channels of a connection that is about to be closed.
-func (c *connection) pushUntil(end time.Time) error {
-	for done := time.After(time.Until(end)); ; {
+// pushUntilMinAge serves the remaining channels of a connection that is about to be closed.
+func (s *pushState) pushUntilMinAge(push func() error) error {
+	for done := time.After(time.Until(s.client.connectedAt.Add(connectionAgeMin))); ; {
 		select {
-		case <-c.pushState().ready():
-			if err := c.push(); err != nil {
+		case <-s.ready():
+			if err := push(); err != nil {
 				return err
 			}
 		case <-done:
-			return c.push()
-		case <-c.port.Stopping():
-			return c.push()
+			return push()
+		case <-s.port.Stopping():
+			return push()
 		}
 	}
 }
 
-// ready returns a channel that is signaled when watch messages may be pending.
+// ready returns a channel that is signaled when watch messages may be pending, or nil while the part is closed.
 func (s *pushState) ready() <-chan struct{} {
+	if !s.isOpen() {
+		return nil
+	}
 	if !s.hasMore {
 		return s.watches.Ready()
 	}
@@ -113,9 +120,8 @@ func (s *pushState) ready() <-chan struct{} {
 }
 
 // startChannels starts the watches of newly subscribed channels.
-func (c *connection) startChannels() error {
-	s := c.subscriptions
-	if s == nil {
+func (s *subscriptions) startChannels() error {
+	if !s.isOpen() {
 		return nil
 	}
 	unstarted := s.unstarted
@@ -128,79 +134,74 @@ func (c *connection) startChannels() error {
 		if ch.query = nil; watchErr == nil {
 			continue
 		}
-		if err := c.pushMessage(watch.Message{Tag: ch.tag, Err: watchErr}); err != nil {
+		if err := s.pushMessage(watch.Message{Tag: ch.tag, Err: watchErr}); err != nil {
 			return err
 		}
 	}
-	return c.flush()
+	return s.flush()
 }
 
 // push sends about one pending message per channel. Without that limit, rapidly changing responses would starve the client's
 // commands.
-func (c *connection) push() error {
-	s := c.subscriptions
-	if s == nil {
-		return cmp.Or(c.appendPending(), c.flush())
-	}
+func (s *subscriptions) push() error {
 	for range s.count() + 1 {
-		if c.isAnonymous() || s.roles.IsStale(&c.client.grant) {
-			return c.pushNoAuth()
+		if s.isAnonymous() || s.roles.IsStale(&s.client.grant) {
+			return s.pushNoAuth()
 		}
 		var m watch.Message
 		if m, s.hasMore = s.watches.Next(); !s.hasMore {
 			break
 		}
-		if err := c.pushMessage(m); err != nil {
+		if err := s.pushMessage(m); err != nil {
 			return err
 		}
 	}
-	return c.flush()
+	return s.flush()
 }
 
 // pushNoAuth fails all watches of a client whose access was revoked.
-func (c *connection) pushNoAuth() error {
-	s := c.subscriptions
+func (s *subscriptions) pushNoAuth() error {
 	s.watches.Close()
 	s.hasMore = false
 	if len(s.byTag) > 0 {
-		c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+		s.backend.Auth.Deny(metrics.PortClient, s.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	}
 	for _, ch := range s.byTag {
-		if err := c.pushFailure(ch, auth.ErrNoAuth.Error()); err != nil {
+		if err := s.pushFailure(ch, auth.ErrNoAuth.Error()); err != nil {
 			return err
 		}
 	}
-	return c.flush()
+	return s.flush()
 }
 
 // pushMessage sends a watch message, unless it repeats the last response.
-func (c *connection) pushMessage(m watch.Message) error {
-	ch := c.subscriptions.byTag[m.Tag]
+func (s *subscriptions) pushMessage(m watch.Message) error {
+	ch := s.byTag[m.Tag]
 	switch {
 	case m.Err != nil:
-		return c.pushFailure(ch, c.backend.Failure(m.Err, commands.Read).Text)
+		return s.pushFailure(ch, s.backend.Failure(m.Err, commands.Read).Text)
 	case m.Response == nil || m.Response.Digest() == ch.sent:
 		return nil
 	}
 	ch.sent = m.Response.Digest()
-	return c.pushText(ch, m.Response.JSON(ch.declaration).Text)
+	return s.pushText(ch, m.Response.JSON(ch.declaration).Text)
 }
 
 // pushFailure sends the last message of a channel. failure is in RESP form.
-func (c *connection) pushFailure(ch *channel, failure string) error {
-	c.subscriptions.hasFailed = true
-	delete(c.subscriptions.byTag, ch.tag)
+func (s *subscriptions) pushFailure(ch *channel, failure string) error {
+	s.hasFailed = true
+	delete(s.byTag, ch.tag)
 	code, text, _ := strings.Cut(failure, " ")
-	return c.pushText(ch, commands.FailureJSON(code, text, nil))
+	return s.pushText(ch, commands.FailureJSON(code, text, nil))
 }
 
 // pushText sends a message. The caller flushes after the last one.
-func (c *connection) pushText(ch *channel, text []byte) error {
-	c.out = c.appendPushHead(c.out, "message")
-	return c.pushTail(ch.name, text)
+func (s *subscriptions) pushText(ch *channel, text []byte) error {
+	s.out = s.client.appendPushHead(s.out, "message")
+	return s.pushTail(ch.name, text)
 }
 
-func (c *connection) flushIfLarge() error {
+func (c *link) flushIfLarge() error {
 	if len(c.out) < pushBytes {
 		return nil
 	}
@@ -208,7 +209,7 @@ func (c *connection) flushIfLarge() error {
 }
 
 // pushTail sends the last two values of a message.
-func (c *connection) pushTail(channel string, text []byte) error {
+func (c *link) pushTail(channel string, text []byte) error {
 	if c.out = resp.AppendBulk(c.out, channel); len(text) < pushBytes {
 		c.out = resp.AppendBulk(c.out, text)
 		return c.flushIfLarge()

@@ -1,6 +1,6 @@
 // Package redis implements the Redis protocol on the client port: pipelining, transactions and builtin commands. See docs/redis.md.
 //
-// One goroutine serves each connection. conn.go does the I/O, and pipeline.go starts commands and builds their replies.
+// One goroutine serves each connection. conn.go reads commands, dispatch.go checks them, and pipeline.go runs them and replies.
 // subscribe.go and push.go implement watches, and waiter.go blocking commands. listener.go delivers pub/sub messages (pubsub.go)
 // and invalidations (tracking.go). members.go describes the emulation of Redis Cluster and Sentinel.
 package redis
@@ -50,6 +50,7 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protoc
 	}
 	p := &Protocol{backend: b, pubsub: hub, layout: layout, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
 		onDisconnect: b.Commands.DisconnectHook(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
+	p.clients.byID = map[int64]*clientEntry{}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
 		if spec := b.Commands[name]; spec.Encloses != nil {

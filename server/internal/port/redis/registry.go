@@ -49,9 +49,6 @@ type clientInfo struct {
 func (r *clientRegistry) add(l *clientEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.byID == nil {
-		r.byID = make(map[int64]*clientEntry)
-	}
 	r.byID[l.id] = l
 }
 
@@ -90,25 +87,23 @@ func (c *connection) publishInfo() {
 	c.listing.mu.Unlock()
 }
 
-// markBlocked marks the connection as blocked until markUnblocked. CLIENT UNBLOCK sends to the returned channel.
-func (c *connection) markBlocked() <-chan error {
-	l := &c.listing
+// markBlocked marks a client as blocked until markUnblocked. CLIENT UNBLOCK sends to the returned channel.
+func (r *clientRegistry) markBlocked(l *clientEntry) <-chan error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.unblock == nil {
 		l.unblock = make(chan error, 1)
-		c.clients.blocked.Add(1)
+		r.blocked.Add(1)
 	}
 	return l.unblock
 }
 
-func (c *connection) markUnblocked() {
-	l := &c.listing
+func (r *clientRegistry) markUnblocked(l *clientEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.unblock != nil {
 		l.unblock = nil
-		c.clients.blocked.Add(-1)
+		r.blocked.Add(-1)
 	}
 }
 

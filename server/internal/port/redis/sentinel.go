@@ -25,44 +25,45 @@ func isSentinelEvent(channel string) bool {
 }
 
 // masterNames returns the accepted master names: the cluster ID and the conventional default.
-func (c *connection) masterNames() []string {
-	return slices.Compact([]string{c.backend.Config.Cluster.ID, "mymaster"})
+func (t topology) masterNames() []string {
+	return slices.Compact([]string{t.backend.Config.Cluster.ID, "mymaster"})
 }
 
 // handleSentinel implements the SENTINEL subcommands that client libraries use.
 func handleSentinel(c *connection, dst []byte, argv [][]byte) []byte {
+	t := topology{c.backend, c.conn.LocalAddr()}
 	subcommand, list := strings.ToLower(string(argv[1])), []any{}
 	switch {
 	case subcommand == "masters" && len(argv) == 2:
-		for _, name := range c.masterNames() {
-			list = append(list, c.describeMaster(name))
+		for _, name := range t.masterNames() {
+			list = append(list, t.describeMaster(name))
 		}
 	case len(argv) != 3 || !slices.Contains([]string{"master", "get-master-addr-by-name", "sentinels", "replicas", "slaves"}, subcommand):
 		return unknownSubcommand(dst, argv)
-	case !slices.Contains(c.masterNames(), string(argv[2])):
-		return resp.AppendError(dst, "ERR No such master with that name: want "+strings.Join(c.masterNames(), " or "))
-	case !c.canBeMaster():
+	case !slices.Contains(t.masterNames(), string(argv[2])):
+		return resp.AppendError(dst, "ERR No such master with that name: want "+strings.Join(t.masterNames(), " or "))
+	case !t.canBeMaster():
 		return resp.AppendError(dst, nodeIsDown)
 	case subcommand == "master":
-		return commands.AppendTree(dst, c.client.version, c.describeMaster(string(argv[2])))
+		return commands.AppendTree(dst, c.client.version, t.describeMaster(string(argv[2])))
 	case subcommand == "get-master-addr-by-name":
-		self := c.self()
+		self := t.self()
 		list = []any{self.host, fmt.Sprint(self.port)}
 	case subcommand == "sentinels":
-		for _, e := range c.otherMembers() {
+		for _, e := range t.otherMembers() {
 			list = append(list, e.describe(e.id, "sentinel"))
 		}
 	}
 	return commands.AppendTree(dst, c.client.version, list)
 }
 
-func (c *connection) describeMaster(name string) []value.Member {
+func (t topology) describeMaster(name string) []value.Member {
 	flags := "master"
-	if !c.canBeMaster() {
+	if !t.canBeMaster() {
 		flags += ",s_down" // redis-py tries the next sentinel on this flag, but not on an error
 	}
-	return append(c.self().describe(name, flags),
-		fields("num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(c.otherMembers())), "config-epoch", "0")...)
+	return append(t.self().describe(name, flags),
+		fields("num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(t.otherMembers())), "config-epoch", "0")...)
 }
 
 func (e endpoint) describe(name, flags string) []value.Member {

@@ -13,7 +13,7 @@ import (
 var errShardedTransaction = errors.New("ERR a sharded cluster does not support transactions; not applied, " +
 	"declare one command with several keys instead")
 
-func (c *connection) isSharded() bool { return c.backend.ShardCount() > 0 }
+func (p *Protocol) isSharded() bool { return p.backend.ShardCount() > 0 }
 
 // groupFor returns the group that runs an admitted command. The error is in RESP form.
 func (c *connection) groupFor(spec *commands.Spec, command []byte) (*node.Group, error) {
@@ -28,20 +28,19 @@ func (c *connection) groupFor(spec *commands.Spec, command []byte) (*node.Group,
 func (c *connection) startOnShard(spec *commands.Spec, command []byte) {
 	g, err := c.groupFor(spec, command)
 	if err != nil {
-		c.refuse(err.Error())
+		c.pipeline.refuse(err.Error())
 		return
 	}
-	c.start(g, command, spec.Kind, replyFormat{version: c.client.version, spec: spec})
+	c.pipeline.start(g, command, spec.Kind, replyFormat{version: c.client.version, spec: spec})
 }
 
 // readIndexOf returns the variable that holds the highest index that a pipelined read of a group has returned.
-func (c *connection) readIndexOf(g *node.Group) *uint64 {
-	p := &c.pipeline
-	if !c.isSharded() {
+func (p *pipeline) readIndexOf(g *node.Group) *uint64 {
+	if !p.isSharded() {
 		return &p.readIndex
 	}
 	if p.shardReadIndexes == nil {
-		p.shardReadIndexes = make([]uint64, c.backend.ShardCount())
+		p.shardReadIndexes = make([]uint64, p.backend.ShardCount())
 	}
 	return &p.shardReadIndexes[g.ID()-shard.FirstGroup]
 }

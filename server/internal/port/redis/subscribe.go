@@ -16,7 +16,7 @@ import (
 // In a typed service, SUBSCRIBE starts a watch: the channel name is a read command with its arguments, and the messages are that
 // read's responses. This file implements the commands, and push.go sends the messages.
 
-// subscriptions holds a connection's channels. It is nil while there are none.
+// subscriptions holds a connection's channels. It is open exactly while there are any. byTag omits those whose watch has failed.
 type subscriptions struct {
 	byName  map[string]*channel
 	byTag   map[uint64]*channel
@@ -57,27 +57,11 @@ func (t builtinTable) addSubscribe(service commands.Table) {
 	}
 }
 
-// count returns the number of channels. s may be nil.
-func (s *subscriptions) count() int {
-	if s == nil {
-		return 0
-	}
-	return len(s.byName)
-}
+// count returns the number of channels.
+func (s *subscriptions) count() int { return len(s.byName) }
 
-// find returns a channel, or nil. s may be nil.
-func (s *subscriptions) find(name string) *channel {
-	if s == nil {
-		return nil
-	}
-	return s.byName[name]
-}
-
-// dependOnUser reports whether any watched read has the user as an argument. s may be nil.
+// dependOnUser reports whether any watched read has the user as an argument.
 func (s *subscriptions) dependOnUser() bool {
-	if s == nil {
-		return false
-	}
 	for _, ch := range s.byName {
 		if ch.declaration.HasUser() {
 			return true
@@ -88,7 +72,7 @@ func (s *subscriptions) dependOnUser() bool {
 
 // isInSubscribedMode reports whether a RESP2 client has subscriptions. RESP3 has a distinct push type and needs no such mode.
 func (c *connection) isInSubscribedMode() bool {
-	return c.client.version == resp.V2 && (c.subscriptions != nil || c.listener != nil && c.listener.count() > 0)
+	return c.client.version == resp.V2 && (c.subscriptions.isOpen() || c.listener.count() > 0)
 }
 
 // handleInSubscribedMode runs the commands that Redis allows in subscribed mode, and rejects the rest.
@@ -105,7 +89,7 @@ func (c *connection) handleInSubscribedMode(argv [][]byte) {
 		c.rejectUnknown(argv)
 		return
 	}
-	c.refuse(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "+
+	c.pipeline.refuse(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "+
 		"in this context", spec.Name))
 }
 
@@ -119,10 +103,10 @@ func handleSubscribe(c *connection, dst []byte, argv [][]byte) []byte {
 		}
 	}
 	for _, ch := range channels {
-		if c.subscriptions.find(ch.name) == nil {
-			c.addChannel(ch)
+		if c.subscriptions.byName[ch.name] == nil {
+			c.subscriptions.addChannel(ch)
 		}
-		dst = c.appendConfirmation(dst, "subscribe", ch.name, c.subscriptions.count())
+		dst = c.client.appendConfirmation(dst, "subscribe", ch.name, c.subscriptions.count())
 	}
 	return dst
 }
@@ -151,18 +135,18 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 	if ch.group, err = c.groupFor(spec, ch.query); err != nil {
 		return nil, err
 	}
-	if old := c.subscriptions.find(ch.name); old != nil && old.group != ch.group {
+	if old := c.subscriptions.byName[ch.name]; old != nil && old.group != ch.group {
 		return nil, fmt.Errorf("ERR this connection is already watching the read in group %d", old.group.ID())
 	}
 	return ch, nil
 }
 
-func (c *connection) addChannel(ch *channel) {
-	if c.subscriptions == nil {
-		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, pushState: c.newPushState()}
+func (s *subscriptions) addChannel(ch *channel) {
+	if !s.isOpen() {
+		s.open()
+		s.byName, s.byTag = map[string]*channel{}, map[uint64]*channel{}
 	}
-	s := c.subscriptions
-	s.roles.Record(ch.declaration, &c.client.grant)
+	s.roles.Record(ch.declaration, &s.client.grant)
 	s.lastTag++
 	ch.tag = s.lastTag
 	s.byName[ch.name], s.byTag[ch.tag], s.unstarted = ch, ch, append(s.unstarted, ch)
@@ -174,52 +158,51 @@ func handleUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
 	for _, name := range argv[1:] {
 		names = append(names, string(name))
 	}
-	if len(names) == 0 && c.subscriptions == nil {
-		return c.appendNoChange(dst, "unsubscribe", nil, 0)
+	if len(names) == 0 && !c.subscriptions.isOpen() {
+		return c.client.appendNoChange(dst, "unsubscribe", nil, 0)
 	}
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(c.subscriptions.byName))
 	}
 	for _, name := range names {
-		if ch := c.subscriptions.find(name); ch != nil {
-			c.removeChannel(ch)
+		if ch := c.subscriptions.byName[name]; ch != nil {
+			c.subscriptions.removeChannel(ch)
 		}
-		dst = c.appendConfirmation(dst, "unsubscribe", name, c.subscriptions.count())
+		dst = c.client.appendConfirmation(dst, "unsubscribe", name, c.subscriptions.count())
 	}
 	return dst
 }
 
-func (c *connection) removeChannel(ch *channel) {
-	s := c.subscriptions
+func (s *subscriptions) removeChannel(ch *channel) {
 	s.watches.Cancel(ch.tag)
 	delete(s.byName, ch.name)
 	delete(s.byTag, ch.tag)
 	if s.count() == 0 {
-		c.closeSubscriptions()
+		s.close()
 	}
 }
 
-func (c *connection) closeSubscriptions() {
-	if c.subscriptions != nil {
-		c.subscriptions.watches.Close()
-		c.subscriptions = nil
+func (s *subscriptions) close() {
+	if s.isOpen() {
+		s.watches.Close()
+		*s = subscriptions{pushState: pushState{link: s.link}}
 	}
 }
 
 // handlePUnsubscribe is a no-op for libraries that send PUNSUBSCRIBE before closing. Redis counts channels and patterns together.
 func handlePUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
-	return c.appendNoChange(dst, "punsubscribe", argv[1:], c.subscriptions.count())
+	return c.client.appendNoChange(dst, "punsubscribe", argv[1:], c.subscriptions.count())
 }
 
 // handleSUnsubscribe is the same for SUNSUBSCRIBE. Redis counts shard channels separately.
 func handleSUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
-	return c.appendNoChange(dst, "sunsubscribe", argv[1:], 0)
+	return c.client.appendNoChange(dst, "sunsubscribe", argv[1:], 0)
 }
 
 // appendNoChange confirms an unsubscribe that had no effect, once per name, or once with a null name if there are none.
-func (c *connection) appendNoChange(dst []byte, command string, names [][]byte, count int) []byte {
+func (c *clientState) appendNoChange(dst []byte, command string, names [][]byte, count int) []byte {
 	if len(names) == 0 {
-		return resp.AppendInt(c.client.version.AppendNull(c.appendPushHead(dst, command)), int64(count))
+		return resp.AppendInt(c.version.AppendNull(c.appendPushHead(dst, command)), int64(count))
 	}
 	for _, name := range names {
 		dst = c.appendConfirmation(dst, command, string(name), count)
@@ -227,17 +210,17 @@ func (c *connection) appendNoChange(dst []byte, command string, names [][]byte, 
 	return dst
 }
 
-func (c *connection) appendConfirmation(dst []byte, command, name string, count int) []byte {
+func (c *clientState) appendConfirmation(dst []byte, command, name string, count int) []byte {
 	return resp.AppendInt(resp.AppendBulk(c.appendPushHead(dst, command), name), int64(count))
 }
 
 // appendPushHead appends the header of a confirmation or message. The caller must append two more values.
-func (c *connection) appendPushHead(dst []byte, kind string) []byte {
+func (c *clientState) appendPushHead(dst []byte, kind string) []byte {
 	return resp.AppendBulk(c.appendPush(dst, 3), kind)
 }
 
-func (c *connection) appendPush(dst []byte, values int) []byte {
-	if c.client.version == resp.V3 {
+func (c *clientState) appendPush(dst []byte, values int) []byte {
+	if c.version == resp.V3 {
 		return resp.AppendPush(dst, values)
 	}
 	return resp.AppendArray(dst, values)

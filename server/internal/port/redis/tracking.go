@@ -21,16 +21,9 @@ type tracking struct {
 // invalidationChannel carries invalidations in RESP2.
 const invalidationChannel = "__redis__:invalidate"
 
-func (c *connection) tracking() *tracking {
-	if c.listener == nil {
-		return nil
-	}
-	return c.listener.tracking
-}
-
 // interest returns the tracking mode for the current command. Writes such as transactions and scripts may also read keys.
-func (c *connection) interest(kind commands.Kind) pubsub.Interest {
-	t, isMarked := c.tracking(), c.client.caching == cachingNext
+func (l *listener) interest(kind commands.Kind) pubsub.Interest {
+	t, isMarked := l.tracking, l.client.caching == cachingNext
 	if t == nil {
 		return pubsub.Interest{}
 	}
@@ -38,30 +31,30 @@ func (c *connection) interest(kind commands.Kind) pubsub.Interest {
 }
 
 // needsOwnCall reports whether the current command must not be batched, because a transaction has a single tracking mode.
-func (c *connection) needsOwnCall(kind commands.Kind) bool {
-	return c.listener != nil && (c.client.caching == cachingNext || c.interest(kind) != pubsub.Interest{})
+func (l *listener) needsOwnCall(kind commands.Kind) bool {
+	return l.isOpen() && (l.client.caching == cachingNext || l.interest(kind) != pubsub.Interest{})
 }
 
 // expect registers a command with the tracker before it starts.
-func (c *connection) expect(command []byte, kind commands.Kind) {
-	t := c.tracking()
+func (l *listener) expect(command []byte, kind commands.Kind) {
+	t := l.tracking
 	if t == nil {
 		return
 	}
-	interest := c.interest(kind)
+	interest := l.interest(kind)
 	if interest.TracksReads || t.isBroadcast {
-		if err := c.listener.startProbe(c.client.group); err != nil {
-			c.invalidateCache(err)
+		if err := l.startProbe(l.client.group); err != nil {
+			l.invalidateCache(err)
 		}
 	}
 	if interest != (pubsub.Interest{}) {
-		t.tracker.Expect(c.client.group.ID(), command, interest)
+		t.tracker.Expect(l.client.group.ID(), command, interest)
 	}
 }
 
 // trackResult reports a completed command to the tracker.
-func (c *connection) trackResult(command []byte, kind commands.Kind, result node.Result, err error) {
-	t := c.tracking()
+func (l *listener) trackResult(command []byte, kind commands.Kind, result node.Result, err error) {
+	t := l.tracking
 	if t == nil || err != nil {
 		return
 	}
@@ -72,12 +65,9 @@ func (c *connection) trackResult(command []byte, kind commands.Kind, result node
 
 // settle reconciles the tracker once no command is in flight. The leader may acknowledge a write before this node applies it.
 // settle waits for the local apply, so that the write's keys are tracked and its invalidations are queued before the reply is sent.
-func (c *connection) settle(ctx context.Context) {
-	if c.listener == nil {
-		return
-	}
-	c.listener.caughtUp = nil
-	t, g := c.tracking(), c.client.group
+func (l *listener) settle(ctx context.Context) {
+	l.caughtUp = nil
+	t, g := l.tracking, l.client.group
 	if t == nil {
 		return
 	}
@@ -89,36 +79,36 @@ func (c *connection) settle(ctx context.Context) {
 }
 
 // appendInvalidation sends or forwards an invalidation. Like Redis, it drops one that the client cannot receive.
-func (c *connection) appendInvalidation(d pubsub.Delivery) error {
-	t, v := c.tracking(), c.client.version
+func (l *listener) appendInvalidation(d pubsub.Delivery) error {
+	t, v := l.tracking, l.client.version
 	switch isOwn := d.Tracker != nil; {
 	case isOwn && (t == nil || t.tracker != d.Tracker): // tracking was turned off
 		return nil
 	case isOwn && t.redirect != 0:
-		return c.forward(d.Keys)
+		return l.forward(d.Keys)
 	case v == resp.V3:
-		c.out = resp.AppendBulk(resp.AppendPush(c.out, 2), "invalidate")
-	case !isOwn && c.isInSubscribedMode():
-		c.out = resp.AppendBulk(c.appendPushHead(c.out, "message"), invalidationChannel)
+		l.out = resp.AppendBulk(resp.AppendPush(l.out, 2), "invalidate")
+	case !isOwn && l.count() > 0: // a RESP2 client in subscribed mode
+		l.out = resp.AppendBulk(l.client.appendPushHead(l.out, "message"), invalidationChannel)
 	default:
 		return nil
 	}
 	if d.Keys == nil {
-		c.out = v.AppendNull(c.out)
+		l.out = v.AppendNull(l.out)
 	} else {
-		c.out = appendBulks(c.out, d.Keys)
+		l.out = appendBulks(l.out, d.Keys)
 	}
-	return c.flushIfLarge()
+	return l.flushIfLarge()
 }
 
 // forward sends an invalidation to the REDIRECT target, after flushing the replies that it may invalidate.
-func (c *connection) forward(keys []string) error {
-	t := c.tracking()
-	if err := c.flush(); err != nil || c.pubsub.Forward(t.redirect, keys) {
+func (l *listener) forward(keys []string) error {
+	t := l.tracking
+	if err := l.flush(); err != nil || l.pubsub.Forward(t.redirect, keys) {
 		return err
 	}
-	if t.isBroken = true; c.client.version == resp.V3 {
-		c.out = resp.AppendInt(resp.AppendBulk(resp.AppendPush(c.out, 2), "tracking-redir-broken"), t.redirect)
+	if t.isBroken = true; l.client.version == resp.V3 {
+		l.out = resp.AppendInt(resp.AppendBulk(resp.AppendPush(l.out, 2), "tracking-redir-broken"), t.redirect)
 	}
 	return nil
 }

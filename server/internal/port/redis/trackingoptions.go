@@ -34,19 +34,19 @@ func (e redisError) Error() string { return string(e) }
 const errSyntax = redisError("ERR syntax error")
 
 // handleTracking implements the tracking subcommands of CLIENT. ok is false for other subcommands.
-func (c *connection) handleTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
+func (l *listener) handleTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
 	var err error
 	switch {
 	case name == "tracking" && len(args) > 0:
-		err = c.setTracking(args)
+		err = l.setTracking(args)
 	case name == "caching" && len(args) == 1:
-		err = c.setCaching(args[0])
+		err = l.setCaching(args[0])
 	case name == "getredir" && len(args) == 0:
-		return resp.AppendInt(dst, c.redirect()), true
+		return resp.AppendInt(dst, l.redirect()), true
 	case name == "trackinginfo" && len(args) == 0:
-		return c.appendTrackingInfo(dst), true
+		return l.appendTrackingInfo(dst), true
 	case name == "id":
-		c.listen() // another connection may be about to redirect to this one
+		l.listen() // another connection may be about to redirect to this one
 		fallthrough
 	default:
 		return dst, false
@@ -54,35 +54,35 @@ func (c *connection) handleTracking(dst []byte, name string, args [][]byte) (_ [
 	if err != nil {
 		return resp.AppendError(dst, err.Error()), true
 	}
-	if t := c.tracking(); t != nil && len(dst) > 0 {
+	if t := l.tracking; t != nil && len(dst) > 0 {
 		// dst holds the start of an EXEC reply. The transaction's reads have already run, possibly untracked.
-		c.client.caching = notCaching
+		l.client.caching = notCaching
 		t.tracker.Flush()
 	}
 	return resp.AppendOK(dst), true
 }
 
 // setTracking implements CLIENT TRACKING. The error is in RESP form.
-func (c *connection) setTracking(args [][]byte) error {
-	options, prefixes, err := c.parseTracking(args[1:])
+func (l *listener) setTracking(args [][]byte) error {
+	options, prefixes, err := l.parseTracking(args[1:])
 	switch {
 	case err != nil:
 		return err
 	case is(args[0], "on"):
-		return c.startTracking(options, prefixes)
+		return l.startTracking(options, prefixes)
 	case !is(args[0], "off"):
 		return errSyntax
 	}
-	c.stopTracking()
+	l.stopTracking()
 	return nil
 }
 
-func (c *connection) parseTracking(args [][]byte) (o trackingOptions, prefixes []string, err error) {
+func (l *listener) parseTracking(args [][]byte) (o trackingOptions, prefixes []string, err error) {
 	for i := 0; i < len(args) && err == nil; i++ {
 		switch hasValue := i+1 < len(args); {
 		case is(args[i], "redirect") && hasValue:
 			i++
-			o.redirect, err = c.parseRedirect(o.redirect, args[i])
+			o.redirect, err = l.parseRedirect(o.redirect, args[i])
 		case is(args[i], "prefix") && hasValue:
 			i++
 			prefixes = append(prefixes, string(args[i]))
@@ -101,14 +101,14 @@ func (c *connection) parseTracking(args [][]byte) (o trackingOptions, prefixes [
 	return o, prefixes, err
 }
 
-func (c *connection) parseRedirect(before int64, arg []byte) (int64, error) {
+func (l *listener) parseRedirect(before int64, arg []byte) (int64, error) {
 	id, err := strconv.ParseInt(string(arg), 10, 64)
 	switch {
 	case before != 0:
 		return 0, redisError("ERR A client can only redirect to a single other client")
 	case err != nil:
 		return 0, errNotInteger
-	case id != c.client.id && !c.mayRedirectTo(id):
+	case id != l.client.id && !l.mayRedirectTo(id):
 		return 0, redisError("ERR The client ID you want redirect to does not exist")
 	}
 	return id, nil
@@ -116,9 +116,9 @@ func (c *connection) parseRedirect(before int64, arg []byte) (int64, error) {
 
 // mayRedirectTo reports whether this client may redirect invalidations to another connection. Without the user check, any client
 // could flush another user's cache, or disconnect that user by overflowing the mailbox.
-func (c *connection) mayRedirectTo(id int64) bool {
-	target := c.clients.find(id)
-	return target != nil && c.mayAccess(new(target.read())) && c.pubsub.HasMailbox(id)
+func (l *listener) mayRedirectTo(id int64) bool {
+	target := l.clients.find(id)
+	return target != nil && l.mayAccess(new(target.read())) && l.pubsub.HasMailbox(id)
 }
 
 // check rejects options that conflict with each other or with the current mode.
@@ -139,32 +139,32 @@ func (o trackingOptions) check(old *tracking, hasPrefixes bool) error {
 	return nil
 }
 
-func (c *connection) startTracking(o trackingOptions, prefixes []string) error {
-	old := c.tracking()
+func (l *listener) startTracking(o trackingOptions, prefixes []string) error {
+	old := l.tracking
 	if err := o.check(old, len(prefixes) > 0); err != nil {
 		return err
 	}
-	l := c.listen()
+	l.listen()
 	if old == nil {
 		l.tracking = &tracking{tracker: l.mailbox.NewTracker()}
 	}
 	if o.isBroadcast {
-		if err := c.addPrefixes(prefixes); err != nil {
+		if err := l.addPrefixes(prefixes); err != nil {
 			if old == nil {
-				c.stopTracking()
+				l.stopTracking()
 			}
 			return err
 		}
 	}
 	if !o.isOptIn && !o.isOptOut {
-		c.client.caching = notCaching
+		l.client.caching = notCaching
 	}
 	l.tracking.trackingOptions, l.tracking.isBroken = o, false
 	return nil
 }
 
-func (c *connection) addPrefixes(prefixes []string) error {
-	tracker := c.tracking().tracker
+func (l *listener) addPrefixes(prefixes []string) error {
+	tracker := l.tracking.tracker
 	old := tracker.Prefixes()
 	if err := checkPrefixes(old, prefixes); err != nil {
 		return err
@@ -172,12 +172,12 @@ func (c *connection) addPrefixes(prefixes []string) error {
 	if len(prefixes) == 0 && !slices.Contains(old, "") {
 		prefixes = []string{""}
 	}
-	err := c.listener.startProbe(c.client.group)
+	err := l.startProbe(l.client.group)
 	if err == nil {
 		err = tracker.AddPrefixes(prefixes)
 	}
 	if err != nil {
-		return redisError(c.backend.Failure(err, commands.Read).Text)
+		return redisError(l.backend.Failure(err, commands.Read).Text)
 	}
 	return nil
 }
@@ -200,17 +200,17 @@ func checkPrefixes(old, added []string) error {
 	return nil
 }
 
-func (c *connection) stopTracking() {
-	if t := c.tracking(); t != nil {
+func (l *listener) stopTracking() {
+	if t := l.tracking; t != nil {
 		t.tracker.Close()
-		c.listener.tracking, c.client.caching = nil, notCaching
-		c.listener.stopIdleProbes()
+		l.tracking, l.client.caching = nil, notCaching
+		l.stopIdleProbes()
 	}
 }
 
 // setCaching implements CLIENT CACHING, which overrides the OPTIN or OPTOUT default for the next command.
-func (c *connection) setCaching(arg []byte) error {
-	switch t := c.tracking(); {
+func (l *listener) setCaching(arg []byte) error {
+	switch t := l.tracking; {
 	case t == nil:
 		return redisError("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
 	case is(arg, "yes") && !t.isOptIn:
@@ -220,28 +220,28 @@ func (c *connection) setCaching(arg []byte) error {
 	case !is(arg, "yes") && !is(arg, "no"):
 		return errSyntax
 	}
-	c.client.caching = cachingNext
+	l.client.caching = cachingNext
 	return nil
 }
 
-func (c *connection) redirect() int64 {
-	if t := c.tracking(); t != nil {
+func (l *listener) redirect() int64 {
+	if t := l.tracking; t != nil {
 		return t.redirect
 	}
 	return -1
 }
 
-func (c *connection) appendTrackingInfo(dst []byte) []byte {
+func (l *listener) appendTrackingInfo(dst []byte) []byte {
 	flags, prefixes := []string{"off"}, []string(nil)
-	if t := c.tracking(); t != nil {
-		flags, prefixes = t.flags(c.client.caching == cachingNext), t.tracker.Prefixes()
+	if t := l.tracking; t != nil {
+		flags, prefixes = t.flags(l.client.caching == cachingNext), t.tracker.Prefixes()
 	}
-	v := c.client.version
+	v := l.client.version
 	dst = v.AppendSet(resp.AppendBulk(v.AppendMap(dst, 3), "flags"), len(flags))
 	for _, flag := range flags {
 		dst = resp.AppendBulk(dst, flag)
 	}
-	dst = resp.AppendInt(resp.AppendBulk(dst, "redirect"), c.redirect())
+	dst = resp.AppendInt(resp.AppendBulk(dst, "redirect"), l.redirect())
 	return appendBulks(resp.AppendBulk(dst, "prefixes"), prefixes)
 }
 

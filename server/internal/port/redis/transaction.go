@@ -2,7 +2,6 @@ package redis
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,15 +12,15 @@ import (
 	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
 // transaction has the commands that a connection has queued since MULTI, and the keys that it watches. EXEC turns them
-// into one command of the log; see package txn.
+// into one command of the log; see package txn. Nothing is proposed before EXEC, and all watched keys are in one group.
 type transaction struct {
+	*link
 	isOpen           bool
 	isRefused        bool        // a command was refused, so EXEC applies nothing
 	parts            []blockPart // in their order
@@ -60,27 +59,25 @@ const (
 func (t *transaction) isUnused() bool { return !t.isOpen && t.watched == 0 }
 
 // abort notes that a command was refused. EXEC will apply nothing, so abort releases the memory of the queued commands.
-func (t *transaction) abort(c *connection) {
+func (t *transaction) abort() {
 	if t.reserved > 0 {
-		c.backend.Memory.Release(t.reserved)
+		t.backend.Memory.Release(t.reserved)
 	}
 	t.isRefused, t.parts, t.bytes, t.reserved = true, nil, 0, 0
 }
 
 // database returns the database of the next command.
-func (t *transaction) database(c *connection) uint64 {
+func (t *transaction) database() uint64 {
 	if t.isOpen {
 		return t.selectedDatabase
 	}
-	return c.client.database
+	return t.client.database
 }
 
 // end forgets the transaction and the watched keys.
-func (t *transaction) end(c *connection) {
-	if t.reserved > 0 {
-		c.backend.Memory.Release(t.reserved)
-	}
-	*t = transaction{}
+func (t *transaction) end() {
+	t.abort()
+	*t = transaction{link: t.link}
 }
 
 func multi(c *connection, dst []byte, _ [][]byte) []byte {
@@ -107,8 +104,8 @@ func (c *connection) queue(words [][]byte) {
 	b := c.builtins.find(words[0])
 	if b != nil && b.notInTransaction {
 		if !b.Accepts(len(words)) {
-			t.abort(c)
-			c.refuse(commands.WrongArity(b.Name))
+			t.abort()
+			c.pipeline.refuse(commands.WrongArity(b.Name))
 			return
 		}
 		c.controlTransaction(b, words)
@@ -116,33 +113,35 @@ func (c *connection) queue(words [][]byte) {
 	}
 	part, err := c.parsePart(b, words)
 	if err == nil {
-		err = t.add(c, &part)
+		err = t.add(&part)
 	}
 	if err != nil {
-		t.abort(c)
-		c.refuse(err.Error())
+		t.abort()
+		c.pipeline.refuse(err.Error())
 		return
 	}
-	c.reply(resp.AppendSimple(nil, "QUEUED"))
+	c.pipeline.reply(resp.AppendSimple(nil, "QUEUED"))
 }
 
 // controlTransaction answers a builtin command that cannot be queued, such as EXEC.
 func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 	switch b.Name {
 	case "exec":
-		c.exec()
+		t := c.transaction // its builtin commands must see a connection without a transaction
+		c.transaction = transaction{link: c.link}
+		t.exec(&c.pipeline)
 	case "discard":
-		c.transaction.end(c)
-		c.reply(resp.AppendOK(nil))
+		c.transaction.end()
+		c.pipeline.reply(resp.AppendOK(nil))
 	case "quit", "reset":
-		c.reply(b.handle(c, nil, words))
+		c.pipeline.reply(b.handle(c, nil, words))
 	case "multi":
-		c.refuse("ERR MULTI calls can not be nested")
+		c.pipeline.refuse("ERR MULTI calls can not be nested")
 	case "watch":
-		c.refuse("ERR WATCH inside MULTI is not allowed")
+		c.pipeline.refuse("ERR WATCH inside MULTI is not allowed")
 	default:
-		c.transaction.abort(c)
-		c.refuse(notInside)
+		c.transaction.abort()
+		c.pipeline.refuse(notInside)
 	}
 }
 
@@ -170,7 +169,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 	case !b.Accepts(len(words)):
 		return q, fmt.Errorf("%s", commands.WrongArity(b.Name))
 	case b.Name == "select":
-		group, database, problem := c.parseSelect(words[1])
+		group, database, problem := c.selector.parseSelect(words[1])
 		if problem == "" && group != c.client.group {
 			problem = otherGroup
 		}
@@ -191,7 +190,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 }
 
 // add adds a part if there is memory for it. After a refused command it keeps nothing.
-func (t *transaction) add(c *connection, part *blockPart) error {
+func (t *transaction) add(part *blockPart) error {
 	if t.isRefused {
 		return nil
 	}
@@ -200,7 +199,7 @@ func (t *transaction) add(c *connection, part *blockPart) error {
 		size += int64(len(word)) + queuedBytes/8
 	}
 	if t.bytes += size; t.bytes > socket.LargeBytes {
-		if !c.backend.Memory.TryAcquire(t.bytes - t.reserved) {
+		if !t.backend.Memory.TryAcquire(t.bytes - t.reserved) {
 			return fmt.Errorf("OVERLOADED too many large commands and transactions are waiting; not applied, try again later")
 		}
 		t.reserved = t.bytes
@@ -214,7 +213,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	if c.isSharded() {
 		return resp.AppendError(dst, errShardedTransaction.Error())
 	}
-	c.awaitReplies()
+	c.pipeline.awaitReplies()
 	t, keys, group := &c.transaction, words[1:], c.client.group
 	if t.watched+len(keys) > watchedMax {
 		return resp.AppendError(dst, fmt.Sprintf("ERR at most %d keys can be watched; not applied", watchedMax))
@@ -239,13 +238,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	for i, key := range keys {
 		names[i] = string(key)
 	}
-	var v versions
-	var err error
-	if c.layout != nil && group == c.backend.DefaultGroup {
-		names, v, err = c.databaseVersions(names)
-	} else {
-		v, err = c.versions(names)
-	}
+	names, v, err := c.selector.databaseVersions(names)
 	if err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
@@ -263,90 +256,67 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// versions has the versions of some keys at an index of the log.
-type versions struct {
-	numbers []uint64 // nil = the service does not tell them
-	index   uint64
-}
-
-// versions reads the versions of keys in the chosen group. The error is in RESP form.
-func (c *connection) versions(names []string) (versions, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
-	defer cancel()
-	result, err := c.client.group.Read(ctx, txn.AppendVersionsOf(nil, names), node.Linearizable)
-	if err != nil {
-		return versions{}, errors.New(c.backend.Failure(err, commands.Read).Text)
-	}
-	numbers, err := txn.ParseVersions(result.Answer, len(names))
-	if err != nil {
-		return versions{}, errors.New(commands.ErrorText(err))
-	}
-	return versions{numbers, result.Index}, nil
-}
-
 // exec has the group apply the transaction.
-func (c *connection) exec() {
-	t := c.transaction
-	defer t.end(c)
-	c.transaction = transaction{}
+func (t *transaction) exec(p *pipeline) {
+	defer t.end()
 	if t.isRefused {
-		c.refuse(execAborted)
+		p.refuse(execAborted)
 		return
 	}
 	all := txn.Txn{Guard: t.guard}
 	hasOwn := false
 	for i, part := range t.parts {
 		if part.spec != nil {
-			if err := c.permit(part.spec); err != nil { // the user's role has changed meanwhile
-				c.refuse(err.Error())
+			if err := t.permit(part.spec); err != nil { // the user's role has changed meanwhile
+				p.refuse(err.Error())
 				return
 			}
-			t.parts[i].receivers = c.receiversOf(part.spec, part.words)
+			t.parts[i].receivers = t.receiversOf(part.spec, part.words)
 			all.Parts = append(all.Parts, txn.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
 		}
 		hasOwn = hasOwn || part.builtin != nil
 	}
 	switch {
-	case t.roles.IsStale(&c.client.grant):
-		c.refuse("NOPERM the user's roles changed during the transaction; not applied")
+	case t.roles.IsStale(&t.client.grant):
+		p.refuse("NOPERM the user's roles changed during the transaction; not applied")
 		return
-	case t.watched > 0 && t.group != c.client.group:
-		c.refuse(otherGroup)
+	case t.watched > 0 && t.group != t.client.group:
+		p.refuse(otherGroup)
 		return
-	case t.guard.After != 0 && c.client.group.Status().Applied > t.guard.After:
+	case t.guard.After != 0 && t.client.group.Status().Applied > t.guard.After:
 		// The transaction would fail, and its log entry would make those of other clients fail too.
-		c.reply(c.client.version.AppendNullArray(nil))
+		p.reply(t.client.version.AppendNullArray(nil))
 		return
 	case len(all.Parts) == 0 && t.guard.IsZero():
-		c.awaitReplies() // a builtin command may change what the replies before it need
-		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
+		p.awaitReplies() // a builtin command may change what the replies before it need
+		p.reply(p.appendAnswers(resp.AppendArray(nil, len(t.parts)), t.client.version, t.parts, nil))
 		return
 	}
-	if err := c.backend.CheckFeature(commands.TxnFeature, "transactions"); err != nil {
-		c.refuse(err.Error())
+	if err := t.backend.CheckFeature(commands.TxnFeature, "transactions"); err != nil {
+		p.refuse(err.Error())
 		return
 	}
-	hidden := c.enclose(&all, t.parts)
-	c.start(c.client.group, all.Append(nil), commands.Write,
-		replyFormat{version: c.client.version, tx: explicitTx, parts: t.parts, hidden: hidden})
+	hidden := t.enclose(&all)
+	p.start(t.client.group, all.Append(nil), commands.Write,
+		replyFormat{version: t.client.version, tx: explicitTx, parts: t.parts, hidden: hidden})
 	if hasOwn {
-		c.awaitReplies()
+		p.awaitReplies()
 	}
 }
 
 // enclose adds the commands of server.AroundTransaction to the block of a transaction, and returns how many precede its parts.
-func (c *connection) enclose(all *txn.Txn, parts []blockPart) (count int) {
-	names := make([]string, 0, len(parts))
-	for _, part := range parts {
+func (t *transaction) enclose(all *txn.Txn) (count int) {
+	names := make([]string, 0, len(t.parts))
+	for _, part := range t.parts {
 		if part.spec != nil {
 			names = append(names, part.spec.Name)
 		}
 	}
-	for _, spec := range c.enclosing {
-		if !(*spec.Encloses)(names) || len(private.Of(c.backend.Node).PeersWithoutCommand(spec.Name)) > 0 {
+	for _, spec := range t.enclosing {
+		if !(*spec.Encloses)(names) || len(private.Of(t.backend.Node).PeersWithoutCommand(spec.Name)) > 0 {
 			continue
 		}
-		limit := fmt.Append(nil, c.backend.Heap.Limit())
+		limit := fmt.Append(nil, t.backend.Heap.Limit())
 		with := func(arg string) []txn.Part {
 			return []txn.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg), limit})}}
 		}
@@ -356,25 +326,24 @@ func (c *connection) enclose(all *txn.Txn, parts []blockPart) (count int) {
 	return count
 }
 
-// appendBlock appends the reply to EXEC, or those to the commands that were held.
-func (c *connection) appendBlock(dst []byte, f *replyFormat, answer []byte) []byte {
+// appendBlock appends the reply to EXEC.
+func (p *pipeline) appendBlock(dst []byte, f *replyFormat, answer []byte) []byte {
 	answers, isApplied, err := txn.ParseResponses(answer)
 	switch {
 	case err != nil:
 		return commands.AppendError(dst, err)
 	case !isApplied:
 		return f.version.AppendNullArray(dst)
-	case f.tx == explicitTx:
-		dst = resp.AppendArray(dst, len(f.parts))
 	}
-	return c.appendAnswers(dst, f.version, f.parts, answers[min(f.hidden, len(answers)):])
+	dst = resp.AppendArray(dst, len(f.parts))
+	return p.appendAnswers(dst, f.version, f.parts, answers[min(f.hidden, len(answers)):])
 }
 
 // appendAnswers appends the answers to the parts of a block, and executes the builtin commands among them.
-func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []txn.Response) []byte {
+func (p *pipeline) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []txn.Response) []byte {
 	for _, part := range parts {
 		if part.builtin != nil {
-			dst = part.builtin.handle(c, dst, part.words)
+			dst = p.runBuiltin(part.builtin, dst, part.words)
 			continue
 		}
 		if len(answers) == 0 {
@@ -382,13 +351,13 @@ func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart
 		}
 		switch a := answers[0]; a.Outcome {
 		case txn.Panicked:
-			c.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
+			p.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
 			dst = resp.AppendError(dst, readPanicked)
 		case txn.TooLarge:
 			dst = resp.AppendError(dst, answersTooLarge)
 		default:
 			form := replyFormat{version: v, spec: part.spec, receivers: part.receivers}
-			dst = form.append(dst, c, a.Bytes)
+			dst = form.append(dst, p, a.Bytes)
 		}
 		answers = answers[1:]
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
 // When a command times out, client libraries close the connection and retry on a new one. To avoid applying the command twice, the
@@ -21,72 +20,65 @@ const clientCheckPeriod = 100 * time.Millisecond
 
 // waitContext returns the context for awaiting the calls in flight. A batch shares one timeout: once it has expired, the remaining
 // commands get only clientCheckPeriod.
-func (c *connection) waitContext() (ctx context.Context, end func()) {
-	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
-	if c.isLate {
+func (p *pipeline) waitContext() (ctx context.Context, end func()) {
+	ctx, cancel := p.timeout.Context(), context.CancelFunc(func() {})
+	if p.isLate {
 		ctx, cancel = context.WithTimeout(context.Background(), clientCheckPeriod)
 	}
-	if c.pipeline.kind == commands.Read {
+	if p.kind == commands.Read {
 		return ctx, cancel // reads continue after a disconnect; see wait
 	}
-	if c.clientCheck == nil {
-		c.clientCheck = time.NewTicker(clientCheckPeriod)
+	if p.clientCheck == nil {
+		p.clientCheck = time.NewTicker(clientCheckPeriod)
 	} else {
-		c.clientCheck.Reset(clientCheckPeriod)
+		p.clientCheck.Reset(clientCheckPeriod)
 	}
 	return ctx, func() {
-		c.clientCheck.Stop()
+		p.clientCheck.Stop()
 		cancel()
 	}
 }
 
 // wait waits for the i-th call in flight.
-func (c *connection) wait(ctx context.Context, i int) outcome {
-	p := &c.pipeline
+func (p *pipeline) wait(ctx context.Context, i int) outcome {
 	if early, ok := p.early[i]; ok {
 		return early
 	}
 	waiting := &p.calls[i]
 	var check <-chan time.Time
 	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the response
-		check = c.clientCheck.C
+		check = p.clientCheck.C
 	}
-	result, err := c.firstAttempt(ctx, waiting, check)
-	if isNotLeader(err) && p.kind == commands.Write && c.retryKeepsOrder(ctx, i) && c.isConnected() {
+	result, err := p.firstAttempt(ctx, waiting, check)
+	if isNotLeader(err) && p.kind == commands.Write && p.retryKeepsOrder(ctx, i) && p.isConnected() {
 		// The leader changed, and the command was certainly not applied.
-		result, err = c.proposeAgain(ctx, waiting.group, waiting.payload)
+		result, err = p.proposeAgain(ctx, waiting.group, waiting.payload)
 	}
 	if p.kind == commands.Read && err == nil {
-		readIndex := c.readIndexOf(waiting.group)
+		readIndex := p.readIndexOf(waiting.group)
 		if result.Index < *readIndex { // an earlier read was retried, and this one must not return an older state
 			result, err = waiting.group.Read(ctx, waiting.payload, node.AtLeast(*readIndex))
 		}
 		*readIndex = max(*readIndex, result.Index)
 	}
-	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also expire while a slow client reads earlier replies
-	c.trackResult(waiting.payload, p.kind, result, err)
-	return outcome{result.Answer, err}
-}
-
-// attempt is the result of node.Call.Wait, which may be called only once.
-type attempt struct {
-	result node.Result
-	err    error
+	p.isLate = p.isLate || err != nil && ctx.Err() != nil // ctx may also expire while a slow client reads earlier replies
+	p.listener.trackResult(waiting.payload, p.kind, result, err)
+	return outcome{result, err}
 }
 
 // firstAttempt waits for a call, unless retryKeepsOrder has already done so.
-func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, check <-chan time.Time) (node.Result, error) {
+func (p *pipeline) firstAttempt(ctx context.Context, r *pendingReply, check <-chan time.Time) (node.Result, error) {
 	if r.awaited != nil {
 		return r.awaited.result, r.awaited.err
 	}
-	return private.Of(r.call).WaitWhile(ctx, check, c.isConnected)
+	return private.Of(r.call).WaitWhile(ctx, check, p.isConnected)
 }
 
 // retryKeepsOrder reports whether the i-th write can be retried without being applied after a later write to the same group. Shards
 // change leaders routinely, so on a sharded cluster it waits to see whether the later writes were rejected too.
-func (c *connection) retryKeepsOrder(ctx context.Context, i int) bool {
-	calls := c.pipeline.calls
-	if !c.isSharded() {
+func (p *pipeline) retryKeepsOrder(ctx context.Context, i int) bool {
+	calls := p.calls
+	if !p.isSharded() {
 		return i == len(calls)-1
 	}
 	for j := i + 1; j < len(calls); j++ {
@@ -95,8 +87,8 @@ func (c *connection) retryKeepsOrder(ctx context.Context, i int) bool {
 			continue
 		}
 		if later.awaited == nil {
-			result, err := c.firstAttempt(ctx, later, c.clientCheck.C)
-			later.awaited = &attempt{result, err}
+			result, err := p.firstAttempt(ctx, later, p.clientCheck.C)
+			later.awaited = &outcome{result, err}
 		}
 		if !isNotLeader(later.awaited.err) {
 			return false
@@ -111,7 +103,7 @@ func isNotLeader(err error) bool {
 }
 
 // proposeAgain retries a proposal, and cancels it if the client disconnects.
-func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
+func (p *pipeline) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -119,8 +111,8 @@ func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []
 			select {
 			case <-ctx.Done():
 				return
-			case <-c.clientCheck.C:
-				if !c.isConnected() {
+			case <-p.clientCheck.C:
+				if !p.isConnected() {
 					cancel()
 				}
 			}
@@ -128,5 +120,3 @@ func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []
 	}()
 	return g.Propose(ctx, command)
 }
-
-func (c *connection) isConnected() bool { return !socket.PeerClosed(c.conn) }

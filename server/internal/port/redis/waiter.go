@@ -27,21 +27,30 @@ var (
 		"not applied")
 )
 
+// blockedCommand is a blocking command from its first attempt until its reply. The pipeline is empty during that time.
+type blockedCommand struct {
+	*link
+	listener      *listener    // continues to deliver messages
+	listing       *clientEntry // receives CLIENT UNBLOCK
+	spec          *commands.Spec
+	memoryTimeout <-chan time.Time // nil unless the input holds shared memory
+}
+
 // handleBlocking runs a blocking command and appends its reply.
 func (c *connection) handleBlocking(spec *commands.Spec, command []byte) {
-	c.awaitReplies()
+	c.pipeline.awaitReplies()
 	c.publishInfo()
 	if c.flush() != nil {
 		c.closing = true
 		return
 	}
-	var memoryTimeout <-chan time.Time
+	b := blockedCommand{link: c.link, listener: &c.listener, listing: &c.listing, spec: spec}
 	if !c.in.Shrink() { // the command or the input after it holds memory that other clients need
-		memoryTimeout = time.After(c.backend.Config.Limits.RequestTimeout)
+		b.memoryTimeout = time.After(c.backend.Config.Limits.RequestTimeout)
 	}
 	connCtx, stop := c.detectDisconnect()
-	reply, err := c.retryWhileBlocked(connCtx, spec, command, memoryTimeout)
-	c.markUnblocked()
+	reply, err := b.retryWhileBlocked(connCtx, command)
+	c.clients.markUnblocked(&c.listing)
 	stop()
 	if err == errDisconnected { // libraries cancel by half-closing, and would report a reply as a failure
 		c.closing = true
@@ -53,17 +62,16 @@ func (c *connection) handleBlocking(spec *commands.Spec, command []byte) {
 		reply = commands.ForClient(reply)
 	}
 	c.closing = c.closing || err == errMissedMessages // later commands may depend on this one
-	c.reply(reply)
+	c.pipeline.reply(reply)
 }
 
 // retryWhileBlocked retries a command until it completes, times out or is interrupted. The error is in RESP form.
-func (c *connection) retryWhileBlocked(connCtx context.Context, spec *commands.Spec, command []byte,
-	memoryTimeout <-chan time.Time) ([]byte, error) {
-	arrived, waiter := time.Now(), c.waiters.NewWaiter(c.client.group, command, spec.Kind)
+func (b *blockedCommand) retryWhileBlocked(connCtx context.Context, command []byte) ([]byte, error) {
+	arrived, waiter := time.Now(), b.waiters.NewWaiter(b.client.group, command, b.spec.Kind)
 	defer waiter.Leave()
 	var deadline time.Time // zero if there is no timeout
 	for isFirst := true; ; isFirst = false {
-		result, err := c.attempt(connCtx, spec, command)
+		result, err := b.attempt(connCtx, command)
 		if err != nil || !commands.IsWait(result.Answer) {
 			return result.Answer, err
 		}
@@ -78,7 +86,7 @@ func (c *connection) retryWhileBlocked(connCtx context.Context, spec *commands.S
 			command = wait.Retry
 			waiter.SetCommand(command)
 		}
-		if retry, err := c.awaitRetry(connCtx, spec, waiter.Wait(result.Index, wait.Keys), deadline, memoryTimeout); !retry {
+		if retry, err := b.awaitRetry(connCtx, waiter.Wait(result.Index, wait.Keys), deadline); !retry {
 			return wait.Final, err
 		}
 	}
@@ -86,85 +94,77 @@ func (c *connection) retryWhileBlocked(connCtx context.Context, spec *commands.S
 
 // attempt runs the command once. The command's own timeout does not cancel an attempt, which may already have popped an element. A
 // disconnect cancels an attempt that has not reached the log.
-func (c *connection) attempt(connCtx context.Context, spec *commands.Spec, command []byte) (node.Result, error) {
-	if err := c.checkWaiter(connCtx, spec); err != nil {
+func (b *blockedCommand) attempt(connCtx context.Context, command []byte) (node.Result, error) {
+	if err := b.checkWaiter(connCtx); err != nil {
 		return node.Result{}, err
 	}
-	timeout := clientport.ShortTimeout(&c.backend.Config.Limits)
-	if c.isLate { // as in waitContext
+	timeout := clientport.ShortTimeout(&b.backend.Config.Limits)
+	if b.isLate { // as in waitContext
 		timeout = clientCheckPeriod
 	}
 	ctx, cancel := context.WithTimeout(connCtx, timeout)
 	defer cancel()
-	c.expect(command, spec.Kind)
-	result, err := c.backend.Execute(ctx, c.client.group, command, spec)
-	c.trackResult(command, spec.Kind, result, err)
-	c.settle(ctx)
-	if c.isLate = err != nil && ctx.Err() != nil; err == nil {
+	b.listener.expect(command, b.spec.Kind)
+	result, err := b.backend.Execute(ctx, b.client.group, command, b.spec)
+	b.listener.trackResult(command, b.spec.Kind, result, err)
+	b.listener.settle(ctx)
+	if b.isLate = err != nil && ctx.Err() != nil; err == nil {
 		return result, nil
 	}
 	if connCtx.Err() != nil {
 		return result, errDisconnected
 	}
-	return result, c.failure(err, spec.Kind)
+	return result, b.failure(err, b.spec.Kind)
 }
 
 // awaitRetry blocks until the next attempt is due. It returns false and no error on timeout.
-func (c *connection) awaitRetry(connCtx context.Context, spec *commands.Spec, ready <-chan error, deadline time.Time,
-	memoryTimeout <-chan time.Time) (bool, error) {
+func (b *blockedCommand) awaitRetry(connCtx context.Context, ready <-chan error, deadline time.Time) (bool, error) {
 	var timeout <-chan time.Time
 	if !deadline.IsZero() {
 		timeout = time.After(time.Until(deadline))
 	}
 	check := time.NewTicker(waiterCheckPeriod)
 	defer check.Stop()
-	unblocked := c.markBlocked()
+	unblocked := b.clients.markBlocked(b.listing)
 	for {
-		probe, messages := c.listener.signals()
 		select {
-		case <-probe:
-		case <-messages:
+		case <-b.listener.ready():
+		case <-b.listener.messages:
 		case err := <-ready:
 			if err != nil {
-				return false, c.failure(err, spec.Kind)
+				return false, b.failure(err, b.spec.Kind)
 			}
 			return true, nil
 		case <-timeout:
 			return false, nil
 		case err := <-unblocked:
 			return false, err
-		case <-memoryTimeout:
+		case <-b.memoryTimeout:
 			return false, errHoldsMemory
-		case <-c.port.Stopping():
-			return false, c.failure(node.ErrClosed, spec.Kind)
+		case <-b.port.Stopping():
+			return false, b.failure(node.ErrClosed, b.spec.Kind)
 		case <-connCtx.Done():
 			return false, errDisconnected
 		case <-check.C:
-			if err := c.checkWaiter(connCtx, spec); err != nil {
+			if err := b.checkWaiter(connCtx); err != nil {
 				return false, err
 			}
 		}
-		if c.listener != nil && !c.pushDuringWait() {
+		if b.listener.isOpen() && (b.listener.push() != nil || b.listener.hasFailed) {
 			return false, errMissedMessages
 		}
 	}
 }
 
 // checkWaiter returns a RESP error if the client has disconnected or lost permission to run the command.
-func (c *connection) checkWaiter(connCtx context.Context, spec *commands.Spec) error {
+func (b *blockedCommand) checkWaiter(connCtx context.Context) error {
 	switch {
-	case connCtx.Err() != nil || !c.isConnected():
+	case connCtx.Err() != nil || !b.isConnected():
 		return errDisconnected
-	case c.isAnonymous():
+	case b.isAnonymous():
 		return auth.ErrNoAuth
 	}
-	return c.permit(spec)
-}
-
-// failure converts a node error to RESP form.
-func (c *connection) failure(err error, kind commands.Kind) error {
-	c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
-	return errors.New(c.backend.Failure(err, kind).Text)
+	return b.permit(b.spec)
 }
 
 // detectDisconnect reads ahead in a goroutine, and cancels the returned context when the input is closed. It stops reading before
