@@ -33,7 +33,7 @@ var _ statemachine.Starter = (*Server)(nil)
 // have been applied, and node.AdviceOf reports whether and where to retry. If ctx has no deadline, the call times out after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return s.call(ctx, backend.FirstGroup, request)
+	return s.call(ctx, backend.FirstGroup, request, nil)
 }
 
 // Group returns a caller that sends commands to the given Raft group.
@@ -45,7 +45,7 @@ type groupCaller struct {
 }
 
 func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return c.server.call(ctx, c.id, request)
+	return c.server.call(ctx, c.id, request, nil)
 }
 
 // route validates a request addressed to the given group, and returns the group that must run it.
@@ -58,7 +58,8 @@ func (s *Server) route(group uint64, r statemachine.Request) (commands.Validated
 	return a, g, asRejection(err)
 }
 
-func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request) ([]byte, error) {
+// call runs a request. If sessions is not nil, a write is proposed in the session of its group.
+func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request, sessions *sessionTable) ([]byte, error) {
 	a, g, err := s.route(group, r)
 	if err != nil {
 		return nil, err
@@ -68,9 +69,22 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request)
 	if err := s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind); err != nil {
 		return nil, err
 	}
-	result, err := s.backend.ExecuteFrom(ctx, g, a.Command, a.Spec, private.Of(r).MinIndex())
+	request := backend.NewRequest(g, a.Command, a.Spec)
+	request.MinIndex = private.Of(r).MinIndex()
+	ctx = s.backend.StartSpan(ctx, &request)
+	var result node.Result
+	inSession := sessions != nil && request.Kind == commands.Write
+	if inSession {
+		result, err = sessions.of(g).propose(ctx, a.Command)
+	} else {
+		result, err = request.Do(ctx)
+	}
+	s.backend.Finish(&request, result.Answer, err)
 	if err != nil {
 		return nil, err
+	}
+	if inSession { // the group keeps the response for retries, so the caller must not share it
+		return a.ConvertResponse(bytes.Clone(result.Answer)), nil
 	}
 	return a.ConvertResponse(s.cloneIfForwarded(g, result.Answer)), nil
 }
@@ -106,21 +120,18 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, group: g, Validated: a, started: time.Now()}
-	_, p.span = s.backend.StartSpan(ctx, g, a.Spec)
-	p.call = backend.Start(p.span, g, a.Command, a.Spec.Kind)
+	p := &pending{server: s, request: backend.Request{Validated: a, Kind: a.Spec.Kind, Group: g, Started: time.Now()}}
+	s.backend.StartSpan(ctx, &p.request)
+	p.call = p.request.Start(node.Linearizable)
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
 
 // pending implements statemachine.Pending.
 type pending struct {
-	commands.Validated
 	server  *Server
-	group   *node.Group
-	started time.Time
+	request backend.Request
 	call    node.Call
-	span    trace.Span      // nil if tracing is off
 	cleanup runtime.Cleanup // discards the response if the caller never waits
 	err     error           // set if the command was rejected before it started
 }
@@ -135,13 +146,13 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, isNotLeader := errors.AsType[*node.NotLeaderError](err); isNotLeader || errors.Is(err, node.ErrOverloaded) {
 		// The command was not applied. Retry it and wait for capacity, as Call does.
-		result, err = backend.Do(trace.ContextWithSpan(ctx, p.span), p.group, p.Command, p.Spec.Kind)
+		result, err = p.request.Do(trace.ContextWithSpan(ctx, p.request.Span))
 	}
-	p.server.backend.Finish(p.span, p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
+	p.server.backend.Finish(&p.request, result.Answer, err)
 	if err != nil {
 		return nil, err
 	}
-	return p.ConvertResponse(p.server.cloneIfForwarded(p.group, result.Answer)), nil
+	return p.request.ConvertResponse(p.server.cloneIfForwarded(p.request.Group, result.Answer)), nil
 }
 
 // Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not

@@ -1,15 +1,12 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -24,28 +21,7 @@ func (s *Server) Session() statemachine.Caller { return sessionCaller{s} }
 type sessionCaller struct{ server *Server }
 
 func (c sessionCaller) Call(ctx context.Context, r statemachine.Request) ([]byte, error) {
-	s := c.server
-	a, g, err := s.route(backend.FirstGroup, r)
-	if err != nil {
-		return nil, err
-	}
-	if a.Spec.Kind == commands.Read {
-		return s.Call(ctx, r)
-	}
-	ctx, cancel := s.withDefaultTimeout(ctx)
-	defer cancel()
-	if err := s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind); err != nil {
-		return nil, err
-	}
-	start := time.Now()
-	ctx, span := s.backend.StartSpan(ctx, g, a.Spec)
-	result, err := s.sessions.of(g).propose(ctx, a.Command)
-	s.backend.Finish(span, g, a.Spec, a.Spec.Kind, result.Answer, err, time.Since(start))
-	if err != nil {
-		return nil, err
-	}
-	// The group keeps the response for retries, so the caller must not share it.
-	return a.ConvertResponse(bytes.Clone(result.Answer)), nil
+	return c.server.call(ctx, backend.FirstGroup, r, &c.server.sessions)
 }
 
 // sessionTable holds the sessions of Server.Session by group ID.

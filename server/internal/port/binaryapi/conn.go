@@ -104,15 +104,11 @@ type outgoing struct {
 
 // pendingCall is a request in flight: either a command, or a request to open or close a session.
 type pendingCall struct {
-	id      uint64
-	group   *node.Group
-	started time.Time
+	id              uint64
+	backend.Request // only Group and Started are set for a session request
 
 	// These fields are set for a command.
-	commands.Validated
-	kind commands.Kind
 	call node.Call
-	span trace.Span // nil if tracing is off
 	// reserved is the number of bytes that a read has reserved in the read budget.
 	reserved int64
 
@@ -304,7 +300,7 @@ func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, s
 
 // startCommand validates a write or a read, submits it to the node, and queues the pending call.
 func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.Validated, kind commands.Kind, queue int) (wire.Status, string) {
-	call := pendingCall{id: f.ID, group: group, Validated: a, kind: kind, started: time.Now()}
+	call := pendingCall{id: f.ID, Request: backend.Request{Validated: a, Kind: kind, Group: group, Started: time.Now()}}
 	err := c.backend.CheckDatabaseLayout(group, kind) // always nil unless the service has numbered Redis databases
 	if err != nil {
 		return c.failure(err, kind)
@@ -312,20 +308,31 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 	if status, text := c.admit(f, &call.Validated); status != wire.OK {
 		return status, text
 	}
-	c.startSpan(&call)
+	c.startSpan(&call.Request)
+	if kind == commands.Read {
+		call.reserved = c.readBudget.reserve()
+	}
 
 	// These calls do not wait for the result. On a follower, the node forwards a write to the leader.
-	switch {
-	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
-		call.call = private.Of(group).GoSessionTraced(call.span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
-	case kind == commands.Write:
-		call.call = private.Of(group).GoTraced(call.span, call.Command)
-	default:
-		call.reserved = c.readBudget.reserve()
-		call.call = group.GoRead(call.Command, readLevel(f.Level, f.Bound))
+	if kind == commands.Write && f.Session != 0 { // the session deduplicates retries
+		call.call = private.Of(group).GoSessionTraced(call.Span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
+	} else {
+		call.call = call.Start(readLevel(f.Level, f.Bound))
 	}
 	c.enqueue(f.Group, queue, call)
 	return wire.OK, ""
+}
+
+// startSpan starts the span of a command, unless tracing is off or the client has decided not to sample it. Even a span that the
+// sampler drops costs several allocations.
+func (c *connection) startSpan(r *backend.Request) {
+	switch {
+	case c.backend.Tracer == nil:
+	case !c.caller.IsValid():
+		c.backend.StartSpan(context.Background(), r)
+	case c.caller.IsSampled():
+		c.backend.StartSpan(trace.ContextWithSpanContext(context.Background(), c.caller), r)
+	}
 }
 
 // startRead selects the queue for a read, and starts the read.
@@ -402,17 +409,17 @@ func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 		call := *pooled
 		*pooled = pendingCall{}
 		callPool.Put(pooled)
-		if call.started.Sub(ctxStarted) > timeout/100 {
+		if call.Started.Sub(ctxStarted) > timeout/100 {
 			cancel()
-			ctxStarted = call.started
+			ctxStarted = call.Started
 			ctx, cancel = context.WithDeadline(context.Background(), ctxStarted.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.backend.Finish(call.span, call.group, call.Spec, call.kind, result.Answer, err, time.Since(call.started))
-		if call.kind == commands.Read {
+		c.backend.Finish(&call.Request, result.Answer, err)
+		if call.Kind == commands.Read {
 			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
 		}
-		c.send(outgoing{Frame: c.reply(call, result, err), reserved: call.reserved}, call.kind)
+		c.send(outgoing{Frame: c.reply(call, result, err), reserved: call.reserved}, call.Kind)
 		c.inFlight.Add(-1)
 	}
 	cancel()
@@ -434,12 +441,12 @@ func (c *connection) send(reply outgoing, kind commands.Kind) {
 // reply builds the reply frame for a call. On a follower, the frame includes the leader's address as a hint for the client.
 func (c *connection) reply(call pendingCall, result node.Result, err error) wire.Frame {
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
-		Leader: c.backend.LeaderHint(call.group)}
+		Leader: c.backend.LeaderHint(call.Group)}
 	if err == nil {
 		f.Payload = call.ConvertResponse(f.Payload)
 		return f
 	}
-	status, text := c.failure(err, call.kind)
+	status, text := c.failure(err, call.Kind)
 	f.Status, f.Payload = status, []byte(text)
 	return f
 }

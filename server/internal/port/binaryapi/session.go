@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 // sessionChange is a request to open or close a session. user is the user who was logged in when the request arrived.
@@ -21,7 +22,8 @@ func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.S
 	if err := c.permit(&commands.Spec{Name: "session", Kind: commands.Write}); err != nil {
 		return wire.Refused, err.Error()
 	}
-	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &sessionChange{f, c.login.grant.User()}})
+	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, Request: backend.Request{Group: group, Started: time.Now()},
+		session: &sessionChange{f, c.login.grant.User()}})
 	return wire.OK, ""
 }
 
@@ -32,7 +34,7 @@ func (c *connection) changeSessions(calls <-chan *pendingCall) {
 		slots <- struct{}{}
 		c.waiters.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithDeadline(context.Background(), call.started.Add(timeout))
+			ctx, cancel := context.WithDeadline(context.Background(), call.Started.Add(timeout))
 			defer cancel()
 			result, err := call.changeSession(ctx)
 			c.replies <- outgoing{Frame: c.reply(*call, result, err)}
@@ -44,9 +46,9 @@ func (c *connection) changeSessions(calls <-chan *pendingCall) {
 func (c *pendingCall) changeSession(ctx context.Context) (node.Result, error) {
 	ctx = idempotency.WithUser(ctx, c.session.user)
 	if c.session.Kind == wire.CloseSession {
-		return node.Result{}, c.group.CloseSession(ctx, c.session.Session)
+		return node.Result{}, c.Group.CloseSession(ctx, c.session.Session)
 	}
-	session, err := c.group.OpenSession(ctx)
+	session, err := c.Group.OpenSession(ctx)
 	if err != nil {
 		return node.Result{}, err
 	}

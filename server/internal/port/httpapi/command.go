@@ -97,7 +97,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spec, g *node.Group, command []byte) {
 	ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	result, err := a.backend.Execute(ctx, g, command, spec)
+	result, err := a.backend.Execute(ctx, backend.NewRequest(g, command, spec))
 	if err != nil {
 		a.writeClusterError(w, err, spec.Kind)
 		return
@@ -126,7 +126,7 @@ func (a *api) executeOnAllShards(w http.ResponseWriter, r *http.Request, spec *c
 			a.reject(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
-		result, err := a.backend.Execute(ctx, g, query, spec)
+		result, err := a.backend.Execute(ctx, backend.NewRequest(g, query, spec))
 		if errors.Is(err, node.ErrOverloaded) && held >= a.backend.Responses.Of(true).Limit() {
 			a.reject(w, http.StatusBadRequest, "TOOLARGE the responses of all shards exceed limits.inflight_bytes; not applied, "+
 				"read each shard separately with the header "+groupHeader)

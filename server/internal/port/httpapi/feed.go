@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/typed/feed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
@@ -145,7 +146,9 @@ func (c *consumer) readPage(after string, minIndex uint64) (page any, _ error) {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	result, err := c.backend.ExecuteFrom(ctx, c.target.Group, c.query(after), c.spec, minIndex)
+	request := backend.NewRequest(c.target.Group, c.query(after), c.spec)
+	request.MinIndex = minIndex
+	result, err := c.backend.Execute(ctx, request)
 	if err != nil {
 		return nil, err
 	}

@@ -117,7 +117,7 @@ func (p *pipeline) appendMixedReplies(ctx context.Context, i int, o outcome) {
 	if o.err == nil {
 		responses, _, _ := txn.ParseResponses(o.result.Answer) // an implicit transaction has no guard, and appendAnswers reports missing responses
 		for j, part := range format.parts[:min(len(format.parts), len(responses))] {
-			p.backend.Observe(p.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil, time.Since(p.started))
+			p.finish(p.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil)
 		}
 		p.out = p.appendAnswers(p.out, format.version, format.parts, responses)
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 // callerState identifies a connection to state machines; see server.Caller and server.OnDisconnect. It survives RESET.
@@ -65,7 +66,7 @@ func (c *connection) notifyDisconnectIn(ctx context.Context, db databaseRef) err
 		return err
 	}
 	for {
-		_, err := c.backend.Execute(ctx, group, command, c.onDisconnect)
+		_, err := c.backend.Execute(ctx, backend.NewRequest(group, command, c.onDisconnect))
 		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
 			return err
 		}

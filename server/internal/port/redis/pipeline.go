@@ -117,7 +117,8 @@ func (p *pipeline) start(g *node.Group, payload []byte, kind commands.Kind, form
 		p.kind, p.outKind, p.started = kind, kind, time.Now()
 	}
 	p.listener.expect(payload, kind)
-	p.calls = append(p.calls, pendingReply{call: backend.Start(nil, g, payload, kind), group: g, payload: payload, format: format})
+	r := backend.Request{Validated: commands.Validated{Command: payload}, Kind: kind, Group: g}
+	p.calls = append(p.calls, pendingReply{call: r.Start(node.Linearizable), group: g, payload: payload, format: format})
 }
 
 func (p *pipeline) window(kind commands.Kind) int {
@@ -186,10 +187,15 @@ func (p *pipeline) awaitReplies() {
 	p.calls = p.calls[:0]
 }
 
+// finish records the metrics of a command, and returns its latency since the first call in flight was started.
+func (p *pipeline) finish(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error) time.Duration {
+	r := backend.Request{Validated: commands.Validated{Spec: spec}, Kind: kind, Group: g, Started: p.started}
+	return p.backend.Finish(&r, response, err)
+}
+
 // appendReply records a command's metrics and appends its reply.
 func (p *pipeline) appendReply(g *node.Group, format *replyFormat, kind commands.Kind, o outcome) {
-	took := time.Since(p.started)
-	p.backend.Observe(g, format.spec, kind, o.result.Answer, o.err, took)
+	took := p.finish(g, format.spec, kind, o.result.Answer, o.err)
 	if kind == commands.Read {
 		format.spec.IsQuick.Store(took <= slowRead)
 	}

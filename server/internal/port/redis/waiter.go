@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 // Blocking commands, declared with Waits, are not pipelined. Each starts after the preceding commands complete, and the connection
@@ -105,7 +106,7 @@ func (b *blockedCommand) attempt(connCtx context.Context, command []byte) (node.
 	ctx, cancel := context.WithTimeout(connCtx, timeout)
 	defer cancel()
 	b.listener.expect(command, b.spec.Kind)
-	result, err := b.backend.Execute(ctx, b.client.group, command, b.spec)
+	result, err := b.backend.Execute(ctx, backend.NewRequest(b.client.group, command, b.spec))
 	b.listener.trackResult(command, b.spec.Kind, result, err)
 	b.listener.settle(ctx)
 	if b.isLate = err != nil && ctx.Err() != nil; err == nil {

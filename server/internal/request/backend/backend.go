@@ -1,5 +1,5 @@
 // Package backend holds the state and the request handling that the client, HTTP and admin ports share, so that all protocols
-// behave consistently. command.go validates, routes and executes a command, and failure.go converts errors for clients.
+// behave consistently. command.go validates and routes a command, request.go runs it, and failure.go converts errors for clients.
 package backend
 
 import (

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
-
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/node"
@@ -216,68 +212,9 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 	return err == nil
 }
 
-// Execute runs a validated command with Do, and records its metrics and its span.
-func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (node.Result, error) {
-	return b.ExecuteFrom(ctx, g, command, spec, 0)
-}
-
-// ExecuteFrom is like Execute if minIndex is 0. Otherwise the command must be a read, which needs no ReadIndex round: it runs as
-// soon as this node has applied minIndex.
-func (b *Backend) ExecuteFrom(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec, minIndex uint64) (r node.Result, err error) {
-	start := time.Now()
-	ctx, span := b.StartSpan(ctx, g, spec)
-	if minIndex == 0 {
-		r, err = Do(ctx, g, command, spec.Kind)
-	} else {
-		r, err = g.Read(ctx, command, node.AtLeast(minIndex))
-	}
-	b.Finish(span, g, spec, spec.Kind, r.Answer, err, time.Since(start))
-	return r, err
-}
-
-// Do proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
-// retries a proposal that a leader change has dropped.
-func Do(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
-	if kind == commands.Read {
-		return g.Read(ctx, command, node.Linearizable)
-	}
-	return g.Propose(ctx, command)
-}
-
-// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload. span may be nil.
-func Start(span trace.Span, g *node.Group, payload []byte, kind commands.Kind) node.Call {
-	if kind == commands.Write {
-		return private.Of(g).GoTraced(span, payload)
-	}
-	return g.GoRead(payload, node.Linearizable)
-}
-
 // HoldResponse charges a response to the node's memory budget. The caller calls release after writing the response.
 func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
 	budget := b.Responses.Of(kind == commands.Read)
 	budget.Add(bytes)
 	return func() { budget.Release(bytes) }
-}
-
-// Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
-// through Observer. spec is nil for a transaction.
-func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, latency time.Duration) {
-	b.Finish(nil, g, spec, kind, response, err, latency)
-}
-
-// Finish is like Observe, and also ends the command's span, which may be nil.
-func (b *Backend) Finish(span trace.Span, g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error,
-	latency time.Duration) {
-	spans.End(span, err, spanErrors...)
-	b.Metrics.Observe(spec, kind, response, err, latency)
-	if kind != commands.Write || !b.slow.IsSlow(latency) {
-		return
-	}
-	if leader := g.Leader(); leader != b.Config.Node.ID {
-		var id trace.TraceID
-		if span != nil && span.SpanContext().IsSampled() {
-			id = span.SpanContext().TraceID()
-		}
-		b.slow.LogForwarded(g.ID(), leader, latency, err, id)
-	}
 }

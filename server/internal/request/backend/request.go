@@ -1,0 +1,97 @@
+package backend
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/spans"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
+)
+
+// serverKind is shared, because building it would allocate for every request.
+var serverKind = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
+
+// spanErrors are the errors that a span's status distinguishes.
+var spanErrors = []error{node.ErrUnknown, node.ErrNoLeader, node.ErrBehind, node.ErrDiskFull, node.ErrMemoryFull, node.ErrOverloaded,
+	node.ErrTooLarge, node.ErrClosed, node.ErrGroupFailed, node.ErrQueryPanic, node.ErrSessionExpired,
+	context.DeadlineExceeded, context.Canceled}
+
+// Request is a command that has been validated and routed; see command.go. Every port and in-process call then takes the same
+// steps: StartSpan, Do or Start, and exactly one Finish. Execute takes all three. One goroutine uses a request at a time.
+type Request struct {
+	commands.Validated // Spec is nil for a Redis transaction
+	Kind               commands.Kind
+	Group              *node.Group
+	Started            time.Time
+	Span               trace.Span // nil if tracing is off, or the port has skipped StartSpan
+	// MinIndex, if not 0, lets Do run a read without a ReadIndex round, as soon as this node has applied that index.
+	MinIndex uint64
+}
+
+// NewRequest returns a request that starts now.
+func NewRequest(g *node.Group, command []byte, spec *commands.Spec) Request {
+	return Request{Validated: commands.Validated{Command: command, Spec: spec}, Kind: spec.Kind, Group: g, Started: time.Now()}
+}
+
+// Execute runs a request with Do, and records its metrics and its span.
+func (b *Backend) Execute(ctx context.Context, r Request) (node.Result, error) {
+	ctx = b.StartSpan(ctx, &r)
+	result, err := r.Do(ctx)
+	b.Finish(&r, result.Answer, err)
+	return result, err
+}
+
+// StartSpan starts the span of a request, which Finish ends, unless tracing is off.
+func (b *Backend) StartSpan(ctx context.Context, r *Request) context.Context {
+	if b.Tracer == nil {
+		return ctx
+	}
+	ctx, r.Span = b.Tracer.Start(ctx, r.Spec.Name, serverKind...)
+	if r.Span.IsRecording() {
+		r.Span.SetAttributes(spans.Location(b.Config.Node.ID, r.Group.ID())...)
+	}
+	return ctx
+}
+
+// Do proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
+// retries a proposal that a leader change has dropped.
+func (r *Request) Do(ctx context.Context) (node.Result, error) {
+	switch {
+	case r.MinIndex != 0:
+		return r.Group.Read(ctx, r.Command, node.AtLeast(r.MinIndex))
+	case r.Kind == commands.Read:
+		return r.Group.Read(ctx, r.Command, node.Linearizable)
+	}
+	return r.Group.Propose(ctx, r.Command)
+}
+
+// Start proposes a write or starts a read at the given level, and does not wait. The node takes ownership of the command.
+func (r *Request) Start(level node.ReadLevel) node.Call {
+	if r.Kind == commands.Write {
+		return private.Of(r.Group).GoTraced(r.Span, r.Command)
+	}
+	return r.Group.GoRead(r.Command, level)
+}
+
+// Finish ends the span of a request, records its metrics and returns its latency. It logs a slow write only on a follower; the
+// leader logs slow writes through Observer.
+func (b *Backend) Finish(r *Request, response []byte, err error) time.Duration {
+	latency := time.Since(r.Started)
+	spans.End(r.Span, err, spanErrors...)
+	b.Metrics.Observe(r.Spec, r.Kind, response, err, latency)
+	if r.Kind != commands.Write || !b.slow.IsSlow(latency) {
+		return latency
+	}
+	if leader := r.Group.Leader(); leader != b.Config.Node.ID {
+		var id trace.TraceID
+		if r.Span != nil && r.Span.SpanContext().IsSampled() {
+			id = r.Span.SpanContext().TraceID()
+		}
+		b.slow.LogForwarded(r.Group.ID(), leader, latency, err, id)
+	}
+	return latency
+}
