@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/logqueue"
@@ -222,7 +223,7 @@ const defaultFile = "cluster.toml"
 // error, because that log may belong to another node.
 func warnOfOtherData(file, data string, logger *slog.Logger) {
 	hasLog := func(dir string) bool {
-		_, err := os.Stat(filepath.Join(dir, "wal"))
+		_, err := os.Stat(datadir.WALPath(dir))
 		return err == nil
 	}
 	if other := filepath.Join(filepath.Dir(file), data); !filepath.IsAbs(data) && !hasLog(data) && hasLog(other) {

@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/typed"
@@ -48,7 +49,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		record, _ := stored.Read(dir) // optional: needed only to skip fields that this binary lacks
 		dropped := record.DroppedBy(types)
 		isUnstarted := record == nil // a node writes the record at its first start
-		if diskstate.Exists(stateDir(dir, group)) || (isUnstarted && service.replaysRestoreOnDisk(dir)) {
+		if diskstate.Exists(datadir.StatePath(dir, group)) || (isUnstarted && service.replaysRestoreOnDisk(dir)) {
 			if machine, err = diskstate.New(machine, diskstate.Options{Dropped: dropped, NoSync: true}); err != nil {
 				return err
 			}

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"weak"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -17,13 +17,6 @@ const (
 	storageMemory = "memory"
 	storageDisk   = "disk"
 )
-
-// statesDir is the subdirectory of the data directory in which package node opens the on-disk states.
-const statesDir = "state"
-
-func stateDir(data string, group uint64) string {
-	return filepath.Join(data, statesDir, strconv.FormatUint(group, 10))
-}
 
 func (s Service) hasMapsOnDisk(storage string) bool { return storage == storageDisk && !s.isDurable }
 
@@ -86,10 +79,10 @@ func (s *Server) readOpenCommit(group uint64, read func(*diskstate.Commit) error
 // rejectMapsOnDisk returns an error if a group has committed its Maps to disk. Its log may have been compacted without a snapshot
 // since, so the state cannot be rebuilt in memory. The incomplete file of an interrupted switch is ignored.
 func rejectMapsOnDisk(data string) error {
-	groups, _ := os.ReadDir(filepath.Join(data, statesDir)) // absent unless a group has had a state on disk
+	groups, _ := os.ReadDir(filepath.Join(data, datadir.State)) // absent unless a group has had a state on disk
 	for _, group := range groups {
 		isCommitted := false
-		err := diskstate.ReadCommit(filepath.Join(data, statesDir, group.Name()), func(*diskstate.Commit) error {
+		err := diskstate.ReadCommit(filepath.Join(data, datadir.State, group.Name()), func(*diskstate.Commit) error {
 			isCommitted = true
 			return nil
 		})

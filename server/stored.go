@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -86,7 +87,7 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 			return err
 		}
 		data.ReadCommit = func(group uint64, read func(*diskstate.Commit) error) error {
-			return diskstate.ReadCommit(stateDir(dir, group), read)
+			return diskstate.ReadCommit(datadir.StatePath(dir, group), read)
 		}
 	} else if err := rejectMapsOnDisk(dir); err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -138,13 +139,13 @@ func (r *recoverRun) findSurvivors(ctx context.Context, dirs []string) error {
 		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // that cluster's members were not queried
 			err = fmt.Errorf("%s belongs to cluster %q, but the cluster file or --admin refers to %q", dir, s.Cluster, r.ID)
 		}
-		switch files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
+		switch files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, datadir.WALPath(dir)); {
 		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsIntact()):
 			return cli.Failf("nothing was changed: the log is corrupted, and %s. If these files are not needed, "+
 				"move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
 			r.Logf("%s is in use by a running node", dir)
-			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal")})
+			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: datadir.WALPath(dir)})
 			if err != nil || !responded[log.Incarnation] {
 				r.unknown = append(r.unknown, fmt.Sprintf("the node using %s did not report its status: stop it and run the command again", dir))
 			}
@@ -187,11 +188,11 @@ func (r *recoverRun) dataDirs() (dirs []string) {
 	if cfg == nil || cfg.Node.Data == "" {
 		return nil
 	}
-	logs, err := filepath.Glob(filepath.Join(cfg.Node.Data, "*", "wal"))
+	logs, err := filepath.Glob(filepath.Join(cfg.Node.Data, "*", datadir.WAL))
 	if err != nil {
 		return nil
 	}
-	for _, log := range append([]string{filepath.Join(cfg.Node.Data, "wal")}, logs...) {
+	for _, log := range append([]string{datadir.WALPath(cfg.Node.Data)}, logs...) {
 		if info, err := os.Stat(log); err == nil && info.IsDir() && !recovery.IsArchived(filepath.Dir(log)) {
 			dirs = append(dirs, filepath.Dir(log))
 		}

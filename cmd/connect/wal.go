@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -63,7 +63,7 @@ Exit codes: 0 the log is intact; 1 it is corrupted; 2 it cannot be read.`,
 
 // logDir finds the log in a directory: itself, or wal in it.
 func logDir(dir string) (string, error) {
-	for _, d := range []string{dir, filepath.Join(dir, "wal")} {
+	for _, d := range []string{dir, datadir.WALPath(dir)} {
 		entries, err := os.ReadDir(d)
 		if d != dir && errors.Is(err, fs.ErrNotExist) {
 			break

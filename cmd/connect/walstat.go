@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/wal"
 )
@@ -72,7 +72,7 @@ func (n *inspection) uuid(r *wal.Report) string {
 	if err != nil || len(r.Groups) == 0 {
 		return ""
 	}
-	uuid, _ := recovery.ReadUUID(n.dir, r.ClusterID, g) // the rest of the report is still useful
+	uuid, _ := offline.ReadUUID(n.dir, r.ClusterID, g) // the rest of the report is still useful
 	return uuid
 }
 

@@ -11,7 +11,7 @@ import (
 // layers lists directories from the bottom layer to the top. A package belongs to the nearest listed directory. Except in its
 // tests, it may import only from its own layer and lower ones.
 var layers = [][]string{
-	{"internal/system"},
+	{"internal/storage/datadir", "internal/system"},
 	{"internal/applyerror", "internal/shard", "internal/typed", "internal/value", "internal/vfs"},
 	{"internal/raft/clusterid", "internal/raft/generation", "internal/raft/replicaid", "internal/security/certs"},
 	{"internal/storage", "snap", "statemachine", "transport", "wal"},

@@ -10,8 +10,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -65,19 +67,19 @@ func (v *Verdict) Apply() (*Result, error) {
 type target struct {
 	*Survivor
 	log   *wal.Log
-	snaps snapshots
+	snaps *snap.Store
 }
 
 // rewrite makes the target the only member of all groups.
 func (v *Verdict) rewrite(g generation.ID) (err error) {
 	t := &target{Survivor: v.Target}
-	if t.snaps, err = openSnapshots(t.Dir); err != nil {
+	if t.snaps, err = snap.Open(filepath.Join(t.Dir, datadir.Snap), snap.Options{}); err != nil { // creates a missing directory, as a node would
 		return err
 	}
-	defer func() { err = errors.Join(err, t.snaps.close()) }()
-	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(t.Dir, logDir), Existing: true, Repair: true,
+	defer func() { err = errors.Join(err, t.snaps.Close()) }()
+	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.WALPath(t.Dir), Existing: true, Repair: true,
 		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.ReplicaID}, SegmentBytes: segmentBytes(t.Dir),
-		Snapshots: t.snaps.ends})
+		Snapshots: offline.Snapshots{Store: t.snaps}.Ends})
 	if err != nil {
 		return err
 	}
@@ -133,7 +135,7 @@ func (t *target) rewriteGroups(v *Verdict) error {
 
 // segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.
 func segmentBytes(dir string) (size int64) {
-	files, err := filepath.Glob(filepath.Join(dir, logDir, "*.wal"))
+	files, err := filepath.Glob(filepath.Join(dir, datadir.WAL, "*.wal"))
 	if err != nil {
 		return 0
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -23,7 +24,7 @@ func IsArchived(dir string) bool { return strings.Contains(filepath.Base(dir), a
 func ArchivePath(dir string) (to string) {
 	dir = filepath.Clean(dir)
 	absolute, err := filepath.Abs(dir)
-	if err != nil || !isMissing(filepath.Join(dir, logDir)) {
+	if err != nil || !isMissing(datadir.WALPath(dir)) {
 		return ""
 	}
 	parent := dir
@@ -54,7 +55,7 @@ func archive(dir string, g generation.ID) (to string, err error) {
 		return "", err
 	}
 	files := vfs.OS{}
-	lock, err := wal.Lock(files, filepath.Join(dir, logDir))
+	lock, err := wal.Lock(files, datadir.WALPath(dir))
 	if err != nil {
 		return "", err
 	}
@@ -76,12 +77,12 @@ func moveInto(dir, inside string) error {
 		return err
 	}
 	var parts []string
-	last := []string{logDir}
+	last := []string{datadir.WAL}
 	for _, entry := range entries {
 		switch name := entry.Name(); {
 		case name == generation.FileName:
 			last = append(last, name)
-		case name != logDir && name != "lost+found" && !IsArchived(name):
+		case name != datadir.WAL && name != "lost+found" && !IsArchived(name):
 			parts = append(parts, name)
 		}
 	}
@@ -93,7 +94,7 @@ func moveInto(dir, inside string) error {
 	moved := map[string]string{}
 	for i, name := range parts {
 		to := filepath.Join(inside, name)
-		for name != logDir && !isMissing(to) { // recreated by a node that was started after a crash
+		for name != datadir.WAL && !isMissing(to) { // recreated by a node that was started after a crash
 			to += ".again"
 		}
 		moved[name] = to

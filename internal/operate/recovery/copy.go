@@ -5,8 +5,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 
+	"github.com/connectraft/connect/internal/operate/offline"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -26,7 +27,7 @@ func (t *target) copyGroup(c *Choice) error {
 	if from.ahead != nil {
 		return t.resetLog(c.Group, from.ahead)
 	}
-	return viewStopped(c.Best.Dir, func(_ wal.Identity, groups map[uint64]*wal.Group, _ snapshots) error {
+	return offline.ViewStopped(c.Best.Dir, func(_ wal.Identity, groups map[uint64]*wal.Group, _ offline.Snapshots) error {
 		return t.copyLog(c.Group, groups[c.Group])
 	})
 }
@@ -47,7 +48,7 @@ func (t *target) copyLog(group uint64, log *wal.Group) error {
 		return err
 	}
 	for next := mark.Index + 1; next <= last; {
-		entries, err := log.Entries(next, last+1, entryBytes)
+		entries, err := log.Entries(next, last+1, offline.BatchBytes)
 		if err == nil {
 			err = t.log.Append([]wal.Update{{Group: group, Entries: entries}}, false)
 		}
@@ -60,27 +61,26 @@ func (t *target) copyLog(group uint64, log *wal.Group) error {
 }
 
 func (t *target) copySnapshot(dir string, from *Group) error {
-	store, err := readSnapshots(dir)
+	store, err := offline.ReadSnapshots(dir)
 	if err != nil {
 		return err
 	}
-	file, err := store.store.OpenFile(from.base.Group, from.base.Index)
+	file, err := store.Store.OpenFile(from.base.Group, from.base.Index)
 	if err == nil {
-		err = errors.Join(t.snaps.store.Receive(*from.base, file), file.Close())
+		err = errors.Join(t.snaps.Receive(*from.base, file), file.Close())
 	}
-	return errors.Join(err, store.close())
+	return errors.Join(err, store.Close())
 }
 
 // copyState copies the on-disk state, if any, and renames the complete copy into place. The target's old state is kept with the
 // suffix that a node uses for an unusable state, replacing any earlier one.
 func (t *target) copyState(dir string, group uint64) error {
-	name := strconv.FormatUint(group, 10)
-	from, to := filepath.Join(dir, stateDir, name), filepath.Join(t.Dir, stateDir, name)
+	from, to := datadir.StatePath(dir, group), datadir.StatePath(t.Dir, group)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	files, copied := vfs.OS{}, to+".copied"
-	if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(to+".damaged")); err != nil {
+	if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(to+datadir.SetAside)); err != nil {
 		return err
 	}
 	if err := files.MkdirAll(copied); err != nil {
@@ -92,7 +92,7 @@ func (t *target) copyState(dir string, group uint64) error {
 	if err := syncTree(copied); err != nil {
 		return err
 	}
-	if err := os.Rename(to, to+".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(to, to+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := files.Rename(copied, to); err != nil {

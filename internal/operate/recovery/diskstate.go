@@ -3,12 +3,11 @@ package recovery
 import (
 	"io"
 	"os"
-	"path/filepath"
-	"strconv"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -29,7 +28,7 @@ func readRecords(dir string) (records []statemachine.Record, err error) {
 // exportDiskState writes an on-disk state as a snapshot. Package bolt modifies a state when it opens it, so such a state is first
 // copied to the directory temp.
 func (r *reader) exportDiskState(w io.Writer, temp string) error {
-	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
+	dir := datadir.StatePath(r.dir, r.group)
 	if diskstate.Exists(dir) {
 		return diskstate.ReadCommit(dir, func(c *diskstate.Commit) error { return apply.SnapshotDiskState(w, commitMachine{commit: c}, dir) })
 	}

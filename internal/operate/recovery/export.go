@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -17,7 +18,7 @@ import (
 //
 // A sharded cluster is recovered in this way, because no single survivor could store all shards.
 func (s *Survivor) Export(w *backup.Writer, groups []uint64, scratch string, done func(group uint64)) error {
-	return viewStopped(s.Dir, func(_ wal.Identity, logs map[uint64]*wal.Group, store snapshots) error {
+	return offline.ViewStopped(s.Dir, func(_ wal.Identity, logs map[uint64]*wal.Group, store offline.Snapshots) error {
 		for _, id := range groups {
 			// Read the group again, because a node may have run since Read released the lock.
 			r := &reader{dir: s.Dir, group: id, log: logs[id], store: store}
@@ -48,9 +49,9 @@ func (r *reader) exportState(w *backup.Writer, scratch string) (backup.Position,
 		return g.Position, errors.New("cannot read an on-disk state that package bolt did not write: restore a backup instead")
 	}
 	if r.base == nil || r.base.Index != r.at {
-		return g.Position, r.exportDiskState(w, filepath.Join(scratch, stateDir))
+		return g.Position, r.exportDiskState(w, filepath.Join(scratch, "state"))
 	}
-	snapshot, err := r.store.store.Load(r.group, r.at)
+	snapshot, err := r.store.Store.Load(r.group, r.at)
 	if err != nil {
 		return g.Position, err
 	}
@@ -64,7 +65,7 @@ func (r *reader) exportLog(w *backup.Writer, after backup.Position) error {
 	if err != nil {
 		return err
 	}
-	return r.eachEntry(after.Index+1, func(e *pb.Entry) error {
+	return offline.EachEntry(r.log, after.Index+1, r.Last.Index, func(e *pb.Entry) error {
 		if e.GetType() != pb.EntryNormal {
 			return w.Entry(e.GetTerm(), nil)
 		}

@@ -4,30 +4,21 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
-)
-
-const (
-	logDir   = "wal"
-	snapDir  = "snap"
-	stateDir = "state"
-
-	entryBytes = 4 << 20 // read batch size
 )
 
 // ErrNoLog is returned for a node's data directory whose log was never initialized or is completely lost. There is nothing to
@@ -38,14 +29,15 @@ var ErrNoLog = errors.New("the log was never initialized or is completely lost")
 // [ErrNoLog] if there is no log.
 func Read(dir string) (*Survivor, error) {
 	s, err := read(dir)
-	for _, archived := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
+	sibling, nested := datadir.RetiredPaths(dir, datadir.WAL)
+	for _, archived := range []string{sibling, nested} {
 		switch {
 		case isMissing(archived):
 		case err == nil:
 			s.Ended = archived
 		case !errors.Is(err, wal.ErrLocked):
 			err = fmt.Errorf("%w; the node archived its previous log in %s: to use that log, move it back to %s", err, archived,
-				filepath.Join(dir, logDir))
+				datadir.WALPath(dir))
 		}
 	}
 	return s, err
@@ -53,11 +45,11 @@ func Read(dir string) (*Survivor, error) {
 
 func read(dir string) (*Survivor, error) {
 	s := &Survivor{Dir: dir, Groups: map[uint64]*Group{}}
-	if isMissing(filepath.Join(dir, logDir)) && !isMissing(filepath.Join(dir, snapDir)) {
+	if isMissing(datadir.WALPath(dir)) && !isMissing(filepath.Join(dir, datadir.Snap)) {
 		return nil, fmt.Errorf("%s: %w", dir, ErrNoLog)
 	}
-	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
-		return nil, fmt.Errorf("%s is not a data directory: no write-ahead log found: %w", dir, err)
+	if err := offline.RequireLog(dir); err != nil {
+		return nil, err
 	}
 	var err error
 	if s.Generation, err = generation.Before(dir); err != nil {
@@ -66,13 +58,13 @@ func read(dir string) (*Survivor, error) {
 	if _, err := generation.Read(dir); errors.Is(err, generation.ErrUnfinished) {
 		s.Interrupted = true
 	}
-	err = viewStopped(dir, func(id wal.Identity, groups map[uint64]*wal.Group, store snapshots) error {
+	err = offline.ViewStopped(dir, func(id wal.Identity, groups map[uint64]*wal.Group, store offline.Snapshots) error {
 		if id == (wal.Identity{}) {
 			return fmt.Errorf("%s: %w", dir, ErrNoLog)
 		}
 		s.ID, s.ReplicaID, s.Incarnation, s.Cluster = replicaid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
-		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
-		record, _, err := readRecord(filepath.Join(dir, logDir), s.Generation)
+		s.Origin = generation.ReadOrigin(vfs.OS{}, datadir.WALPath(dir), id.Incarnation)
+		record, _, err := offline.ReadRecord(datadir.WALPath(dir), s.Generation)
 		if err != nil {
 			return err
 		}
@@ -89,93 +81,9 @@ func read(dir string) (*Survivor, error) {
 		return nil
 	})
 	if err == nil && len(s.Groups) > 0 {
-		s.UUID, err = ReadUUID(filepath.Join(dir, logDir), s.Cluster, s.Generation)
+		s.UUID, err = offline.ReadUUID(datadir.WALPath(dir), s.Cluster, s.Generation)
 	}
 	return s, err
-}
-
-// viewStopped calls view with read-only access to the logs and snapshots of a stopped node.
-func viewStopped(dir string, view func(wal.Identity, map[uint64]*wal.Group, snapshots) error) error {
-	store, err := readSnapshots(dir)
-	if err != nil {
-		return err
-	}
-	o := wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, logDir)}
-	err = wal.ViewStopped(o, store.ends, func(id wal.Identity, logs map[uint64]*wal.Group) error { return view(id, logs, store) })
-	return errors.Join(err, store.close())
-}
-
-// ReadUUID returns the cluster UUID of a non-empty log in a data directory of generation g. It returns "" if both superblocks
-// are lost.
-func ReadUUID(walDir, cluster string, g generation.ID) (string, error) {
-	record, ok, err := readRecord(walDir, g)
-	if !ok || err != nil || record.UUID != "" {
-		return record.UUID, err
-	}
-	return clusterid.Derive(cluster, g).UUID, nil
-}
-
-// readRecord returns the record in the superblocks of a log. ok is false if both are lost.
-func readRecord(walDir string, g generation.ID) (record clusterid.Record, ok bool, err error) {
-	metadata, ok, err := wal.ReadMetadata(wal.InspectOptions{Dir: walDir})
-	if ok {
-		record, err = clusterid.Decode(metadata, g)
-	}
-	return record, ok, err
-}
-
-// snapshots wraps a data directory's snapshot store, which is nil if the snapshot directory does not exist.
-type snapshots struct{ store *snap.Store }
-
-// openSnapshots opens the snapshots, and creates their directory if it is missing, as a node would.
-func openSnapshots(dir string) (snapshots, error) {
-	store, err := snap.Open(filepath.Join(dir, snapDir), snap.Options{})
-	return snapshots{store}, err
-}
-
-// readSnapshots opens the snapshots without creating anything.
-func readSnapshots(dir string) (snapshots, error) {
-	if _, err := os.Stat(filepath.Join(dir, snapDir)); errors.Is(err, fs.ErrNotExist) {
-		return snapshots{}, nil
-	}
-	return openSnapshots(dir)
-}
-
-func (s snapshots) close() error {
-	if s.store == nil {
-		return nil
-	}
-	return s.store.Close()
-}
-
-// list returns a group's snapshots, newest first.
-func (s snapshots) list(group uint64) []snap.Manifest {
-	if s.store == nil {
-		return nil
-	}
-	return s.store.List(group)
-}
-
-// ends returns the positions of a group's intact snapshots. Entries that a snapshot covers do not count as lost.
-func (s snapshots) ends(group uint64) (ends []wal.Mark) {
-	for _, m := range s.list(group) {
-		if _, err := s.check(group, m.Index); err == nil {
-			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
-		}
-	}
-	return ends
-}
-
-// check verifies a snapshot, and returns the number of shards in its catalog.
-func (s snapshots) check(group, index uint64) (shards int, err error) {
-	opened, err := s.store.Load(group, index)
-	if err != nil {
-		return 0, err
-	}
-	if catalog, err := apply.ReadCatalog(opened); err == nil { // an unknown format is not corruption
-		shards, _ = catalog.Sharding()
-	}
-	return shards, opened.Close()
 }
 
 // reader reads one group.
@@ -184,7 +92,7 @@ type reader struct {
 	dir     string
 	group   uint64
 	log     *wal.Group
-	store   snapshots
+	store   offline.Snapshots
 	at      uint64 // index of the base
 	hasBase bool   // whether State comes from a snapshot or an on-disk state
 	clock   int64  // replicated time of the base
@@ -217,23 +125,23 @@ func (r *reader) read() error {
 		r.terms = []Position{r.Last}
 		return nil
 	}
-	return r.eachEntry(r.log.FirstIndex(), r.scanEntry)
+	return offline.EachEntry(r.log, r.log.FirstIndex(), r.Last.Index, r.scanEntry)
 }
 
 // findBase finds the base to which the log applies: the newest intact snapshot that leaves no gap, or an on-disk state.
 func (r *reader) findBase(mark wal.Mark) error {
 	covered := mark.Index <= 1
-	for _, m := range r.store.list(r.group) {
-		if m.Index < mark.Index || r.base != nil {
+	for _, m := range r.store.Since(r.group, mark.Index) {
+		if r.base != nil {
 			break
 		}
-		if shards, corruption := r.store.check(r.group, m.Index); corruption != nil {
+		if shards, corruption := r.store.Check(r.group, m.Index); corruption != nil {
 			r.Corruption = corruption.Error()
 		} else if r.tryBase(&m.Meta) {
 			r.base, r.Shards, covered = &m, shards, true
 		}
 	}
-	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
+	dir := datadir.StatePath(r.dir, r.group)
 	records, err := readRecords(dir)
 	switch {
 	case err != nil:
@@ -284,23 +192,6 @@ func (r *reader) tryBase(m *snap.Meta) bool {
 		r.Until = time.Unix(0, m.Time).UTC()
 	}
 	return true
-}
-
-// eachEntry calls visit for the entries from the index first to the end of the log.
-func (r *reader) eachEntry(first uint64, visit func(*pb.Entry) error) error {
-	for next := first; next <= r.Last.Index; {
-		entries, err := r.log.Entries(next, r.Last.Index+1, entryBytes)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := visit(e); err != nil {
-				return err
-			}
-		}
-		next += uint64(len(entries))
-	}
-	return nil
 }
 
 // scanEntry tracks the final membership, and the replicated time of the last entry known to be committed.

@@ -6,7 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
+
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 // loadStateOnDisk opens a copy of the state that the machine keeps on disk. It reports false if the machine keeps none,
@@ -19,7 +20,7 @@ func (r *replay) loadStateOnDisk() (loaded bool, err error) {
 		return false, errors.New("replaying an on-disk state requires a scratch directory")
 	}
 	dir := filepath.Join(r.Scratch, "state")
-	err = os.CopyFS(dir, os.DirFS(filepath.Join(r.Dir, "state", strconv.FormatUint(r.Group, 10))))
+	err = os.CopyFS(dir, os.DirFS(datadir.StatePath(r.Dir, r.Group)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("copy the state: %w", err)
 	}

@@ -7,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
@@ -48,10 +48,10 @@ type State struct {
 
 // Run replays a log. It does not modify the directory.
 func Run(o Options) (*State, error) {
-	logDir := filepath.Join(o.Dir, "wal")
-	if _, err := os.Stat(logDir); err != nil {
-		return nil, fmt.Errorf("%s is not a data directory: no write-ahead log found: %w", o.Dir, err)
+	if err := offline.RequireLog(o.Dir); err != nil {
+		return nil, err
 	}
+	logDir := datadir.WALPath(o.Dir)
 	metadata, _, _ := wal.ReadMetadata(wal.InspectOptions{Dir: logDir}) // View reports an unreadable log
 	if clusterid.HasTombstone(metadata, o.Group) {
 		return nil, fmt.Errorf("group %d was evicted from %s; replay it on a node that stores this shard", o.Group, o.Dir)
@@ -96,16 +96,8 @@ func (r *replay) run() error {
 	if r.To > max(last, r.state.Snapshot) {
 		return r.pastEndError(last)
 	}
-	for next := r.stage.Index() + 1; next <= r.To; next = r.stage.Index() + 1 {
-		entries, err := r.log.Entries(next, r.To+1, entryBytes)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := r.apply(e); err != nil {
-				return err
-			}
-		}
+	if err := offline.EachEntry(r.log, r.stage.Index()+1, r.To, r.apply); err != nil {
+		return err
 	}
 	at := r.stage.Position()
 	r.state.Index, r.state.Term, r.state.Time = at.Index, at.Term, time.Unix(0, at.Clock).UTC()
@@ -117,10 +109,7 @@ func (r *replay) run() error {
 	return err
 }
 
-const (
-	entryBytes     = 4 << 20 // read batch size
-	uncommittedMax = 2048    // in the unit of apply.State.Uncommitted
-)
+const uncommittedMax = 2048 // in the unit of apply.State.Uncommitted
 
 // apply applies an entry. It commits the copy of an on-disk state often enough to bound its memory.
 func (r *replay) apply(e *pb.Entry) error {
@@ -146,16 +135,16 @@ func (r *replay) loadBase() error {
 		return err
 	}
 	mark := r.log.Mark()
-	manifests, store, err := r.snapshots()
+	snapshots, err := offline.ReadSnapshots(r.Dir)
 	if err != nil {
 		return err
 	}
 	errs := []error{r.diskStateErr}
-	for _, m := range manifests {
-		if m.Index < mark.Index || r.To != 0 && m.Index > r.To {
+	for _, m := range snapshots.Since(r.Group, mark.Index) {
+		if r.To != 0 && m.Index > r.To {
 			continue
 		}
-		opened, err := store.Load(r.Group, m.Index)
+		opened, err := snapshots.Store.Load(r.Group, m.Index)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -169,19 +158,6 @@ func (r *replay) loadBase() error {
 	}
 	r.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
 	return nil
-}
-
-// snapshots lists the group's snapshots, newest first.
-func (r *replay) snapshots() ([]snap.Manifest, *snap.Store, error) {
-	dir := filepath.Join(r.Dir, "snap")
-	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		return nil, nil, nil // Open would create the directory
-	}
-	store, err := snap.Open(dir, snap.Options{})
-	if err != nil {
-		return nil, nil, err
-	}
-	return store.List(r.Group), store, nil
 }
 
 func (r *replay) restore(s *snap.Reader) error {

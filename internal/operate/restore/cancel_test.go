@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 func TestCanceledWriteLeavesOnlyTheReservation(t *testing.T) {
@@ -18,7 +19,7 @@ func TestCanceledWriteLeavesOnlyTheReservation(t *testing.T) {
 	if err := restore.Write(ctx, member(dir), files); !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v, want a cancellation", err)
 	}
-	if left, err := os.ReadDir(filepath.Join(dir, generation.Restoring)); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(filepath.Join(dir, datadir.Restoring)); err != nil || len(left) > 0 {
 		t.Errorf("left %v, %v", left, err)
 	}
 	if _, err := generation.Read(dir); !errors.Is(err, generation.ErrRestoring) {

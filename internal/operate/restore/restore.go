@@ -34,6 +34,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -67,7 +68,7 @@ func Write(ctx context.Context, m Target, backups []string) error {
 	if err := CheckEmpty(m.Dir); err != nil {
 		return err
 	}
-	temp := filepath.Join(m.Dir, generation.Restoring)
+	temp := filepath.Join(m.Dir, datadir.Restoring)
 	err := discard(m.Dir, temp) // left by an interrupted attempt
 	if err == nil {
 		err = vfs.OS{}.MkdirAll(temp)
@@ -97,7 +98,7 @@ func Write(ctx context.Context, m Target, backups []string) error {
 func Reserve(dir string) (release func()) {
 	var created []string // deepest first
 	if CheckEmpty(dir) == nil {
-		for path := filepath.Join(dir, generation.Restoring); ; path = filepath.Dir(path) {
+		for path := filepath.Join(dir, datadir.Restoring); ; path = filepath.Dir(path) {
 			if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
 				break
 			}
@@ -115,11 +116,11 @@ func Reserve(dir string) (release func()) {
 }
 
 // movedBeforeLog lists the directory entries that are moved into place before the WAL. Moving the WAL commits the restore.
-var movedBeforeLog = []string{"generation", "snap"}
+var movedBeforeLog = []string{generation.FileName, datadir.Snap}
 
 // isPublishing reports whether temp still contains a WAL, in which case movedBeforeLog may already be in place.
 func isPublishing(temp string) bool {
-	_, err := os.Stat(filepath.Join(temp, "wal"))
+	_, err := os.Stat(datadir.WALPath(temp))
 	return err == nil
 }
 
@@ -150,8 +151,8 @@ func discard(dir, temp string) error {
 
 // CheckEmpty returns [ErrNotEmpty] if dir contains anything other than an unfinished restore.
 func CheckEmpty(dir string) error {
-	unpublished := isPublishing(filepath.Join(dir, generation.Restoring))
-	for _, level := range []struct{ dir, except string }{{dir, "state"}, {filepath.Join(dir, "state"), "restoring"}} {
+	unpublished := isPublishing(filepath.Join(dir, datadir.Restoring))
+	for _, level := range []struct{ dir, except string }{{dir, datadir.State}, {filepath.Join(dir, datadir.State), filepath.Base(datadir.Restoring)}} {
 		entries, err := os.ReadDir(level.dir)
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
@@ -160,7 +161,7 @@ func CheckEmpty(dir string) error {
 			return err
 		}
 		for _, e := range entries {
-			if level.dir == dir && (unpublished && slices.Contains(movedBeforeLog, e.Name()) || e.Name() == "wal" && isLogFree(dir, unpublished)) {
+			if level.dir == dir && (unpublished && slices.Contains(movedBeforeLog, e.Name()) || e.Name() == datadir.WAL && isLogFree(dir, unpublished)) {
 				continue
 			}
 			if e.Name() != level.except && e.Name() != "lost+found" {
@@ -199,7 +200,7 @@ func publish(dir, temp string) error {
 // IsWritten reports whether Write has written this member for a caller that was interrupted before Finish. Its node may have
 // run since.
 func IsWritten(m Target) bool {
-	if _, err := os.Stat(filepath.Join(m.Dir, generation.Restoring)); err != nil {
+	if _, err := os.Stat(filepath.Join(m.Dir, datadir.Restoring)); err != nil {
 		return false
 	}
 	g, err := generation.Read(m.Dir) // fails if the restore has not committed
@@ -208,7 +209,7 @@ func IsWritten(m Target) bool {
 
 // Finish removes Write's temporary directory. The node may already be running.
 func Finish(dir string) error {
-	temp := filepath.Join(dir, generation.Restoring)
+	temp := filepath.Join(dir, datadir.Restoring)
 	err := os.RemoveAll(temp)
 	_ = os.Remove(filepath.Dir(temp)) // fails if the node has stored a state there
 	return err
@@ -230,11 +231,11 @@ type writer struct {
 func write(ctx context.Context, m Target, dir string, backups []string) (err error) {
 	w := &writer{Target: m, shardVoters: placement.Initial(m.Shards, m.Voters), bootstrap: m.Placement(),
 		ends: make(backup.Ends), terms: termsSince(m.Generation.Time())}
-	if w.snaps, err = snap.Open(filepath.Join(dir, "snap"), snap.Options{}); err != nil {
+	if w.snaps, err = snap.Open(filepath.Join(dir, datadir.Snap), snap.Options{}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.snaps.Close()) }()
-	w.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: m.SegmentBytes,
+	w.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.WALPath(dir), SegmentBytes: m.SegmentBytes,
 		CacheBytes: updateBytes, Identity: wal.Identity{ClusterID: m.Cluster, NodeID: m.ID}})
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/vfs"
@@ -293,7 +294,7 @@ func TestReservedDirectoryStaysReserved(t *testing.T) {
 		t.Errorf("something is left: %v", err)
 	}
 	restore.Reserve(dir)
-	reserved, err := os.Open(filepath.Join(dir, generation.Restoring)) // while it is open, no other directory is the same file
+	reserved, err := os.Open(filepath.Join(dir, datadir.Restoring)) // while it is open, no other directory is the same file
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -17,7 +18,7 @@ const copyMarker = "restoring"
 
 // logFiles lists the WAL directory, excluding lost+found and the marker.
 func logFiles(dir string) (names []string, isMarked bool, err error) {
-	entries, err := os.ReadDir(filepath.Join(dir, "wal"))
+	entries, err := os.ReadDir(datadir.WALPath(dir))
 	for _, e := range entries {
 		if e.Name() == copyMarker {
 			isMarked = true
@@ -41,10 +42,10 @@ func discardCopy(dir string) error {
 		return nil
 	}
 	for _, name := range append(names, copyMarker) {
-		if err := os.Remove(filepath.Join(dir, "wal", name)); err != nil {
+		if err := os.Remove(filepath.Join(dir, datadir.WAL, name)); err != nil {
 			return err
 		}
-		if err := (vfs.OS{}).SyncDir(filepath.Join(dir, "wal")); err != nil {
+		if err := (vfs.OS{}).SyncDir(datadir.WALPath(dir)); err != nil {
 			return err
 		}
 	}
@@ -53,7 +54,7 @@ func discardCopy(dir string) error {
 
 // publishLog moves the WAL into place, or copies it if the target directory exists.
 func publishLog(dir, temp string) error {
-	disk, from, to := vfs.OS{}, filepath.Join(temp, "wal"), filepath.Join(dir, "wal")
+	disk, from, to := vfs.OS{}, datadir.WALPath(temp), datadir.WALPath(dir)
 	if _, err := os.Lstat(to); err != nil {
 		if err := disk.Rename(from, to); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 // The log has a volume of its own. A link stands in for the mount point, which needs root.
@@ -42,7 +43,7 @@ func TestLogOnAnotherVolume(t *testing.T) {
 	restores()
 
 	// An attempt was interrupted, but the log on the volume is not its copy.
-	must(os.Mkdir(filepath.Join(dir, generation.Restoring, "wal"), 0o700))
+	must(os.Mkdir(filepath.Join(dir, datadir.Restoring, "wal"), 0o700))
 	if err := restore.Write(t.Context(), member(dir), []string{file}); !errors.Is(err, restore.ErrNotEmpty) {
 		t.Errorf("a restore over another log ends with %v", err)
 	}

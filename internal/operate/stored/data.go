@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -48,10 +49,9 @@ func (d Data) lastIndexes() map[uint64]uint64 {
 
 // snapshots returns the indexes of the two newest snapshots that are contiguous with the log, newest first.
 func (d Data) snapshots(group uint64) (indexes []uint64) {
-	for _, m := range d.Snapshots.List(group) {
-		if len(indexes) < 2 && m.Index >= d.Log.Group(group).Mark().Index {
-			indexes = append(indexes, m.Index)
-		}
+	usable := offline.Snapshots{Store: d.Snapshots}.Since(group, d.Log.Group(group).Mark().Index)
+	for _, m := range usable[:min(2, len(usable))] {
+		indexes = append(indexes, m.Index)
 	}
 	return indexes
 }
@@ -93,8 +93,6 @@ func (s stateReader) Restore(r io.Reader) error {
 	return nil
 }
 
-const entryBytes = 4 << 20 // read batch size
-
 // readCommands calls read for each typed write in the log after an index.
 func (d Data) readCommands(ctx context.Context, group, after uint64, read func(index uint64, name, args []byte)) error {
 	return d.readLog(ctx, group, after, func(index uint64, c replica.Command) {
@@ -110,19 +108,17 @@ func (d Data) readCommands(ctx context.Context, group, after uint64, read func(i
 func (d Data) readLog(ctx context.Context, group, after uint64, read func(index uint64, c replica.Command)) error {
 	log := d.Log.Group(group)
 	for next, last := max(after+1, log.FirstIndex()), log.LastIndex(); next <= last && ctx.Err() == nil; {
-		entries, err := log.Entries(next, last+1, entryBytes)
-		if err != nil {
-			if log.FirstIndex() <= next {
-				return fmt.Errorf("read the log of group %d from index %d: %w", group, next, err)
-			}
-			next = log.FirstIndex() // a running node has truncated its log meanwhile
-		}
-		for _, e := range entries {
+		err := offline.EachEntry(log, next, last, func(e *pb.Entry) error {
 			for _, command := range commandsOf(e) {
 				read(e.GetIndex(), command)
 			}
 			next++
+			return ctx.Err()
+		})
+		if err != nil && ctx.Err() == nil && log.FirstIndex() <= next {
+			return fmt.Errorf("read the log of group %d from index %d: %w", group, next, err)
 		}
+		next = max(next, log.FirstIndex()) // a running node may have truncated its log meanwhile
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -121,20 +122,17 @@ var ErrUnfinished = errors.New("generation: the recovery of this data directory 
 var ErrRestoring = errors.New("generation: the restore of this data directory is incomplete: if it was interrupted, " +
 	"rerun the same connect restore command")
 
-// Restoring is where package restore prepares a data directory, under that directory. It moves the log out of there last.
-const Restoring = "state/restoring"
-
 func isRestoring(dir string) bool {
 	exists := func(path ...string) bool {
 		_, err := os.Stat(filepath.Join(append([]string{dir}, path...)...))
 		return err == nil
 	}
-	return exists(Restoring) && (exists(Restoring, "wal") || lacksLog(dir))
+	return exists(datadir.Restoring) && (exists(datadir.Restoring, datadir.WAL) || lacksLog(dir))
 }
 
 // lacksLog reports whether the directory of the log is missing, or is an empty volume.
 func lacksLog(dir string) bool {
-	entries, err := os.ReadDir(filepath.Join(dir, "wal"))
+	entries, err := os.ReadDir(datadir.WALPath(dir))
 	return errors.Is(err, fs.ErrNotExist) || err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == "lost+found")
 }
 

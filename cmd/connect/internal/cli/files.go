@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -14,7 +15,7 @@ import (
 // KeepOwner transfers files that root has written in a data directory to the directory's owner. A failure is only a warning,
 // because the data is intact and the node may run as root.
 func KeepOwner(warnings io.Writer, dir string) {
-	if err := vfs.KeepOwner(dir, generation.FileName, "wal", "snap", "state"); err != nil {
+	if err := vfs.KeepOwner(dir, generation.FileName, datadir.WAL, datadir.Snap, datadir.State); err != nil {
 		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
 			"before starting it\n", err.Error())
 	}

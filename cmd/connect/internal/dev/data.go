@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -43,7 +44,7 @@ func devNodeIDs(cfg *config.Config) (list []uint64) {
 	entries, _ := os.ReadDir(clusterfile.DevDir) // lockDev has just written there
 	for _, e := range entries {
 		id, err := strconv.ParseUint(e.Name(), 10, 64)
-		if err == nil && !slices.Contains(list, id) && cli.Exists(logOf(id)) && cli.Exists(filepath.Join(dataOf(id), "wal")) {
+		if err == nil && !slices.Contains(list, id) && cli.Exists(logOf(id)) && cli.Exists(datadir.WALPath(dataOf(id))) {
 			list = append(list, id)
 		}
 	}
@@ -53,7 +54,7 @@ func devNodeIDs(cfg *config.Config) (list []uint64) {
 // nodesInUse returns the nodes whose WAL is locked, by a manually started process or an orphan of an earlier run.
 func nodesInUse(cfg *config.Config) (list []uint64) {
 	for _, id := range devNodeIDs(cfg) {
-		lock, err := wal.Lock(vfs.OS{}, filepath.Join(dataOf(id), "wal"))
+		lock, err := wal.Lock(vfs.OS{}, datadir.WALPath(dataOf(id)))
 		if err == nil {
 			_ = lock.Close() // nothing was written
 		}
@@ -71,7 +72,7 @@ func removeData(cfg *config.Config) error {
 	}
 	var dirs, files []string
 	for _, id := range devNodeIDs(cfg) {
-		hasRun := cli.Exists(logOf(id)) || cli.Exists(filepath.Join(dataOf(id), "wal"))
+		hasRun := cli.Exists(logOf(id)) || cli.Exists(datadir.WALPath(dataOf(id)))
 		if info, err := os.Lstat(dataOf(id)); err == nil && (!info.IsDir() || !hasRun) {
 			return foreign(dataOf(id))
 		}
@@ -100,7 +101,7 @@ func checkDataOwner(binary string) error {
 		return nil
 	}
 	file := filepath.Join(clusterfile.DevDir, "owner")
-	logs, err := filepath.Glob(filepath.Join(clusterfile.DevDir, "*", "wal"))
+	logs, err := filepath.Glob(filepath.Join(clusterfile.DevDir, "*", datadir.WAL))
 	if err == nil && len(logs) == 0 {
 		err = os.WriteFile(file, []byte(info.Path), 0o644)
 	}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
@@ -232,7 +232,7 @@ func (a *Port) disk() admin.Disk {
 func (a *Port) files(isFull bool) admin.Files {
 	n := a.backend.Node
 	f := admin.Files{LogDeleted: private.Of(n).LogDeleted() != nil,
-		NoInodes: isFull && vfs.OutOfInodes(filepath.Join(a.backend.Config.Node.Data, "wal"))}
+		NoInodes: isFull && vfs.OutOfInodes(datadir.WALPath(a.backend.Config.Node.Data))}
 	if err := private.Of(n).SnapshotDirError(); err != nil {
 		f.SnapshotsDenied = err.Error()
 	}

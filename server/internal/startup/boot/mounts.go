@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 var errNotMounted = errors.New("not mounted")
@@ -22,7 +24,7 @@ func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
 	if w == nil || w.Limit == 0 {
 		return nil
 	}
-	logDir := filepath.Join(dataDir, "wal")
+	logDir := datadir.WALPath(dataDir)
 	if files, _ := os.ReadDir(logDir); len(files) > 0 { // the node reports a directory that it cannot read
 		return nil
 	}

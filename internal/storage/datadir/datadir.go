@@ -1,0 +1,39 @@
+// Package datadir defines the subdirectories of a node's data directory. Their names are part of the on-disk format. A single file,
+// such as generation.FileName, is named by the package that defines its content.
+package datadir
+
+import (
+	"path/filepath"
+	"strconv"
+)
+
+const (
+	// WAL and Snap hold the log and the snapshots of all groups.
+	WAL  = "wal"
+	Snap = "snap"
+	// State has a directory for each group whose machine keeps its state on disk, named by the group. An unusable state is
+	// renamed with the suffix SetAside, and kept until the group has committed a new state.
+	State    = "state"
+	SetAside = ".damaged"
+	// Retired marks the files of a retired replica; see RetiredPaths. The node cannot reuse their space.
+	Retired = "ended"
+	// DeletedWAL is the name of an empty WAL while it is being deleted. It differs from the name of a retired WAL, whose presence
+	// shows that the node had data and must not bootstrap a new cluster.
+	DeletedWAL = "wal.deleted"
+	// Restoring is where package restore prepares a data directory, under that directory. It moves the log out of there last.
+	Restoring = State + "/restoring"
+)
+
+// WALPath returns the directory of the WAL in the data directory dir.
+func WALPath(dir string) string { return filepath.Join(dir, WAL) }
+
+// StatePath returns the directory of a group's on-disk state.
+func StatePath(dir string, group uint64) string {
+	return filepath.Join(dir, State, strconv.FormatUint(group, 10))
+}
+
+// RetiredPaths returns the two possible locations of a retired subdirectory. When a replica is retired, each subdirectory NAME is
+// renamed to NAME.ended. If NAME cannot be renamed, for example because it is a mount point, its files move to NAME/ended.
+func RetiredPaths(dir, subdir string) (sibling, nested string) {
+	return filepath.Join(dir, subdir+"."+Retired), filepath.Join(dir, subdir, Retired)
+}
