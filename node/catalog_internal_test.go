@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -144,11 +145,11 @@ func TestStateWithoutALogIsForgotten(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		_, removed := catalogs(t, openAlone(t))
 		n := openAlone(t)
-		if err := os.MkdirAll(n.directory.statePath(5), 0o700); err != nil {
+		if err := os.MkdirAll(datadir.StatePath(n.options.Dir, 5), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		newGroupReconciler(n).sweep(removed)
-		if _, err := os.Stat(n.directory.statePath(5)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(datadir.StatePath(n.options.Dir, 5)); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the state of the removed group is still there: %v", err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 const (
@@ -26,7 +27,7 @@ func (s *mapsState) CatchUpLimits() (bytes int64, entries uint64) {
 	n := s.node
 	stateBytes := diskspace.DirSize(s.dir) - s.ReusableBytes() - preallocatedBytes
 	bytes, entries = stateBytes/catchUpStateShare, math.MaxUint64
-	if disk, ok := n.options.spaceOf(n.directory.path(walDir)); ok {
+	if disk, ok := n.options.spaceOf(n.directory.path(datadir.WAL)); ok {
 		bytes = min(bytes, disk.Free-catchUpFreeBytes)
 	}
 	if limit := n.options.Memory.Limit(); limit > 0 {

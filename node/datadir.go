@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -20,13 +21,8 @@ type dataDir string
 
 func (d dataDir) path(subdir string) string { return filepath.Join(string(d), subdir) }
 
-// retiredPaths returns the two possible locations of a retired subdirectory.
-func (d dataDir) retiredPaths(subdir string) (sibling, nested string) {
-	return d.path(subdir + "." + retiredName), filepath.Join(d.path(subdir), retiredName)
-}
-
 func (d dataDir) removeRetired(subdir string) error {
-	sibling, nested := d.retiredPaths(subdir)
+	sibling, nested := datadir.RetiredPaths(string(d), subdir)
 	return errors.Join(os.RemoveAll(sibling), os.RemoveAll(nested))
 }
 
@@ -37,7 +33,7 @@ func (d dataDir) filesOf(subdir string) ([]fs.DirEntry, error) {
 		return nil, nil
 	}
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), retiredName) || e.Name() == "lock" || e.Name() == "lost+found"
+		return strings.HasPrefix(e.Name(), datadir.Retired) || e.Name() == "lock" || e.Name() == "lost+found"
 	}), err
 }
 
@@ -68,7 +64,7 @@ func (d dataDir) moveAside(subdir string) error {
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	sibling, nested := d.retiredPaths(subdir)
+	sibling, nested := datadir.RetiredPaths(string(d), subdir)
 	if err := d.removeRetired(subdir); err != nil {
 		return err
 	}
@@ -90,7 +86,7 @@ func (d dataDir) moveAside(subdir string) error {
 // checkUnlocked returns wal.ErrLocked if another process is using the data directory. Snapshots are listed before the WAL is
 // locked, so without this check the list could miss the last snapshot of an exiting process.
 func (d dataDir) checkUnlocked() error {
-	lock, err := wal.Lock(vfs.OS{}, d.path(walDir))
+	lock, err := wal.Lock(vfs.OS{}, d.path(datadir.WAL))
 	switch {
 	case err == nil:
 		return lock.Close()
@@ -100,21 +96,17 @@ func (d dataDir) checkUnlocked() error {
 	return nil // the WAL does not exist yet, or wal.Open will report the error
 }
 
-func (d dataDir) statePath(group uint64) string {
-	return filepath.Join(d.path(stateDir), strconv.FormatUint(group, 10))
-}
-
 // hasStates reports whether any group has a state on disk.
 func (d dataDir) hasStates() bool {
-	entries, err := os.ReadDir(d.path(stateDir))
+	entries, err := os.ReadDir(d.path(datadir.State))
 	return err == nil && len(entries) > 0
 }
 
 // statesOnDisk returns the groups that have a state on disk, or one that was set aside.
 func (d dataDir) statesOnDisk() (groups []uint64) {
-	entries, _ := os.ReadDir(d.path(stateDir)) // it is there once a group has a state
+	entries, _ := os.ReadDir(d.path(datadir.State)) // it is there once a group has a state
 	for _, e := range entries {
-		if id, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), setAside), 10, 64); err == nil {
+		if id, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), datadir.SetAside), 10, 64); err == nil {
 			groups = append(groups, id)
 		}
 	}
@@ -123,8 +115,8 @@ func (d dataDir) statesOnDisk() (groups []uint64) {
 
 // removeState removes the state of a group that was removed.
 func (d dataDir) removeState(group uint64) error {
-	path := d.statePath(group)
-	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+setAside), os.RemoveAll(path+clusterFile))
+	path := datadir.StatePath(string(d), group)
+	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+datadir.SetAside), os.RemoveAll(path+clusterFile))
 }
 
 // withOperatorHint adds what to do to an error that the wrong data directory, or wrong permissions in it, have caused. It returns

@@ -11,27 +11,15 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
-
-// The WAL and the snapshots are subdirectories of the data directory, like stateDir. When a replica is retired, each subdirectory
-// NAME is renamed to NAME.ended. If NAME cannot be renamed, for example because it is a mount point, its files move to NAME/ended.
-const (
-	walDir      = "wal"
-	snapDir     = "snap"
-	retiredName = diskspace.RetiredDir
-)
-
-// deletedWALDir is the name of an empty WAL while it is being deleted. It differs from the name of a retired WAL, whose presence
-// shows that the node had data and must not bootstrap a new cluster.
-const deletedWALDir = "wal.deleted"
 
 // directory implements drive.Directory: it opens, retires and deletes the storage of a node.
 //
@@ -52,10 +40,10 @@ var _ drive.Directory = (*directory)(nil)
 // OpenLog implements drive.Directory. wal.Open performs the crash recovery.
 func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	n := d.node
-	if err := os.RemoveAll(d.path(deletedWALDir)); err != nil { // left by a crash in DeleteLog
+	if err := os.RemoveAll(d.path(datadir.DeletedWAL)); err != nil { // left by a crash in DeleteLog
 		return nil, err
 	}
-	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, d.path(walDir), n.options.logClock, n.log
+	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, d.path(datadir.WAL), n.options.logClock, n.log
 	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
 	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
 	// files.
@@ -70,10 +58,10 @@ func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 }
 
 func (d *directory) OpenPlaceholder(owner wal.Identity) (log *wal.Log, err error) {
-	if d.lock, err = wal.Lock(vfs.OS{}, d.path(walDir)); err != nil {
+	if d.lock, err = wal.Lock(vfs.OS{}, d.path(datadir.WAL)); err != nil {
 		return nil, err
 	}
-	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: walDir, SegmentBytes: 4 << 10, Identity: owner})
+	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: datadir.WAL, SegmentBytes: 4 << 10, Identity: owner})
 }
 
 // unlock releases the lock that OpenPlaceholder has taken, if any.
@@ -85,7 +73,7 @@ func (d *directory) unlock() (err error) {
 }
 
 func (d *directory) Contents() drive.Contents {
-	sibling, nested := d.retiredPaths(walDir)
+	sibling, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	return drive.Contents{Snapshots: d.node.snaps.Groups(), States: d.statesOnDisk(),
 		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + ".part"}, exists)}
 }
@@ -100,20 +88,20 @@ func (d *directory) RetireLog() error {
 	if err := d.unlock(); err != nil {
 		return err
 	}
-	entries, err := d.filesOf(walDir)
+	entries, err := d.filesOf(datadir.WAL)
 	if err != nil || len(entries) == 0 {
 		return err
 	}
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
-	_, nested := d.retiredPaths(walDir)
+	_, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
 	isHalfMoved := exists(nested + ".part")
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
-		return d.removeFiles(walDir)
+		return d.removeFiles(datadir.WAL)
 	}
 	// Delete the snapshots and states of an earlier retirement, which do not match this WAL.
-	return errors.Join(d.removeRetired(snapDir), d.removeRetired(stateDir), d.moveAside(walDir))
+	return errors.Join(d.removeRetired(datadir.Snap), d.removeRetired(datadir.State), d.moveAside(datadir.WAL))
 }
 
 // DeleteLog renames the WAL before deleting it, so that a crash cannot leave a partial WAL; OpenLog then finishes the deletion.
@@ -122,9 +110,9 @@ func (d *directory) DeleteLog() error {
 	if err := d.unlock(); err != nil {
 		return err
 	}
-	dir, deleted, files := d.path(walDir), d.path(deletedWALDir), vfs.OS{}
+	dir, deleted, files := d.path(datadir.WAL), d.path(datadir.DeletedWAL), vfs.OS{}
 	if !renameDir(dir, deleted) {
-		return d.removeFiles(walDir)
+		return d.removeFiles(datadir.WAL)
 	}
 	if err := files.SyncName(deleted); err != nil {
 		return err
@@ -140,10 +128,10 @@ func (d *directory) RetireSnapshots() (err error) {
 		err = errors.Join(err, g.closeState())
 		// An empty state may have been created after a crash, and must not overwrite the state retired before the crash.
 		if isEmpty {
-			err = errors.Join(err, os.RemoveAll(d.statePath(g.id)))
+			err = errors.Join(err, os.RemoveAll(datadir.StatePath(string(d.dataDir), g.id)))
 		}
 	}
-	if err = errors.Join(err, d.moveAside(snapDir), d.moveAside(stateDir)); err != nil {
+	if err = errors.Join(err, d.moveAside(datadir.Snap), d.moveAside(datadir.State)); err != nil {
 		return err
 	}
 	for _, id := range slices.Concat(n.snaps.Groups(), private.Of(n.snaps).PartialGroups()) {
@@ -162,7 +150,7 @@ func (d *directory) SetGeneration(g generation.ID) error {
 }
 
 func (d *directory) Origin(incarnation uint64) string {
-	return generation.ReadOrigin(d.node.options.logFS, d.path(walDir), incarnation)
+	return generation.ReadOrigin(d.node.options.logFS, d.path(datadir.WAL), incarnation)
 }
 
 // explainOpenError adds advice to an error from opening the WAL. A missing or corrupt WAL is an error only on a node without
@@ -181,7 +169,7 @@ func (d *directory) explainOpenError(err error) error {
 
 // withStrayFiles extends a WAL error with the names of unexpected files that may contain the missing data. err may be nil.
 func (d *directory) withStrayFiles(err error) error {
-	if files := private.Static[wal.Log]().DescribeStrayFiles(d.node.options.logFS, d.path(walDir)); err != nil && files != "" {
+	if files := private.Static[wal.Log]().DescribeStrayFiles(d.node.options.logFS, d.path(datadir.WAL)); err != nil && files != "" {
 		return errcode.SegmentsRenamed.Errorf("%w; %s", err, files)
 	}
 	return err
@@ -189,7 +177,7 @@ func (d *directory) withStrayFiles(err error) error {
 
 // removeUnfinished frees space for the WAL by removing the incomplete snapshots of an earlier process. It reports success.
 func (d *directory) removeUnfinished() bool {
-	lock, err := wal.Lock(vfs.OS{}, d.path(walDir))
+	lock, err := wal.Lock(vfs.OS{}, d.path(datadir.WAL))
 	if err != nil {
 		return false
 	}

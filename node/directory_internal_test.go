@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -15,7 +16,7 @@ func emptyDirectory(t *testing.T) *directory {
 	n := &Node{options: Options{Dir: t.TempDir()}}
 	d := &directory{dataDir: dataDir(n.options.Dir), node: n}
 	var err error
-	if n.snaps, err = snap.Open(d.path(snapDir), snap.Options{}); err != nil {
+	if n.snaps, err = snap.Open(d.path(datadir.Snap), snap.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = n.snaps.Close() })
@@ -39,11 +40,11 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			d := emptyDirectory(t)
 			if kind == "symlink" {
-				if err := os.Symlink(t.TempDir(), d.path(walDir)); err != nil {
+				if err := os.Symlink(t.TempDir(), d.path(datadir.WAL)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			createFiles(t, d.path(walDir), 1000)
+			createFiles(t, d.path(datadir.WAL), 1000)
 			done := make(chan error, 1)
 			go func() { done <- d.DeleteLog() }()
 			sawRetiredLog := false
@@ -53,7 +54,7 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 			if err := <-done; err != nil || sawRetiredLog {
 				t.Fatalf("error %v, saw a retired log: %v", err, sawRetiredLog)
 			}
-			if left, err := os.ReadDir(d.path(walDir)); err != nil || len(left) > 0 {
+			if left, err := os.ReadDir(d.path(datadir.WAL)); err != nil || len(left) > 0 {
 				t.Errorf("%d files are left, error %v", len(left), err)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -103,7 +104,7 @@ func (w *fileWatch) prepareRescue() error {
 	if w.deleted.Load() == nil {
 		return nil
 	}
-	return vfs.OS{}.MkdirAll(w.node.directory.path(snapDir))
+	return vfs.OS{}.MkdirAll(w.node.directory.path(datadir.Snap))
 }
 
 // SnapshotDirError returns an error if a snapshot has failed and the snapshot directory is still not writable. The
@@ -130,7 +131,7 @@ func (w *fileWatch) checkSnapshots() {
 // checkSnapshotDir tries to create a file among the snapshots, after a snapshot has failed and until that succeeds. It creates
 // their directory if that was deleted.
 func (w *fileWatch) checkSnapshotDir() {
-	n, disk, dir := w.node, vfs.OS{}, w.node.directory.path(snapDir)
+	n, disk, dir := w.node, vfs.OS{}, w.node.directory.path(datadir.Snap)
 	if !w.suspect.Swap(false) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 // shardHost implements drive.ShardHost. Each operation has its own goroutine, because a state machine may block it.
@@ -73,11 +74,11 @@ func (h *shardHost) DeleteShard(id uint64, done func(error)) {
 	n := h.node
 	h.do(id, done, func() error {
 		// Rename the state first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
-		path := n.directory.statePath(id)
-		if err := os.RemoveAll(path + setAside); err != nil {
+		path := datadir.StatePath(n.options.Dir, id)
+		if err := os.RemoveAll(path + datadir.SetAside); err != nil {
 			return err
 		}
-		if err := os.Rename(path, path+setAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(path, path+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return errors.Join(n.directory.removeState(id), n.snaps.RemoveGroup(id))

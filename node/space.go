@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
 // DiskShortage is the severity of a node's lack of disk space. Each level includes the restrictions of the lower levels.
@@ -48,8 +49,8 @@ func (g *privateGroup) IsDiskExhausted() bool { return g.drive.IsDiskExhausted()
 // AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
 // them, and they can be deleted once the node is ready.
 func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {
-	for _, part := range []string{walDir, snapDir, stateDir} {
-		beside, inside := n.directory.retiredPaths(part)
+	for _, part := range []string{datadir.WAL, datadir.Snap, datadir.State} {
+		beside, inside := datadir.RetiredPaths(n.options.Dir, part)
 		for _, dir := range []string{beside, inside} {
 			if size := diskspace.DirSize(dir); size > 0 {
 				dirs, bytes = append(dirs, dir), bytes+size
@@ -61,7 +62,7 @@ func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 
 // StateBytes returns the size of the files of the group's on-disk state, or 0 if the state is in memory. It reads the directory.
 func (g *privateGroup) StateBytes() int64 {
-	return diskspace.DirSize(g.node.directory.statePath(g.id))
+	return diskspace.DirSize(datadir.StatePath(g.node.options.Dir, g.id))
 }
 
 // PendingSize implements diskspace.Host.
@@ -81,7 +82,7 @@ func (s *snapshots) Verify(index uint64) bool {
 
 func newSpaceManager(n *Node) *diskspace.Manager {
 	return diskspace.New(n.drive, diskspace.Options{
-		WALDir: n.directory.path(walDir), SnapDir: n.directory.path(snapDir), StateDir: n.directory.path(stateDir),
+		WALDir: n.directory.path(datadir.WAL), SnapDir: n.directory.path(datadir.Snap), StateDir: n.directory.path(datadir.State),
 		SegmentBytes: n.options.SegmentBytes, SpaceOf: n.options.spaceOf,
 		EachGroup: func(visit func(*diskspace.Group)) { n.groups.each(func(g *Group) { visit(g.snapshots.space) }) },
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/logqueue"
@@ -138,7 +139,7 @@ func (n *Node) openStorage() (err error) {
 	if err := n.directory.checkUnlocked(); err != nil {
 		return fmt.Errorf("open the log: %w", err)
 	}
-	if n.snaps, err = snap.Open(n.directory.path(snapDir), snap.Options{Logger: n.log}); err != nil {
+	if n.snaps, err = snap.Open(n.directory.path(datadir.Snap), snap.Options{Logger: n.log}); err != nil {
 		return fmt.Errorf("open the snapshots: %w", err)
 	}
 	for _, group := range n.snaps.Groups() {
@@ -233,13 +234,13 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	if n.options.Shards.Count > 0 {
 		shared.CheckShardCall = g.checkShardCall
 	}
-	g.snapshots.space = n.space.NewGroup(shared, n.directory.statePath(id), &g.snapshots)
+	g.snapshots.space = n.space.NewGroup(shared, datadir.StatePath(n.options.Dir, id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
 	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
 	state := apply.NewForGroup(g.divergence.Machine, id, n.options.Rollout.Supported)
 	if state.IsDurable() {
-		g.state = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.directory.statePath(id)}
+		g.state = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: datadir.StatePath(n.options.Dir, id)}
 		g.queries = newQueries(n.pool)
 		shared.DiskState = g.state
 		if maps, ok := apply.DurableOf(machine).(*diskstate.Machine); ok {

@@ -8,14 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
-)
-
-// stateDir has a directory for each group whose machine keeps its state on disk, named by the group. An unusable state is
-// renamed with the suffix setAside, and kept until the group has committed a new state.
-const (
-	stateDir = "state"
-	setAside = ".damaged"
 )
 
 // diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
@@ -74,7 +68,7 @@ func (s *diskState) openEmpty() error {
 func (s *diskState) Replace() error {
 	s.aside = true
 	s.machine.Forget()
-	return s.replace(s.dir + setAside)
+	return s.replace(s.dir + datadir.SetAside)
 }
 
 func (s *diskState) replace(aside string) error {
@@ -98,7 +92,7 @@ func (s *diskState) Commit() error {
 	}
 	if err == nil && s.aside {
 		s.aside = false
-		err = os.RemoveAll(s.dir + setAside)
+		err = os.RemoveAll(s.dir + datadir.SetAside)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 )
 
@@ -45,7 +46,7 @@ func (s *mapsState) ReusableBytes() int64 { return s.maps.ReusableBytes() }
 
 // FreeBytes implements diskstate.Host.
 func (s *mapsState) FreeBytes() int64 {
-	if disk, ok := s.node.options.spaceOf(s.node.directory.path(stateDir)); ok {
+	if disk, ok := s.node.options.spaceOf(s.node.directory.path(datadir.State)); ok {
 		return disk.Free
 	}
 	return math.MaxInt64

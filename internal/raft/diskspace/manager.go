@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -24,9 +25,6 @@ import (
 
 // measureInterval is how often the disk is measured while little is written: see usage.measureAfter.
 const measureInterval = time.Second
-
-// RetiredDir is the name of the subdirectories with the files of a retired replica. The node cannot reuse their space.
-const RetiredDir = "ended"
 
 // Options describes the storage of a node.
 type Options struct {
@@ -219,14 +217,14 @@ func (m *Manager) measure() usage {
 	return u
 }
 
-// DirSize returns the total size of the files under dir, which may be a symbolic link. It skips RetiredDir and unreadable
+// DirSize returns the total size of the files under dir, which may be a symbolic link. It skips datadir.Retired and unreadable
 // files.
 func DirSize(dir string) (size int64) {
 	root := dir + string(filepath.Separator)
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case e.IsDir() && e.Name() == RetiredDir && path != root:
+		case e.IsDir() && e.Name() == datadir.Retired && path != root:
 			return fs.SkipDir
 		case e.Type().IsRegular():
 			if info, err := e.Info(); err == nil {
