@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -108,7 +109,7 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 			handed = err == nil
 		}
 		// Other errors are retried: the next look shows who leads.
-		if waitErr := cmp.Or(g.node.sleep(ctx, g.node.options.Tick), g.drive.RetryError()); waitErr != nil {
+		if waitErr := cmp.Or(g.node.sleep(ctx, g.node.options.Tick), membership.RetryError(g.drive.Group)); waitErr != nil {
 			return errors.Join(waitErr, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
@@ -52,7 +53,7 @@ func (s *membershipLoop) register() {
 		return
 	}
 	connected := s.node.connected()
-	step, isPartial := drive.RegistrationStep(g.drive.Applier.Membership(), func(id uint64) uint64 {
+	step, isPartial := membership.RegistrationStep(g.drive.Applier.Membership(), func(id uint64) uint64 {
 		if connected[id] == 0 || !g.runsOn(id, connected[id]) {
 			return 0
 		}

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -30,7 +31,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 		}
 		step.Changes = append(step.Changes, &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)})
 	}
-	if err := g.drive.AddIncarnations(&step, g.node.connected()); err != nil {
+	if err := membership.AddIncarnations(&step, g.drive.Applier.Membership(), g.node.connected()); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
@@ -79,9 +80,9 @@ func (g *Group) inspect(ctx context.Context, joining []uint64) (controlResponse,
 	}
 	select {
 	case v := <-seen:
-		membership := g.membership()
-		resp := controlResponse{Leader: v.status.Leader, Membership: &membership, IsLeader: v.status.HasAppliedOwnTerm,
-			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), membership.Version)}
+		members := g.membership()
+		resp := controlResponse{Leader: v.status.Leader, Membership: &members, IsLeader: v.status.HasAppliedOwnTerm,
+			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), members.Version)}
 		connected := g.node.connected()
 		for _, p := range v.progress {
 			resp.Progress = append(resp.Progress, g.progressOf(p, v.status.LastIndex, connected))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -32,8 +33,8 @@ import (
 func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {
 	o := &operation{ctx: ctx, group: g, progress: progress}
-	o.changer = drive.NewChanger(g.drive.Group, drive.Change{Version: c.Version, Add: storedMembers(c.Add), Learn: storedMembers(c.Learn),
-		Readdress: storedMembers(c.Readdress), Promote: c.Promote, Remove: c.Remove}, o)
+	o.changer = membership.NewChanger(g.drive.Group, membership.Change{Version: c.Version, Add: storedMembers(c.Add),
+		Learn: storedMembers(c.Learn), Readdress: storedMembers(c.Readdress), Promote: c.Promote, Remove: c.Remove}, o)
 	err := cmp.Or(c.check(), g.checkShardedChange(idsOf(c.Add)))
 	if err == nil {
 		err = o.invite(ctx, slices.Concat(c.Add, c.Learn))
@@ -52,11 +53,11 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 		Begun: o.changer.Begun, Err: err}
 }
 
-// operation is the drive.ChangeEnvironment of one call of ChangeMembership.
+// operation is the membership.Environment of one call of ChangeMembership.
 type operation struct {
 	ctx      context.Context
 	group    *Group
-	changer  *drive.Changer
+	changer  *membership.Changer
 	progress func(ChangeProgress)
 	last     ChangeProgress
 }
@@ -100,11 +101,13 @@ func (o *operation) PollVersions(replicas []uint64) iter.Seq2[uint64, bool] {
 	}
 }
 
-func (o *operation) OnProgress(phase drive.Phase, waitingFor []drive.Progress) {
+func (o *operation) OnProgress(phase membership.Phase, waitingFor []drive.Progress) {
 	phases := [...]Phase{
-		drive.PhaseAdding: PhaseAdding, drive.PhaseReaddressing: PhaseReaddressing, drive.PhaseCatchingUp: PhaseCatchingUp,
-		drive.PhaseTransferring: PhaseTransferring, drive.PhaseSwitching: PhaseSwitching, drive.PhaseDecommissioning: PhaseDecommissioning,
-		drive.PhaseEvicting: PhaseEvicting, drive.PhaseConfirming: PhaseConfirming, drive.PhaseNoShardQuorum: PhaseNoShardQuorum,
+		membership.PhaseAdding: PhaseAdding, membership.PhaseReaddressing: PhaseReaddressing,
+		membership.PhaseCatchingUp: PhaseCatchingUp, membership.PhaseTransferring: PhaseTransferring,
+		membership.PhaseSwitching: PhaseSwitching, membership.PhaseDecommissioning: PhaseDecommissioning,
+		membership.PhaseEvicting: PhaseEvicting, membership.PhaseConfirming: PhaseConfirming,
+		membership.PhaseNoShardQuorum: PhaseNoShardQuorum,
 	}
 	o.last = ChangeProgress{Phase: phases[phase], Now: o.reportedMembership()}
 	for _, p := range waitingFor {

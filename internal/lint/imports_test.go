@@ -16,6 +16,7 @@ var layers = [][]string{
 	{"internal/raft/clusterid", "internal/raft/generation", "internal/raft/replicaid", "internal/security/certs"},
 	{"internal/storage", "snap", "statemachine", "transport", "wal"},
 	{"internal/raft"},
+	{"internal/cluster"},
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},
 	{"internal/operate", "internal/vet"},
@@ -69,7 +70,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 				t.Errorf("%s imports %s, which is in a higher layer", s.path, to)
 			case within(s.dir, "example") && within(to, "internal"):
 				t.Errorf("%s imports %s: examples use only the public API", s.path, to)
-			case within(s.dir, "internal/raft") && within(to, "internal/security"):
+			case within(s.dir, "internal/raft", "internal/cluster") && within(to, "internal/security"):
 				t.Errorf("%s imports %s: the Raft core leaves TLS to the transport", s.path, to)
 			}
 		}

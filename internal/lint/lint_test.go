@@ -119,7 +119,7 @@ func sources(t *testing.T) []source {
 }
 
 // Core, apply stage and driver can be simulated because nothing in them happens by itself. The stages of the driver share
-// atomic variables, and it writes log lines to whatever logger it is given.
+// atomic variables, and it writes log lines to whatever logger it is given. Cluster management follows the rules of the driver.
 func TestNothingHappensByItself(t *testing.T) {
 	impure := []string{"io/fs", "log", "math/rand", "math/rand/v2", "net", "os", "crypto/rand", "sync", "syscall"}
 	core := append([]string{"context", "log/slog", "sync/atomic"}, impure...)
@@ -127,6 +127,9 @@ func TestNothingHappensByItself(t *testing.T) {
 	clocks := []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTicker",
 		"NewTimer"}
 	for _, s := range sources(t) {
+		if within(s.dir, "internal/cluster") {
+			banned[s.dir] = impure
+		}
 		if s.test || banned[s.dir] == nil {
 			continue
 		}

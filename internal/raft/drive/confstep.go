@@ -1,14 +1,10 @@
 package drive
 
 import (
-	"fmt"
-	"slices"
-
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // ConfStep is one Raft configuration change. Operators' changes, rejoins and shard moves all consist of such steps. The leader
@@ -20,55 +16,11 @@ type ConfStep struct {
 	Members []apply.Member
 }
 
-func (s *ConfStep) add(kind pb.ConfChangeType, ids ...uint64) {
+// Add appends one change of the given kind for each replica.
+func (s *ConfStep) Add(kind pb.ConfChangeType, ids ...uint64) {
 	for _, id := range ids {
 		s.Changes = append(s.Changes, &pb.ConfChangeSingle{Type: &kind, NodeId: &id})
 	}
-}
-
-// RegistrationStep returns the step that stores the missing incarnations of d: see PeerFilter.Incarnation. The step is empty if none
-// can be stored now. incarnationOf returns 0 for a replica that is not running the group; isPartial reports that there is one.
-func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64) (s ConfStep, isPartial bool) {
-	all := AllIDs(d.ConfState)
-	for _, id := range all {
-		m, _ := d.Member(id)
-		if m.Incarnation != 0 {
-			continue
-		}
-		m.ID, m.Incarnation = id, incarnationOf(id)
-		if m.Incarnation == 0 {
-			isPartial = true
-		} else {
-			s.Members = append(s.Members, m)
-		}
-	}
-	if len(s.Members) == 0 || len(all) == 1 || isJoint(d) {
-		return ConfStep{}, isPartial
-	}
-	s.Version = d.Version
-	s.add(pb.ConfChangeUpdateNode, s.Members[0].ID)
-	return s, isPartial
-}
-
-// AddIncarnations adds the incarnations of the new voters to a step. A promotion and its incarnation are committed in the same entry,
-// so a different data directory can never vote under that replica ID. connected maps replica IDs to incarnations.
-func (g *Group) AddIncarnations(s *ConfStep, connected map[uint64]uint64) error {
-	for _, change := range s.Changes {
-		if change.GetType() != pb.ConfChangeAddNode {
-			continue
-		}
-		id := change.GetNodeId()
-		if connected[id] == 0 {
-			return fmt.Errorf("%w: node %d is not connected", ErrChangePending, replicaid.Member(id))
-		}
-		i := slices.IndexFunc(s.Members, func(m apply.Member) bool { return m.ID == id })
-		if i < 0 {
-			m, _ := g.Applier.Membership().Member(id)
-			i, s.Members = len(s.Members), append(s.Members, m)
-		}
-		s.Members[i].ID, s.Members[i].Incarnation = id, connected[id]
-	}
-	return nil
 }
 
 // ProposeStep proposes a step, and reports false if the group has stopped. done must not block. The event loop calls it if the step

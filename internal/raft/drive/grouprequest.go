@@ -91,6 +91,7 @@ const (
 	promotionLagBytesMax   = 4 << 20
 )
 
-func (p Progress) isCaughtUp() bool {
+// IsCaughtUp reports whether the replica may be promoted.
+func (p Progress) IsCaughtUp() bool {
 	return p.Entries <= PromotionLagEntriesMax && p.Bytes <= promotionLagBytesMax && p.Connected && p.Replicating && !p.Restoring
 }

@@ -43,6 +43,9 @@ func IsMember(state *pb.ConfState, id uint64) bool {
 		slices.Contains(state.GetVotersOutgoing(), id) || slices.Contains(state.GetLearnersNext(), id)
 }
 
+// IsJoint reports whether a membership is a joint configuration.
+func IsJoint(d *apply.Membership) bool { return len(d.ConfState.GetVotersOutgoing()) > 0 }
+
 // OtherVoters returns the incoming and outgoing voters of a configuration, without the replicas of self's member.
 func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	list := slices.Concat(c.GetVoters(), c.GetVotersOutgoing())
@@ -50,15 +53,15 @@ func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return replicaid.Same(id, self) })
 }
 
-// replicasOf returns the replicas of a member, voters first. In a joint configuration it may list a replica twice.
-func replicasOf(c *pb.ConfState, member uint64) []uint64 {
+// ReplicasOf returns the replicas of a member, voters first. In a joint configuration it may list a replica twice.
+func ReplicasOf(c *pb.ConfState, member uint64) []uint64 {
 	all := slices.Concat(c.GetVoters(), c.GetVotersOutgoing(), c.GetLearners())
 	return slices.DeleteFunc(all, func(id uint64) bool { return !replicaid.Same(id, member) })
 }
 
 // ReplicaOf returns the replica that represents a member, or the member ID if the configuration has none.
 func ReplicaOf(c *pb.ConfState, member uint64) uint64 {
-	return append(replicasOf(c, member), member)[0]
+	return append(ReplicasOf(c, member), member)[0]
 }
 
 // Leaving returns the outgoing voters that are not also incoming voters.
@@ -80,7 +83,8 @@ func FormatMembership(version uint64, voters, learners, leaving []uint64) string
 	return fmt.Sprintf("version %d", version) + list("voters", voters) + list("learners", learners) + list("leaving", leaving)
 }
 
-func describeMembership(d *apply.Membership) string {
+// DescribeMembership is FormatMembership for an applied membership.
+func DescribeMembership(d *apply.Membership) string {
 	return FormatMembership(d.Version, d.ConfState.GetVoters(), d.ConfState.GetLearners(), Leaving(d.ConfState))
 }
 
@@ -265,7 +269,7 @@ func (t *RemovalTracker) HandleMembershipReport(from uint64, d *apply.Membership
 		return
 	}
 	t.group.Logger.Info("peer reports that this node is not a member", "from", from)
-	reason := fmt.Sprintf("node %d is no longer a member: %s", t.group.Node.Member, describeMembership(d))
+	reason := fmt.Sprintf("node %d is no longer a member: %s", t.group.Node.Member, DescribeMembership(d))
 	if before := t.ReportedMembership(); before != nil && before.Version > d.Version {
 		d = before // this peer lags
 	}

@@ -195,7 +195,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 
 	// Publish the progress for the status.
 	hasPredecessor := len(predecessors(members, self)) > 0
-	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.ProgressOf(self).isCaughtUp()
+	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.ProgressOf(self).IsCaughtUp()
 	switch {
 	case !hasPredecessor:
 	case obstacle == "" || isCatchingUpAfterManualAdd:
@@ -228,21 +228,21 @@ func (n *Node) rejoinStep(state groupState, report *GroupReport) ConfStep {
 	self, members := n.ID(), report.Membership
 	step, remove := ConfStep{Version: members.Version}, OtherReplicas(members.ConfState, self)
 	switch {
-	case isJoint(members) || state == memberAbsent:
+	case IsJoint(members) || state == memberAbsent:
 		return ConfStep{}
 	case state == joining:
 		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
 		step.Members = []apply.Member{m}
-		step.add(pb.ConfChangeAddLearnerNode, self)
+		step.Add(pb.ConfChangeAddLearnerNode, self)
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
 		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })
-	case state == learning && !report.ProgressOf(self).isCaughtUp():
+	case state == learning && !report.ProgressOf(self).IsCaughtUp():
 		return ConfStep{}
 	case state == learning:
-		step.add(pb.ConfChangeAddNode, self)
+		step.Add(pb.ConfChangeAddNode, self)
 	}
-	step.add(pb.ConfChangeRemoveNode, remove...)
+	step.Add(pb.ConfChangeRemoveNode, remove...)
 	return step
 }
 

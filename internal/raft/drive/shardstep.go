@@ -130,12 +130,12 @@ func (g *Group) proposeShardStep(core *replica.Replica, step placement.Step, nod
 		if step.IsSwap() {
 			kind = pb.ConfChangeAddNode
 		}
-		s.add(kind, step.Add)
+		s.Add(kind, step.Add)
 		added, _ := nodes.Member(step.Add)
 		s.Members = []apply.Member{{ID: step.Add, Incarnation: added.Incarnation}} // addresses are stored only in group 1
 	}
 	if step.Remove != 0 {
-		s.add(pb.ConfChangeRemoveNode, step.Remove)
+		s.Add(pb.ConfChangeRemoveNode, step.Remove)
 	}
 	core.ChangeMembers(&stepCall{s, func(err error) {
 		if err != nil {

@@ -6,11 +6,12 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// changeRun runs a drive.Changer in a coroutine, and is its environment. It corresponds to one call of Group.ChangeMembership.
+// changeRun runs a membership.Changer in a coroutine, and is its environment. It corresponds to one call of Group.ChangeMembership.
 type changeRun struct {
 	g        *group
 	deadline int64
@@ -24,7 +25,7 @@ var errCanceled = errors.New("sim: change canceled")
 
 // startRandomChange adds, removes or replaces a random member.
 func (w *world) startRandomChange(o *groupOracle, r *rand.Rand) {
-	var change drive.Change
+	var change membership.Change
 	for _, i := range r.Perm(len(w.hosts))[:min(len(w.hosts), 1+r.IntN(2))] {
 		h := w.hosts[i]
 		switch role, _ := h.roleIn(o.now().state); {
@@ -45,13 +46,13 @@ func (h *host) asMember() apply.Member {
 }
 
 // startChange starts a change on a random member. It returns nil if that member is not running.
-func (w *world) startChange(o *groupOracle, change drive.Change, r *rand.Rand) *changeRun {
+func (w *world) startChange(o *groupOracle, change membership.Change, r *rand.Rand) *changeRun {
 	p := w.running(choose(r, drive.AllIDs(o.now().state)...))
 	if p == nil || !p.opened || p.group(o.id).core() == nil {
 		return nil
 	}
 	run := &changeRun{g: p.group(o.id), deadline: w.now + int64(20*w.plan.config.electionTime())}
-	changer := drive.NewChanger(run.g.drive.Group, change, run)
+	changer := membership.NewChanger(run.g.drive.Group, change, run)
 	for _, m := range change.Add {
 		changer.Replicas[m.ID] = w.host(m.ID).replicaID
 	}
@@ -72,7 +73,7 @@ func (w *world) startChange(o *groupOracle, change drive.Change, r *rand.Rand) *
 func (c *changeRun) isRunning() bool { return c != nil && !c.isDone && !c.g.p.dead }
 
 // checkComplete checks a successful change against the committed configuration with the version that it has returned.
-func (c *changeRun) checkComplete(change drive.Change, version uint64) {
+func (c *changeRun) checkComplete(change membership.Change, version uint64) {
 	w, o := c.g.w, c.g.w.oracle.group(c.g.id)
 	w.stats.reached.add(changeCompleted, true)
 	state := o.configAt(version).state
@@ -122,7 +123,7 @@ func (c *changeRun) Call(r drive.GroupRequest) (report drive.GroupReport, err er
 
 // proposeForOperator proposes a step of a Changer, unless it would leave the group without a quorum of intact disks.
 func (g *group) proposeForOperator(step drive.ConfStep, done func(error)) {
-	if err := g.drive.AddIncarnations(&step, g.p.connected()); err != nil {
+	if err := membership.AddIncarnations(&step, g.drive.Applier.Membership(), g.p.connected()); err != nil {
 		done(err)
 		return
 	}
@@ -170,6 +171,6 @@ func (c *changeRun) Decommission(member uint64) error {
 
 func (c *changeRun) Connected() map[uint64]uint64  { return c.g.p.connected() }
 func (c *changeRun) Membership() *apply.Membership { return c.g.drive.Applier.Membership() }
-func (c *changeRun) OnProgress(phase drive.Phase, _ []drive.Progress) {
+func (c *changeRun) OnProgress(phase membership.Phase, _ []drive.Progress) {
 	c.g.note("change phase", uint64(phase))
 }

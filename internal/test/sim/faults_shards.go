@@ -7,8 +7,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
@@ -32,7 +32,7 @@ func (w *world) resize(f fault, h *host, r *rand.Rand) {
 	case h.lost:
 	case !first.used[h.id]:
 		h.isLeaving = false
-		h.resizeRun = w.startChange(first, drive.Change{Add: []apply.Member{h.asMember()}}, r)
+		h.resizeRun = w.startChange(first, membership.Change{Add: []apply.Member{h.asMember()}}, r)
 	default:
 		h.isLeaving = h.isLeaving || r.IntN(4) == 0
 		w.decommission(h, true)
@@ -64,9 +64,9 @@ func (w *world) continueResizes() {
 		switch role, _ := h.roleIn(first.now().state); {
 		case role == nonMember || h.resizeRun.isRunning():
 		case h.isLeaving:
-			h.resizeRun = w.startChange(first, drive.Change{Remove: []uint64{h.id}}, w.rng.changer)
+			h.resizeRun = w.startChange(first, membership.Change{Remove: []uint64{h.id}}, w.rng.changer)
 		case role == learner:
-			h.resizeRun = w.startChange(first, drive.Change{Promote: []uint64{h.id}}, w.rng.changer)
+			h.resizeRun = w.startChange(first, membership.Change{Promote: []uint64{h.id}}, w.rng.changer)
 		}
 	}
 	w.after(w.plan.config.electionTime(), w.continueResizes)

@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -97,7 +98,7 @@ func (p *process) registerIncarnations() {
 	if !p.w.plan.config.registers || lowest == 0 || !p.group(lowest).leads() || p.isRegistering {
 		return
 	}
-	step, _ := drive.RegistrationStep(p.peerFilter.Membership(lowest), func(id uint64) uint64 {
+	step, _ := membership.RegistrationStep(p.peerFilter.Membership(lowest), func(id uint64) uint64 {
 		if q := p.w.running(id); p.isConnected(id) && drive.IsMember(q.Group(lowest).Applier.Membership().ConfState, id) {
 			return q.identity.Incarnation
 		}

@@ -49,7 +49,7 @@ const (
 	leaderCrashReplaceRequested
 	leaderCrashInJoint
 	leaderCrashReplaced
-	changeCompleted // a drive.Changer succeeds
+	changeCompleted // a membership.Changer succeeds
 
 	// Only sharded runs reach the remaining situations.
 	shardMoved    // a swap is complete

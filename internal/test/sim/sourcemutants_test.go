@@ -66,7 +66,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/members.go", "v != 0 && v != m.version", "v != v"}},
 		under(faultChange, faultKill, faultMove)},
 	{"removal completes before a quorum has applied it", []mutanttest.Edit{
-		{"internal/raft/drive/changer.go", "next.isComplete && c.quorumHasApplied()", "next.isComplete"}},
+		{"internal/cluster/membership/changer.go", "next.isComplete && c.quorumHasApplied()", "next.isComplete"}},
 		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50), pace(500, 100))},
 	{"membership keeps members that left", []mutanttest.Edit{
 		{"internal/raft/apply/membership.go", "!isMember(state, m.ID)", "m.ID > 1<<20"}},
@@ -272,12 +272,12 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "step.add(pb.ConfChangeAddLearnerNode, self)", "step.add(pb.ConfChangeAddNode, self)"},
+		{"internal/raft/drive/rejoingroup.go", "step.Add(pb.ConfChangeAddLearnerNode, self)", "step.Add(pb.ConfChangeAddNode, self)"},
 		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.ProgressOf(self).isCaughtUp():", "case false:"}},
+		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.ProgressOf(self).IsCaughtUp():", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",

@@ -35,7 +35,7 @@ type world struct {
 	stats      stats
 	found      *violation
 
-	usesChanger bool // most membership changes run a drive.Changer instead of injecting single steps
+	usesChanger bool // most membership changes run a membership.Changer instead of injecting single steps
 }
 
 type stats struct {

@@ -1,12 +1,17 @@
-package drive
+package membership
 
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/wal"
 )
 
 // The leader, which may be another node, refuses a change for want of a quorum. The change only goes on if new voters are all that is
@@ -18,7 +23,7 @@ func TestChangeWaitsForNewVotersOnly(t *testing.T) {
 		replica.ErrNoQuorum: false,
 		fmt.Errorf("%w: %w", replica.ErrNewVoters, replica.ErrNoQuorum): true,
 	} {
-		if err := NamedError(ErrorName(FromCore(refusal))); o.isRetryable(err) != goesOn {
+		if err := drive.NamedError(drive.ErrorName(drive.FromCore(refusal))); o.isRetryable(err) != goesOn {
 			t.Errorf("%v arrives as %v, and the change goes on: %t", refusal, err, !goesOn)
 		}
 	}
@@ -29,7 +34,7 @@ func TestChangeWaitsForNewVotersOnly(t *testing.T) {
 func TestChangeDoesNotAddAgainWhatAnotherHasRemoved(t *testing.T) {
 	t.Parallel()
 	o := changerAtSeven(t, Change{Add: membersAt(4, 5)})
-	look := func(now GroupReport) (string, error) {
+	look := func(now drive.GroupReport) (string, error) {
 		o.record(now)
 		s, err := o.decide()
 		return s.show(), err
@@ -42,15 +47,15 @@ func TestChangeDoesNotAddAgainWhatAnotherHasRemoved(t *testing.T) {
 		s != "4=learner 5=learner @8" {
 		t.Errorf("when the step was not made: %s, %v", s, err)
 	}
-	if s, err := look(reportAt(10, withLearners([]uint64{1, 2, 3}, 5), 4)); !errors.Is(err, ErrConflict) {
+	if s, err := look(reportAt(10, withLearners([]uint64{1, 2, 3}, 5), 4)); !errors.Is(err, drive.ErrConflict) {
 		t.Errorf("when node 4 was added and removed again: %s, %v, want ErrConflict", s, err)
 	}
 }
 
 // localEnvironment supports only the calls that need no peer.
 type localEnvironment struct {
-	ChangeEnvironment
-	group *Group
+	Environment
+	group *drive.Group
 }
 
 func (e localEnvironment) Membership() *apply.Membership { return e.group.Applier.Membership() }
@@ -58,11 +63,18 @@ func (e localEnvironment) Membership() *apply.Membership { return e.group.Applie
 // changerAtSeven returns a Changer for a group that has applied entry 7, and has the voters 1, 2 and 3.
 func changerAtSeven(t *testing.T, change Change) *Changer {
 	t.Helper()
-	_, d := newFake(t, 1, 2, 3)
-	members := apply.New(silent{})
+	log, err := wal.Open(wal.Options{FS: crashfs.NewMem(), Dir: "wal", SegmentBytes: 1 << 20, Inline: true,
+		Identity: wal.Identity{ClusterID: "test", NodeID: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = log.Close() })
+	g := &drive.Group{ID: 1, Node: &drive.Node{Peers: drive.NewPeers(1)}, Logger: slog.New(slog.DiscardHandler)}
+	g.Node.SetLog(log, clusterid.Derive("test", ""), clusterid.Record{})
+	members := apply.New(nil)
 	members.Init(apply.Position{Index: 7, Term: 1, Members: voters(1, 2, 3)}, nil)
-	d.Applier = NewApplier(d.Group, members)
-	c := NewChanger(d.Group, change, localEnvironment{group: d.Group})
+	g.Applier = drive.NewApplier(g, members)
+	c := NewChanger(drive.NewDriver(g, nil).Group, change, localEnvironment{group: g})
 	c.change = change
 	return c
 }
@@ -76,7 +88,7 @@ func TestNewestWordToARemovedNodeCounts(t *testing.T) {
 	o.group.Removal.HandleMembershipReport(2, reportAt(10, voters(2, 3), 1, 4).Membership)
 	o.group.Removal.HandleMembershipReport(3, reportAt(9, voters(2, 3, 4), 1).Membership)
 	if o.hasRemovedSelf() {
-		t.Errorf("node 4 was removed again, and the change that adds it ends as complete with %s", describeMembership(o.Report.Membership))
+		t.Errorf("node 4 was removed again, and the change that adds it ends as complete with %s", drive.DescribeMembership(o.Report.Membership))
 	}
 }
 

@@ -1,10 +1,11 @@
-package drive
+package membership
 
 import (
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
@@ -28,7 +29,7 @@ func (c *Changer) deferRemoval(next action) (action, error) {
 		return next, nil
 	}
 	leaving := slices.DeleteFunc(slices.Clone(c.requested.Remove), func(member uint64) bool {
-		return !isVoter(now, ReplicaOf(now.ConfState, member)) || slices.Contains(idsOf(c.requested.Add), member)
+		return !isVoter(now, drive.ReplicaOf(now.ConfState, member)) || slices.Contains(idsOf(c.requested.Add), member)
 	})
 	if len(leaving) == 0 {
 		return next, nil
@@ -48,7 +49,7 @@ func (c *Changer) deferRemoval(next action) (action, error) {
 		c.unlistedAt = new(c.ticks())
 	}
 	switch {
-	case n.hasShardWithoutQuorum(): // such a shard can neither move a replica nor confirm its membership
+	case hasShardWithoutQuorum(n.ShardMap(), n.Shards.Count): // such a shard can neither move a replica nor confirm its membership
 		return action{phase: PhaseNoShardQuorum, waitingFor: listed}, nil
 	case len(listed) > 0:
 		return action{phase: PhaseDecommissioning, waitingFor: listed}, nil
@@ -78,7 +79,7 @@ func (c *Changer) markLeaving(leaving []uint64) error {
 		case !slices.Contains(leaving, member):
 			remaining++
 		case c.isMarked:
-			return fmt.Errorf("%w: the removal of node %d was canceled", ErrInvalidChange, member)
+			return fmt.Errorf("%w: the removal of node %d was canceled", drive.ErrInvalidChange, member)
 		}
 	}
 	if c.isMarked {
@@ -86,7 +87,7 @@ func (c *Changer) markLeaving(leaving []uint64) error {
 	}
 	// The catalog checks each mark atomically. This check avoids marking only some of the members.
 	if replicas := n.Shards.Replicas; remaining < replicas {
-		return fmt.Errorf("%w: each shard needs %d nodes, but only %d would remain; add a member first", ErrInvalidChange, replicas, remaining)
+		return fmt.Errorf("%w: each shard needs %d nodes, but only %d would remain; add a member first", drive.ErrInvalidChange, replicas, remaining)
 	}
 	c.Begun = true
 	for _, member := range leaving {
@@ -99,9 +100,8 @@ func (c *Changer) markLeaving(leaving []uint64) error {
 }
 
 // hasShardWithoutQuorum reports whether the shard map shows a shard of which at most half of the voters are running.
-func (n *Node) hasShardWithoutQuorum() bool {
-	m := n.ShardMap()
-	return slices.ContainsFunc(shard.Groups(n.Shards.Count), func(group uint64) bool {
+func hasShardWithoutQuorum(m *placement.Map, count int) bool {
+	return slices.ContainsFunc(shard.Groups(count), func(group uint64) bool {
 		voters, running := m.Shards[group].Voters, 0
 		for _, id := range voters {
 			if r, _ := m.Nodes[id].Replica(group); r.Term != 0 {
@@ -113,16 +113,16 @@ func (n *Node) hasShardWithoutQuorum() bool {
 }
 
 // replicasLeft returns the members that shards still list, and the running members that still store replicas.
-func replicasLeft(m *placement.Map, members []uint64) (listed, stored []Progress) {
+func replicasLeft(m *placement.Map, members []uint64) (listed, stored []drive.Progress) {
 	for _, member := range members {
-		p := Progress{ID: member}
+		p := drive.Progress{ID: member}
 		for id, report := range m.Nodes {
 			if replicaid.Member(id) != member {
 				continue
 			}
 			p.Connected = true
 			if len(report.Replicas) > 0 {
-				stored = append(stored, Progress{ID: member, Connected: true, Shards: len(report.Replicas)})
+				stored = append(stored, drive.Progress{ID: member, Connected: true, Shards: len(report.Replicas)})
 			}
 		}
 		for _, s := range m.Shards {
@@ -145,12 +145,12 @@ func (c *Changer) confirmUnlisted(group uint64, members []uint64) bool {
 	if leader == 0 {
 		return false
 	}
-	resp, err := c.env.Call(GroupRequest{Kind: InspectLeader, Peer: leader, Group: group, Confirm: true})
+	resp, err := c.env.Call(drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Group: group, Confirm: true})
 	if err != nil || !resp.IsLeader {
 		return false
 	}
 	m := resp.Membership
-	if slices.ContainsFunc(members, func(member uint64) bool { return len(replicasOf(m.ConfState, member)) > 0 }) {
+	if slices.ContainsFunc(members, func(member uint64) bool { return len(drive.ReplicasOf(m.ConfState, member)) > 0 }) {
 		return false
 	}
 	applied := 0

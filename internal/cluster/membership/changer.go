@@ -1,22 +1,24 @@
-package drive
+package membership
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// ChangeEnvironment performs the I/O of a Changer. Its methods may block: package node runs the Changer on the caller's goroutine, and
+// Environment performs the I/O of a Changer. Its methods may block: package node runs the Changer on the caller's goroutine, and
 // the simulation in a coroutine.
-type ChangeEnvironment interface {
+type Environment interface {
 	// Call sends a request and waits for the response.
-	Call(GroupRequest) (GroupReport, error)
+	Call(drive.GroupRequest) (drive.GroupReport, error)
 	// PollVersions queries replicas. For each it yields the applied membership version, or 0 after a failure, and whether the replica
 	// rejects this node as removed.
 	PollVersions(replicas []uint64) iter.Seq2[uint64, bool]
@@ -31,7 +33,7 @@ type ChangeEnvironment interface {
 	// Decommission marks a member as decommissioning in the catalog.
 	Decommission(member uint64) error
 	// OnProgress is called before each action.
-	OnProgress(phase Phase, waitingFor []Progress)
+	OnProgress(phase Phase, waitingFor []drive.Progress)
 }
 
 // Changer drives a Change to completion from any node. It requests a report from the leader, plans one action, has the leader
@@ -40,12 +42,12 @@ type Changer struct {
 	// Replicas maps each member to add to its most recently connected replica. The caller may add entries before Run.
 	Replicas map[uint64]uint64
 	// Report is the leader's latest report. Its Leader is 0 until a leader has responded.
-	Report GroupReport
+	Report drive.GroupReport
 	// Begun is set once a step may have been applied. From then on the version may differ from Change.Version.
 	Begun bool
 
-	group      *Group
-	env        ChangeEnvironment
+	group      *drive.Group
+	env        Environment
 	requested  Change // with member IDs
 	change     Change // with replica IDs: see resolve
 	resolveErr error
@@ -62,8 +64,8 @@ type Changer struct {
 }
 
 // NewChanger prepares a change, which names members by their member IDs.
-func NewChanger(g *Group, change Change, env ChangeEnvironment) *Changer {
-	return &Changer{Replicas: map[uint64]uint64{}, Report: GroupReport{Membership: &apply.Membership{}},
+func NewChanger(g *drive.Group, change Change, env Environment) *Changer {
+	return &Changer{Replicas: map[uint64]uint64{}, Report: drive.GroupReport{Membership: &apply.Membership{}},
 		group: g, env: env, requested: change, seen: map[uint64]bool{}, caughtUpAt: map[uint64]int64{}}
 }
 
@@ -74,7 +76,7 @@ func (c *Changer) Run() error {
 	confirm := false
 	for {
 		if err := c.inspect(confirm); err != nil {
-			if errors.Is(err, ErrRemoved) && c.hasRemovedSelf() {
+			if errors.Is(err, drive.ErrRemoved) && c.hasRemovedSelf() {
 				return c.awaitQuorumApplied()
 			}
 			return err
@@ -110,7 +112,7 @@ func (c *Changer) Run() error {
 			return err
 		}
 		waitErr := c.pause()
-		if errors.Is(waitErr, ErrRemoved) && c.hasRemovedSelf() {
+		if errors.Is(waitErr, drive.ErrRemoved) && c.hasRemovedSelf() {
 			return c.awaitQuorumApplied()
 		}
 		if waitErr != nil {
@@ -122,10 +124,10 @@ func (c *Changer) Run() error {
 // inspect updates Report. It waits for a leader if there is none.
 func (c *Changer) inspect(confirm bool) error {
 	for {
-		report, err := GroupReport{}, ErrNoLeader
+		report, err := drive.GroupReport{}, drive.ErrNoLeader
 		leader := c.group.Leader.Load()
 		if leader != 0 {
-			report, err = c.env.Call(GroupRequest{Kind: InspectLeader, Peer: leader, Group: c.group.ID,
+			report, err = c.env.Call(drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Group: c.group.ID,
 				Joining: c.change.joining(), Confirm: confirm})
 		}
 		if err == nil && report.IsLeader {
@@ -145,9 +147,9 @@ func (c *Changer) inspect(confirm bool) error {
 
 // record stores a leader's report. Replicas that were removed during the change count as seen, because another change may remove a new
 // member before any report has listed it.
-func (c *Changer) record(report GroupReport) {
+func (c *Changer) record(report drive.GroupReport) {
 	c.Report = report
-	for _, id := range AllIDs(report.Membership.ConfState) {
+	for _, id := range drive.AllIDs(report.Membership.ConfState) {
 		c.seen[id] = true
 	}
 	isFirst := c.removedBefore == nil
@@ -162,7 +164,7 @@ func (c *Changer) record(report GroupReport) {
 		}
 	}
 	for _, p := range report.Progress {
-		if !p.isCaughtUp() {
+		if !p.IsCaughtUp() {
 			delete(c.caughtUpAt, p.ID)
 		} else if _, ok := c.caughtUpAt[p.ID]; !ok {
 			c.caughtUpAt[p.ID] = c.ticks()
@@ -176,7 +178,7 @@ func (c *Changer) resolve() error {
 	now, requested, connected := c.Report.Membership, c.requested, c.env.Connected()
 	change := Change{Version: requested.Version}
 	for _, member := range requested.Remove {
-		change.Remove = append(change.Remove, replicasOf(now.ConfState, member)...)
+		change.Remove = append(change.Remove, drive.ReplicasOf(now.ConfState, member)...)
 		if self := c.group.Node.ID(); replicaid.Same(member, self) {
 			change.Remove = append(change.Remove, self) // even if it was removed already
 		}
@@ -185,9 +187,9 @@ func (c *Changer) resolve() error {
 	resolveNew := func(members []apply.Member) (replicas []apply.Member) {
 		for _, m := range members {
 			member := m.ID
-			m.ID = ReplicaOf(now.ConfState, member)
+			m.ID = drive.ReplicaOf(now.ConfState, member)
 			if connected[m.ID] == 0 && (slices.Contains(requested.Remove, member) || !isVoter(now, m.ID)) {
-				for _, id := range sortedKeys(connected) {
+				for _, id := range slices.Sorted(maps.Keys(connected)) {
 					if replicaid.Same(id, member) {
 						c.Replicas[member] = id
 					}
@@ -195,7 +197,7 @@ func (c *Changer) resolve() error {
 				m.ID = cmp.Or(c.Replicas[member], m.ID)
 			}
 			if !isVoter(now, m.ID) { // a voter's successor that is catching up stays
-				change.Remove = append(change.Remove, replicasOf(now.ConfState, member)...)
+				change.Remove = append(change.Remove, drive.ReplicasOf(now.ConfState, member)...)
 			}
 			change.Remove = slices.DeleteFunc(change.Remove, func(id uint64) bool { return id == m.ID })
 			replicas = append(replicas, m)
@@ -204,10 +206,10 @@ func (c *Changer) resolve() error {
 	}
 	change.Add, change.Learn = resolveNew(requested.Add), resolveNew(requested.Learn)
 	for _, member := range requested.Promote {
-		change.Promote = append(change.Promote, ReplicaOf(now.ConfState, member))
+		change.Promote = append(change.Promote, drive.ReplicaOf(now.ConfState, member))
 	}
 	for _, m := range requested.Readdress {
-		m.ID = ReplicaOf(now.ConfState, m.ID)
+		m.ID = drive.ReplicaOf(now.ConfState, m.ID)
 		change.Readdress = append(change.Readdress, m)
 	}
 	slices.Sort(change.Remove)
@@ -218,7 +220,7 @@ func (c *Changer) resolve() error {
 		wasConnected := connected[m.ID] != 0 || c.Replicas[member] != 0
 		if slices.Contains(requested.Remove, member) && (m.ID == member || !wasConnected) {
 			return fmt.Errorf("%w: cannot replace node %d under the same ID: no node with a new disk is connected as member "+
-				"%d; start the new node at the member's address, or give it an ID that has never been used", ErrInvalidChange,
+				"%d; start the new node at the member's address, or give it an ID that has never been used", drive.ErrInvalidChange,
 				member, member)
 		}
 	}
@@ -247,7 +249,7 @@ func (c *Changer) decide() (action, error) {
 	now := c.Report.Membership
 	if v := c.change.Version; v != 0 && !c.Begun && (v < c.Report.EquivalentVersion || v > now.Version) {
 		return action{}, fmt.Errorf("%w: the current version is %d (%s); review the membership before retrying",
-			ErrConflict, now.Version, describeMembership(now))
+			drive.ErrConflict, now.Version, drive.DescribeMembership(now))
 	}
 	next, err := c.change.plan(&c.Report, c.seen, func(id uint64) bool {
 		at, ok := c.caughtUpAt[id]
@@ -262,16 +264,16 @@ func (c *Changer) decide() (action, error) {
 // errReplan means that the group is no longer in the state that the action was planned for.
 var errReplan = errors.New("node: membership changed concurrently")
 
-func (c *Changer) propose(step ConfStep) error {
-	_, err := c.env.Call(GroupRequest{Kind: ChangeMembers, Peer: c.Report.Leader, Group: c.group.ID, ConfStep: step})
-	if IsAny(err, ErrConflict, ErrTransferFirst) {
+func (c *Changer) propose(step drive.ConfStep) error {
+	_, err := c.env.Call(drive.GroupRequest{Kind: drive.ChangeMembers, Peer: c.Report.Leader, Group: c.group.ID, ConfStep: step})
+	if drive.IsAny(err, drive.ErrConflict, drive.ErrTransferFirst) {
 		return errReplan
 	}
-	if errors.Is(err, ErrNewVoters) {
+	if errors.Is(err, drive.ErrNewVoters) {
 		clear(c.caughtUpAt) // start the wait again: their disks may still be busy with the snapshot
 	}
 	// ErrClosed and ErrGroupFailed are not rejections: the leader may have stopped after the step.
-	if !IsAny(err, ErrNotLeader, ErrNewVoters, ErrBusy, ErrGroupNotRunning, ErrChangePending, ErrNoQuorum, ErrInvalidChange) {
+	if !drive.IsAny(err, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, drive.ErrChangePending, drive.ErrNoQuorum, drive.ErrInvalidChange) {
 		c.Begun = true
 	}
 	return err
@@ -283,7 +285,7 @@ const transferAttemptsMax = 8
 // longest log, and each further attempt the next one.
 func (c *Changer) transfer() error {
 	leader := c.Report.Leader
-	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p Progress) bool {
+	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p drive.Progress) bool {
 		return !p.Connected || !isVoter(c.Report.Membership, p.ID) || slices.Contains(c.change.Remove, p.ID)
 	})
 	if len(targets) == 0 {
@@ -293,19 +295,19 @@ func (c *Changer) transfer() error {
 		if c.since(*c.isolatedAt) < c.group.Node.ElectionTimeout() {
 			return errReplan // the voters may reconnect
 		}
-		return fmt.Errorf("%w: cannot remove the leader, node %d: none of the remaining voters is responding", ErrNoQuorum,
+		return fmt.Errorf("%w: cannot remove the leader, node %d: none of the remaining voters is responding", drive.ErrNoQuorum,
 			replicaid.Member(leader))
 	}
 	c.isolatedAt = nil
 	if c.transfers == transferAttemptsMax {
 		return fmt.Errorf("%w: cannot remove node %d while it is the leader: remove the other nodes first, or transfer "+
-			"leadership manually: connect transfer", ErrTransferFailed, replicaid.Member(leader))
+			"leadership manually: connect transfer", drive.ErrTransferFailed, replicaid.Member(leader))
 	}
-	slices.SortFunc(targets, func(a, b Progress) int { return cmp.Compare(b.Match, a.Match) })
+	slices.SortFunc(targets, func(a, b drive.Progress) int { return cmp.Compare(b.Match, a.Match) })
 	target := targets[c.transfers%len(targets)].ID
 	c.transfers++
-	_, err := c.env.Call(GroupRequest{Kind: TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target})
-	if err == nil || IsAny(err, ErrTransferFailed, ErrInvalidChange) {
+	_, err := c.env.Call(drive.GroupRequest{Kind: drive.TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target})
+	if err == nil || drive.IsAny(err, drive.ErrTransferFailed, drive.ErrInvalidChange) {
 		return errReplan // the next report shows who leads
 	}
 	return err
@@ -367,12 +369,12 @@ func (c *Changer) hasRemovedSelf() bool {
 
 // isRetryable reports whether an error is temporary, or specific to the node that returned it.
 func (c *Changer) isRetryable(err error) bool {
-	isPeerClosed := errors.Is(err, ErrClosed) && !c.group.Node.Closing.Load()
-	return isPeerClosed || IsAny(err, errReplan, ErrNotLeader, ErrNewVoters, ErrBusy, ErrGroupNotRunning, ErrChangePending,
-		ErrUnknown, ErrNoLeader, ErrGroupFailed)
+	isPeerClosed := errors.Is(err, drive.ErrClosed) && !c.group.Node.Closing.Load()
+	return isPeerClosed || drive.IsAny(err, errReplan, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, drive.ErrChangePending,
+		drive.ErrUnknown, drive.ErrNoLeader, drive.ErrGroupFailed)
 }
 
-func (c *Changer) pause() error { return cmp.Or(c.env.Sleep(), c.group.RetryError()) }
+func (c *Changer) pause() error { return cmp.Or(c.env.Sleep(), RetryError(c.group)) }
 func (c *Changer) ticks() int64 { return c.group.Node.Peers.Ticks() }
 
 func (c *Changer) since(tick int64) time.Duration {
@@ -380,7 +382,7 @@ func (c *Changer) since(tick int64) time.Duration {
 }
 
 // RetryError returns the reason why this node must stop retrying requests to the leader, or nil.
-func (g *Group) RetryError() error {
+func RetryError(g *drive.Group) error {
 	if g.Failure() != nil {
 		return g.StopError()
 	}

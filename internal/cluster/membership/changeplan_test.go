@@ -1,4 +1,4 @@
-package drive
+package membership
 
 import (
 	"errors"
@@ -9,7 +9,14 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
+
+func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
+
+func withLearners(voters []uint64, learners ...uint64) *pb.ConfState {
+	return &pb.ConfState{Voters: voters, Learners: learners}
+}
 
 func membersAt(ids ...uint64) (list []apply.Member) {
 	for _, id := range ids {
@@ -18,8 +25,8 @@ func membersAt(ids ...uint64) (list []apply.Member) {
 	return list
 }
 
-func reportAt(version uint64, c *pb.ConfState, removed ...uint64) GroupReport {
-	return GroupReport{Membership: &apply.Membership{Version: version, ConfState: c, Members: membersAt(AllIDs(c)...), Removed: removed}}
+func reportAt(version uint64, c *pb.ConfState, removed ...uint64) drive.GroupReport {
+	return drive.GroupReport{Membership: &apply.Membership{Version: version, ConfState: c, Members: membersAt(drive.AllIDs(c)...), Removed: removed}}
 }
 
 // show writes a step in one line: "1=voter 2=nothing @7" is a change decided on version 7.
@@ -51,7 +58,9 @@ func (s action) show() string {
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	three := reportAt(7, voters(1, 2, 3))
-	with := func(learners ...uint64) GroupReport { return reportAt(7, withLearners([]uint64{1, 2, 3}, learners...)) }
+	with := func(learners ...uint64) drive.GroupReport {
+		return reportAt(7, withLearners([]uint64{1, 2, 3}, learners...))
+	}
 	joint := reportAt(8, &pb.ConfState{Voters: []uint64{2, 3, 4}, VotersOutgoing: []uint64{1, 2, 3}})
 	replace := Change{Add: membersAt(4), Remove: []uint64{1}}
 	all := Change{Add: membersAt(4, 5), Remove: []uint64{1, 2, 3}}
@@ -62,7 +71,7 @@ func TestPlan(t *testing.T) {
 	unnamed.Membership.Members, unnamed.WithoutAddress = []apply.Member{{ID: 2, Client: "client:1"}}, []uint64{2}
 	for name, test := range map[string]struct {
 		change Change
-		now    GroupReport
+		now    drive.GroupReport
 		leader uint64
 		near   []uint64
 		want   string
@@ -101,7 +110,7 @@ func TestPlan(t *testing.T) {
 		}
 	}
 	_, err := replace.plan(&three, map[uint64]bool{4: true}, nil)
-	if !errors.Is(err, ErrConflict) {
+	if !errors.Is(err, drive.ErrConflict) {
 		t.Errorf("a new member that another change has removed: %v, want ErrConflict", err)
 	}
 }

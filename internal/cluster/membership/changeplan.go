@@ -1,4 +1,4 @@
-package drive
+package membership
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
@@ -37,19 +38,19 @@ const (
 // action is the next move of a change: to transfer leadership in PhaseTransferring, to propose a non-empty ConfStep, or else to wait.
 type action struct {
 	phase Phase
-	ConfStep
-	waitingFor []Progress
+	drive.ConfStep
+	waitingFor []drive.Progress
 	isComplete bool
 }
 
 // plan returns the next action. It does not depend on earlier actions, so a change resumes wherever an earlier attempt or another
 // change has left the membership. seen holds the replicas that were members at some time during this change.
-func (c *Change) plan(report *GroupReport, seen map[uint64]bool, isCaughtUp func(uint64) bool) (action, error) {
+func (c *Change) plan(report *drive.GroupReport, seen map[uint64]bool, isCaughtUp func(uint64) bool) (action, error) {
 	now := report.Membership
 	if err := c.checkAgainst(now, seen); err != nil {
 		return action{}, err
 	}
-	if isJoint(now) {
+	if drive.IsJoint(now) {
 		return action{phase: PhaseSwitching}, nil
 	}
 	if s := c.planAddresses(report); len(s.Changes) > 0 {
@@ -58,7 +59,7 @@ func (c *Change) plan(report *GroupReport, seen map[uint64]bool, isCaughtUp func
 	if s := c.planLearners(now); len(s.Changes) > 0 {
 		return action{phase: PhaseAdding, ConfStep: s}, nil
 	}
-	var lagging []Progress
+	var lagging []drive.Progress
 	for _, id := range c.joining() {
 		if !isVoter(now, id) && !isCaughtUp(id) {
 			lagging = append(lagging, report.ProgressOf(id))
@@ -78,47 +79,47 @@ func (c *Change) promotions(now *apply.Membership) []uint64 {
 }
 
 func (c *Change) removals(now *apply.Membership) []uint64 {
-	return slices.DeleteFunc(slices.Clone(c.Remove), func(id uint64) bool { return !IsMember(now.ConfState, id) })
+	return slices.DeleteFunc(slices.Clone(c.Remove), func(id uint64) bool { return !drive.IsMember(now.ConfState, id) })
 }
 
 // checkAgainst returns an error if the membership makes the change impossible.
 func (c *Change) checkAgainst(now *apply.Membership, seen map[uint64]bool) error {
 	for _, m := range slices.Concat(c.Add, c.Learn) {
-		if seen[m.ID] && !IsMember(now.ConfState, m.ID) {
-			return fmt.Errorf("%w: node %d was removed by a concurrent change", ErrConflict, replicaid.Member(m.ID))
+		if seen[m.ID] && !drive.IsMember(now.ConfState, m.ID) {
+			return fmt.Errorf("%w: node %d was removed by a concurrent change", drive.ErrConflict, replicaid.Member(m.ID))
 		}
 		if stored, _ := now.Member(m.ID); stored.Address != "" && stored.Address != m.Address {
 			return fmt.Errorf("%w: node %d is already a member at %s: update its address, or give the new node a different "+
-				"ID", ErrInvalidChange, replicaid.Member(m.ID), stored.Address)
+				"ID", drive.ErrInvalidChange, replicaid.Member(m.ID), stored.Address)
 		}
 		for _, other := range now.Members {
 			if other.ID != m.ID && other.Address == m.Address && !slices.Contains(c.Remove, other.ID) {
 				return fmt.Errorf("%w: node %d already uses address %s; node %d can use that address only by replacing that "+
-					"member", ErrInvalidChange, replicaid.Member(other.ID), m.Address, replicaid.Member(m.ID))
+					"member", drive.ErrInvalidChange, replicaid.Member(other.ID), m.Address, replicaid.Member(m.ID))
 			}
 		}
 	}
 	for _, m := range c.Learn {
 		if isVoter(now, m.ID) {
-			return fmt.Errorf("%w: node %d is a voter and cannot be demoted; remove it instead", ErrInvalidChange,
+			return fmt.Errorf("%w: node %d is a voter and cannot be demoted; remove it instead", drive.ErrInvalidChange,
 				replicaid.Member(m.ID))
 		}
 	}
 	for _, id := range slices.Concat(c.Promote, idsOf(c.Readdress)) {
-		if !IsMember(now.ConfState, id) {
-			return fmt.Errorf("%w: node %d is not a member; add it first", ErrInvalidChange, replicaid.Member(id))
+		if !drive.IsMember(now.ConfState, id) {
+			return fmt.Errorf("%w: node %d is not a member; add it first", drive.ErrInvalidChange, replicaid.Member(id))
 		}
 	}
 	if !keepsVoter(now, c.Remove) && len(c.Add)+len(c.Promote) == 0 {
-		return fmt.Errorf("%w: no voters would remain", ErrInvalidChange)
+		return fmt.Errorf("%w: no voters would remain", drive.ErrInvalidChange)
 	}
 	return nil
 }
 
 // planAddresses stores the new addresses that the membership lacks. An address that comes only from the leader's options is stored
 // too, because the other members do not have these options.
-func (c *Change) planAddresses(report *GroupReport) ConfStep {
-	s := ConfStep{Version: report.Membership.Version}
+func (c *Change) planAddresses(report *drive.GroupReport) drive.ConfStep {
+	s := drive.ConfStep{Version: report.Membership.Version}
 	for _, m := range c.Readdress {
 		old, _ := report.Membership.Member(m.ID)
 		updated := apply.Member{ID: m.ID, Incarnation: old.Incarnation,
@@ -130,19 +131,19 @@ func (c *Change) planAddresses(report *GroupReport) ConfStep {
 		}
 	}
 	if len(s.Members) > 0 {
-		s.add(pb.ConfChangeUpdateNode, s.Members[0].ID)
+		s.Add(pb.ConfChangeUpdateNode, s.Members[0].ID)
 	}
 	return s
 }
 
 // planLearners adds all replicas that are not members yet as learners.
-func (c *Change) planLearners(now *apply.Membership) ConfStep {
-	s := ConfStep{Version: now.Version}
+func (c *Change) planLearners(now *apply.Membership) drive.ConfStep {
+	s := drive.ConfStep{Version: now.Version}
 	for _, m := range slices.Concat(c.Add, c.Learn) {
-		if !IsMember(now.ConfState, m.ID) {
+		if !drive.IsMember(now.ConfState, m.ID) {
 			m.Incarnation = 0 // the leader registers the incarnation that is connected
 			s.Members = append(s.Members, m)
-			s.add(pb.ConfChangeAddLearnerNode, m.ID)
+			s.Add(pb.ConfChangeAddLearnerNode, m.ID)
 		}
 	}
 	return s
@@ -150,20 +151,19 @@ func (c *Change) planLearners(now *apply.Membership) ConfStep {
 
 // planSwitch promotes and removes members in one step. A leader that is to be removed first transfers leadership to a remaining
 // voter. If no voter remains, the new voters are promoted first.
-func planSwitch(report *GroupReport, promote, remove []uint64) action {
+func planSwitch(report *drive.GroupReport, promote, remove []uint64) action {
 	if slices.Contains(remove, report.Leader) {
 		if keepsVoter(report.Membership, remove) {
 			return action{phase: PhaseTransferring}
 		}
 		remove = nil
 	}
-	s := ConfStep{Version: report.Membership.Version}
-	s.add(pb.ConfChangeAddNode, promote...)
-	s.add(pb.ConfChangeRemoveNode, remove...)
+	s := drive.ConfStep{Version: report.Membership.Version}
+	s.Add(pb.ConfChangeAddNode, promote...)
+	s.Add(pb.ConfChangeRemoveNode, remove...)
 	return action{phase: PhaseSwitching, ConfStep: s, isComplete: len(s.Changes) == 0}
 }
 
-func isJoint(d *apply.Membership) bool { return len(d.ConfState.GetVotersOutgoing()) > 0 }
 func isVoter(d *apply.Membership, id uint64) bool {
 	return slices.Contains(d.ConfState.GetVoters(), id)
 }
