@@ -50,8 +50,8 @@ type SnapshotFigures struct {
 
 // snapshotFigures returns the figures. newest is the replicated time of the newest snapshot, in ns since 1970.
 func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
-	s := g.drive.Snapshots.Stats()
-	f := SnapshotFigures{SnapshotTook: s.Took.Seconds(), Standstill: s.Total.Seconds()}
+	paused, took := g.drive.Snapshots.Stats()
+	f := SnapshotFigures{SnapshotTook: took.Seconds(), Standstill: paused.Seconds()}
 	if newest != 0 {
 		f.SnapshotAge = max(0, (*privateGroup)(g).Now().Sub(time.Unix(0, newest)).Seconds())
 	}

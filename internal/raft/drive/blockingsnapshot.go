@@ -56,19 +56,6 @@ const (
 	phaseCatchingUp               // the member is applying the backlog
 )
 
-// SnapshotStats describes the snapshots that a group has taken since startup.
-type SnapshotStats struct {
-	// Total is the total time for which snapshots have paused apply.
-	Total time.Duration
-	// Took is how long the newest snapshot took to become durable, or 0 if none was taken.
-	Took time.Duration
-}
-
-// Stats returns the group's snapshot statistics.
-func (s *Snapshots) Stats() SnapshotStats {
-	return SnapshotStats{time.Duration(s.applyBlockedTotal.Load()), time.Duration(s.lastTook.Load())}
-}
-
 // BlockedBySnapshotFor returns how long a blocking snapshot has prevented this node from serving reads. It returns 0 if no
 // blocking snapshot is in progress, or if the pause is expected to be short. The result is non-zero from shortly before the
 // snapshot starts, so that reads are redirected in time, until the backlog is applied.

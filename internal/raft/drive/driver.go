@@ -212,7 +212,7 @@ func (d *Driver) processReady() {
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	d.publishStatus(rd.StatusChanged) // first, so that the published term is never older than a message already sent
 	d.publishMembers(d.core)
-	d.send(rd.Messages)
+	d.sendByPeer(rd.Messages, d.sendSnapshot)
 	d.failChanges(rd.FailedConfChanges)
 	if rd.Transferred != nil {
 		d.finishTransfer(rd.Transferred)
@@ -238,10 +238,8 @@ func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 	}
 }
 
-// send sends raft messages. On the receiving node they arrive in Driver.Step.
-func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
-
 // sendByPeer sends messages, and batches consecutive messages to the same peer. A MsgSnap is passed to snapshot instead.
+// On the receiving node they arrive in Driver.Step.
 func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
 	for i := 0; i < len(messages); {
 		to, end := messages[i].GetTo(), i+1

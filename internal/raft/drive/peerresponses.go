@@ -35,9 +35,4 @@ func (a *peerResponses[T]) add(peer uint64, answer T, better func(before T) bool
 	}
 }
 
-func (a *peerResponses[T]) clear() map[uint64]T {
-	if all := a.all.Swap(nil); all != nil {
-		return *all
-	}
-	return nil
-}
+func (a *peerResponses[T]) clear() { a.all.Store(nil) }

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -35,7 +33,7 @@ func (r *DeferredStart) fillHole() (bool, error) {
 		r.askNow()
 		r.entries.clear()
 	}
-	for _, peer := range slices.Sorted(maps.Keys(r.entries.get())) {
+	for _, peer := range sortedKeys(r.entries.get()) {
 		answer := r.entries.get()[peer]
 		if answer.first != r.corruption.FirstIndex || r.lacking[peer] {
 			continue // a late answer about another hole, or one that was looked at

@@ -102,7 +102,7 @@ func (a *Applier) reclaimSpace(index uint64) {
 		a.reclaimLog()
 	case index == s.index() && !s.stale.Load():
 		s.compactUpTo.Store(index)
-		g.Snapshots.compact()
+		s.compact()
 	}
 }
 

@@ -60,7 +60,7 @@ type Snapshots struct {
 	Store SnapshotStore
 	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
-	// applyBlockedTotal and lastTook are the values of SnapshotStats, in nanoseconds.
+	// applyBlockedTotal and lastTook are the results of Stats, in nanoseconds.
 	applyBlockedTotal, lastTook atomic.Int64
 	// stale is set if newest cannot be sent, because it is corrupt or the entries after it are unavailable.
 	stale atomic.Bool
@@ -89,6 +89,11 @@ func (s *Snapshots) Newest() *snap.Manifest { return s.newest.Load() }
 
 // Restoring reports whether raft has accepted a snapshot from a leader that the state machine has not restored yet.
 func (s *Snapshots) Restoring() bool { return s.restoring.Load() != 0 }
+
+// Stats returns how long snapshots have paused apply since startup, and how long the newest one took to become durable, or 0.
+func (s *Snapshots) Stats() (paused, took time.Duration) {
+	return time.Duration(s.applyBlockedTotal.Load()), time.Duration(s.lastTook.Load())
+}
 
 // index returns the index of the newest snapshot, 0 when there is none.
 func (s *Snapshots) index() uint64 {
@@ -266,14 +271,14 @@ func (a *Applier) publishSnapshot(index uint64) error {
 	s.newest.Store(&kept[0])
 	s.stale.Store(false)
 	if s.logUnreadable.Swap(false) {
-		g.Snapshots.compactLog(index)
+		s.compactLog(index)
 		return nil
 	}
 	if len(kept) < keep || g.DiskState != nil { // an on-disk state machine compacts the log when it commits
 		return nil
 	}
 	s.compactUpTo.Store(kept[len(kept)-1].Index)
-	g.Snapshots.compact()
+	s.compact()
 	return nil
 }
 
@@ -309,8 +314,7 @@ func (s *Snapshots) compact() {
 // compactLog discards the entries up to index, on the log writer. It retries after a tick if the disk is full, or if raft's
 // applied index is still below index, which can happen with an on-disk state machine.
 func (s *Snapshots) compactLog(index uint64) {
-	g := s.group
-	n := g.Node
+	g, n := s.group, s.group.Node
 	n.Process.Maintain(func() {
 		if g.Halted.Load() {
 			return

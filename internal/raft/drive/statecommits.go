@@ -142,7 +142,7 @@ func (a *Applier) trim() {
 	index := c.index.Load()
 	if s.logUnreadable.Swap(false) {
 		s.stale.Store(true) // the log will no longer continue from that snapshot
-		a.group.Snapshots.compactLog(index)
+		s.compactLog(index)
 		return
 	}
 	if a.entriesSince < o.SnapshotEntries && a.bytesSince < o.SnapshotBytes {
@@ -167,7 +167,7 @@ func (a *Applier) trimTo(index uint64) {
 		index = min(index, newest)
 	}
 	s.compactUpTo.Store(index)
-	a.group.Snapshots.compact()
+	s.compact()
 }
 
 // hasPins reports whether any follower is catching up from a snapshot.
