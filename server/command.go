@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -12,6 +13,8 @@ import (
 // the number of arguments against the declared arity. A Command is valid only during the call that receives it; use
 // [Command.Arg] to copy an argument.
 type Command struct{ words commands.Request }
+
+var _ typed.Named = Command{}
 
 // copiedArgMax is the length above which NewCommand shares the memory of an argument.
 const copiedArgMax = 4 << 10

@@ -68,6 +68,9 @@ type databaseAdapter struct {
 	isUsed  bool               // set after the first Apply or Restore
 }
 
+var _ statemachine.Waker = (*databaseAdapter)(nil)
+var _ statemachine.Freezer = (*databaseAdapter)(nil)
+
 func (a *databaseAdapter) Apply(meta statemachine.Meta, c Command) (any, error) {
 	a.isUsed = true
 	if databases.IsCommand(c.Name()) {

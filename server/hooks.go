@@ -40,6 +40,9 @@ type hookedMachine struct {
 	dropped value.Initial
 }
 
+var _ typed.Wrapper[statemachine.Machine] = (*hookedMachine)(nil)
+var _ statemachine.Freezer = (*hookedMachine)(nil)
+
 // newMachine creates the state machine of a group that is about to start. The hooks replace those of the group's previous machine, so
 // the result must not be discarded. The node calls newMachine after checkStoredTypes has set s.record.
 func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -11,7 +12,7 @@ import (
 // logSnapshotCosts logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
 // snapshots.
 func (s *Server) logSnapshotCosts(group uint64, machine statemachine.Machine) {
-	m, ok := machine.(interface{ Freezer() *value.Freezer })
+	m, ok := machine.(typed.Machine)
 	if !ok || m.Freezer() == nil {
 		return
 	}

@@ -47,7 +47,7 @@ func (s Service) storedTypes() *stored.Types {
 	}
 	if len(s.effects()) > 0 {
 		machine, _ := s.NewMachine() // cannot fail for a valid service
-		types.Effects = machine.(interface{ EffectNames() map[string]string }).EffectNames()
+		types.Effects = machine.(typed.Machine).EffectNames()
 	}
 	return &types
 }

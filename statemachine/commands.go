@@ -159,6 +159,7 @@ func (c *commandTable) query(state any, query []byte) (answer []byte, err error)
 type binding interface {
 	apply(state any, meta Meta, args []byte) (answer []byte, err error)
 	query(state any, args []byte) (answer []byte, err error)
+	declared() *typed.Declaration
 }
 
 func (c *Command[S, A, R]) bind(stateOf[S]) (binding, error) { return c.untyped.bind() }

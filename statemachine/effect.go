@@ -231,7 +231,7 @@ func (e *EffectOf[S, A, R]) bind(stateOf[S]) (binding, error) {
 	}
 	record, recordErr := e.record.bind()
 	list, listErr := e.list.bind()
-	attach := func(state any) any {
+	attach := func(state any) anyOutbox {
 		o := e.outbox(state.(S))
 		if o != nil {
 			o.attach(d.Name, e.tenant)
@@ -247,13 +247,16 @@ type boundEffect struct {
 	list        binding
 	declaration *typed.Declaration
 	// attach calls Outbox.attach, and returns a pointer to the outbox.
-	attach func(state any) (outbox any)
+	attach func(state any) anyOutbox
 }
+
+// anyOutbox is an *Outbox[A] for any A.
+type anyOutbox interface{ recountTenants() }
 
 // recountTenants must be called after the state is loaded from a snapshot or from disk.
 func (m *machine) recountTenants() {
 	for _, e := range m.effects {
-		e.attach(m.state).(interface{ recountTenants() }).recountTenants()
+		e.attach(m.state).recountTenants()
 	}
 }
 

@@ -4,8 +4,30 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/typed"
 )
+
+// Other packages find these interfaces by type assertion.
+var (
+	_    typed.Machine       = (*machine)(nil)
+	_    typed.Declarer      = (*machine)(nil)
+	_    typed.Sampler       = (*machine)(nil)
+	_    shard.TopicRetainer = (*machine)(nil)
+	_    shard.WorkLister    = (*machine)(nil)
+	_    typed.Freezer       = Freezer(nil)
+	_, _ inMemory            = (*machine)(nil), (*wrapped[any, any])(nil)
+)
+
+// inMemory has the optional methods of both machines of this package.
+type inMemory interface {
+	Freezer
+	Hasher
+	typed.StateHolder
+	typed.Scheduler
+	typed.RunningReporter
+	shard.StateHolder
+}
 
 // Package smtest finds the methods in this file by type assertion, to name the field and the line of a mistake.
 
@@ -16,7 +38,7 @@ func (t *wrapped[C, R]) State() any { return t.machine }
 // Declared returns the function that makes a new state, and the commands in the order of their names.
 func (m *machine) Declared() (newState any, commands []*typed.Declaration) {
 	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
-		commands = append(commands, m.commands.bindings[name].(interface{ declared() *typed.Declaration }).declared())
+		commands = append(commands, m.commands.bindings[name].declared())
 	}
 	return m.constructor, commands
 }

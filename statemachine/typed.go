@@ -124,7 +124,7 @@ func (t *wrapped[C, R]) Running() string {
 
 // nameOf returns the name of a command, "" with a custom codec.
 func (t *wrapped[C, R]) nameOf(c C) string {
-	if named, ok := any(c).(interface{ Name() string }); ok && t.replier != nil {
+	if named, ok := any(c).(typed.Named); ok && t.replier != nil {
 		return named.Name()
 	}
 	return ""

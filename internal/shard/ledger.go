@@ -26,10 +26,13 @@ func (l Ledger) AddParent(machine any) error { return l.add(machine, -1) }
 // AddChild records the pending work of a state machine after Retain.
 func (l Ledger) AddChild(machine any) error { return l.add(machine, +1) }
 
+// WorkLister is a machine with timers and outboxes.
+type WorkLister interface {
+	PendingWork(visit func(kind, id string)) error
+}
+
 func (l Ledger) add(machine any, sign int) error {
-	m, ok := machine.(interface {
-		PendingWork(visit func(kind, id string)) error
-	})
+	m, ok := machine.(WorkLister)
 	if !ok {
 		return nil // only typed in-memory states have timers and outboxes
 	}

@@ -6,6 +6,12 @@ import "errors"
 var ErrNoRetain = errors.New("the state cannot be split: give it a method Retain(owns func(key string) bool), " +
 	"or use bolt.BucketsWithRetain for an on-disk state")
 
+// DiskRetainer is an on-disk machine that can be split.
+type DiskRetainer interface{ Retain(func(string) bool) error }
+
+// StateHolder is an in-memory machine, whose state may be a [Retainer].
+type StateHolder interface{ State() any }
+
 // TopicRetainer is the machine of a typed service, which splits its feeds without the help of the state.
 type TopicRetainer interface {
 	RetainTopics(owns func(topic string) bool)
@@ -17,9 +23,9 @@ type TopicRetainer interface {
 // the method, with an error result. That machine must be open, and Retain does not commit.
 func Retain(machine any, owns func(key string) bool) error {
 	switch m := machine.(type) {
-	case interface{ Retain(func(string) bool) error }:
+	case DiskRetainer:
 		return m.Retain(owns)
-	case interface{ State() any }:
+	case StateHolder:
 		if state, ok := m.State().(Retainer); ok {
 			state.Retain(owns)
 			if feeds, ok := machine.(TopicRetainer); ok {

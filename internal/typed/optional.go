@@ -1,13 +1,66 @@
 package typed
 
-import "io"
+import (
+	"io"
+	"reflect"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// The node finds the optional methods of a state machine by asserting the interfaces below. A failed assertion only turns a feature
+// off, so every implementation must have a compile-time check.
+
+// Machine is the in-memory machine of a typed service. Package statemachine documents the methods.
+type Machine interface {
+	StateHolder
+	Digest() value.Digest
+	Freezer() *value.Freezer
+	Tracker() *footprint.Tracker
+	EffectNames() map[string]string
+	PendingTimers() map[string]bool
+	// NextTimer returns the earliest deadline, or the zero time.
+	NextTimer() time.Time
+	TimerStatus() (pending int, isSuspended bool)
+	Deadlines() (waker, cleanup time.Time)
+}
+
+// StateHolder is a machine that keeps the service's state in a Go value.
+type StateHolder interface {
+	State() any
+	StateType() reflect.Type
+}
+
+// Declarer is implemented by the machines of statemachine.NewMachine and of package bolt.
+type Declarer interface {
+	Declared() (newState any, commands []*Declaration)
+}
+
+// Wrapper is a machine that adds behavior to another. M is statemachine.Machine, which this package cannot import.
+type Wrapper[M any] interface{ Unwrap() M }
+
+// Freezer is statemachine.Freezer.
+type Freezer interface{ Freeze() func(io.Writer) error }
+
+// Scheduler is a machine with deadlines. NextWake returns the earliest, or the zero time.
+type Scheduler interface{ NextWake() time.Time }
+
+// Sampler is a machine that can checksum a sample of its state, whether that is in memory or on disk.
+type Sampler interface{ Sample() value.Digest }
+
+// RunningReporter is a machine that reports the name of the command that it is applying.
+type RunningReporter interface{ Running() string }
+
+// Named is a command of a RESP service.
+type Named interface{ Name() string }
 
 // DeclarationOf returns the declaration of a statemachine.Command or statemachine.EffectOf.
 func DeclarationOf(c interface{ Declaration() *Declaration }) *Declaration { return c.Declaration() }
 
 // FreezeOf returns the result of Freeze if state is a statemachine.Freezer, and nil otherwise.
 func FreezeOf(state any) (write func(w io.Writer) error) {
-	if f, ok := state.(interface{ Freeze() func(io.Writer) error }); ok {
+	if f, ok := state.(Freezer); ok {
 		return f.Freeze()
 	}
 	return nil
@@ -16,7 +69,7 @@ func FreezeOf(state any) (write func(w io.Writer) error) {
 // As returns machine as the interface T, following any Unwrap() M methods. It returns nil if no machine in the chain is a T.
 func As[T, M any](machine M) T {
 	found, ok := any(machine).(T)
-	if outer, wraps := any(machine).(interface{ Unwrap() M }); !ok && wraps {
+	if outer, wraps := any(machine).(Wrapper[M]); !ok && wraps {
 		return As[T](outer.Unwrap())
 	}
 	return found

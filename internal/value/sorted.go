@@ -25,23 +25,23 @@ type Sorted interface {
 	Guard(g *Guard) Guarded
 }
 
-// container is a type that holds a Sorted.
-type container interface{ Stored() Sorted }
+// Container is a type that holds a Sorted.
+type Container interface{ Stored() Sorted }
 
 // sortedTypes returns the types of the keys and elements if t is a Sorted. A struct that embeds one has its methods
 // too, but is not a Sorted.
 func sortedTypes(t reflect.Type) (key, elem reflect.Type) {
-	if !reflect.PointerTo(t).Implements(reflect.TypeFor[container]()) {
+	if !reflect.PointerTo(t).Implements(reflect.TypeFor[Container]()) {
 		return nil, nil
 	}
-	of, key, elem := reflect.New(t).Interface().(container).Stored().Types()
+	of, key, elem := reflect.New(t).Interface().(Container).Stored().Types()
 	if of != t {
 		return nil, nil
 	}
 	return key, elem
 }
 
-func (t *Type) sorted(at unsafe.Pointer) Sorted { return t.pointer(at).(container).Stored() }
+func (t *Type) sorted(at unsafe.Pointer) Sorted { return t.pointer(at).(Container).Stored() }
 
 func (t *Type) encodeSorted(e *encoder, s Sorted) {
 	if e.isTooLong(t, s.Len()) {

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
@@ -54,6 +55,9 @@ var (
 	_ statemachine.Durable     = (*machine)(nil)
 	_ statemachine.Freezer     = (*machine)(nil)
 	_ statemachine.QuickReader = (*machine)(nil)
+	_ typed.Declarer           = (*machine)(nil)
+	_ typed.RunningReporter    = (*machine)(nil)
+	_ shard.DiskRetainer       = (*retainingMachine)(nil)
 )
 
 // errNotOpen is returned to a program that uses the machine as if its state was in memory.

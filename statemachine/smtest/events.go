@@ -178,7 +178,7 @@ func encodeResult(d *typed.Declaration, item typed.Item, result any, failure err
 
 // nextWake returns the time at which a timer or a Waker is due, or the zero time.
 func nextWake(machine statemachine.Machine) time.Time {
-	if w, ok := machine.(interface{ NextWake() time.Time }); ok {
+	if w, ok := machine.(typed.Scheduler); ok {
 		return w.NextWake()
 	}
 	return time.Time{}

@@ -121,7 +121,7 @@ func (w fieldWalk) addStruct(path string, v reflect.Value) {
 			w.found[path] = s.Format(time.RFC3339Nano)
 		}
 		return
-	case interface{ Stored() value.Sorted }:
+	case value.Container:
 		if of, _, _ := s.Stored().Types(); of == v.Type() {
 			s.Stored().Each(func(key, elem reflect.Value) { w.add(fmt.Sprintf("%s[%s]", path, showValue(key)), elem) })
 			return

@@ -22,7 +22,7 @@ func (s *subject) lostToReceiver(d *typed.Declaration) error {
 		if !ok || len(field.Index) != 1 || !field.IsExported() {
 			continue
 		}
-		isMap := reflect.PointerTo(field.Type).Implements(reflect.TypeFor[interface{ Stored() value.Sorted }]())
+		isMap := reflect.PointerTo(field.Type).Implements(reflect.TypeFor[value.Container]())
 		if isMap || !change.IsCall {
 			return fmt.Errorf("the write %s%s has a value receiver, so %s changes a copy of the state, and the change is lost.\n"+
 				"Declare it as func (%s *%s) %s", d.Name, s.place(d.Func), change.Place, change.Receiver, state.Name(), change.Method)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -87,7 +88,7 @@ func (r *replica) wakesAt(at time.Time) bool {
 
 // state returns the state of the service, or the machine itself if it is not one of package statemachine.
 func (r *replica) state() any {
-	if m, ok := r.machine.(interface{ State() any }); ok {
+	if m, ok := r.machine.(shard.StateHolder); ok {
 		return m.State()
 	}
 	return r.machine

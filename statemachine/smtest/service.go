@@ -34,7 +34,7 @@ func NewService[S any](t testing.TB, newState func() S, declarations ...statemac
 	var err error
 	s.machine, err = statemachine.NewMachine(newState, declarations...)
 	s.must(err)
-	_, s.declared = s.machine.(declarer).Declared()
+	_, s.declared = s.machine.(typed.Declarer).Declared()
 	s.meta = statemachine.Meta{Time: startTime, Group: testGroup, Version: typed.VersionsOf(s.declared).Oldest}
 	return s
 }

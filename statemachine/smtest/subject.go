@@ -48,7 +48,7 @@ func newSubject(t testing.TB, seedCount int, newMachine func([]statemachine.Requ
 		m, err := newMachine(requests)
 		if err == nil && s.stateType == nil {
 			s.stateType = reflect.TypeOf((&replica{machine: m}).state())
-			if d, ok := m.(declarer); ok {
+			if d, ok := m.(typed.Declarer); ok {
 				s.newState, _ = d.Declared()
 			}
 		}
@@ -62,16 +62,11 @@ func newServiceSubject(t testing.TB, seedCount int, service server.Service, draw
 	t.Helper()
 	s := newSubject(t, seedCount, func([]statemachine.Request) (statemachine.Machine, error) { return service.NewMachine() }, draw)
 	m, _ := service.NewMachine() // the first replica reports the error
-	if d, ok := m.(declarer); ok {
+	if d, ok := m.(typed.Declarer); ok {
 		_, s.declared = d.Declared()
 		s.hasEvents = slices.ContainsFunc(s.declared, isInternal)
 	}
 	return s
-}
-
-// declarer is implemented by the machines of statemachine.NewMachine and of package bolt.
-type declarer interface {
-	Declared() (newState any, commands []*typed.Declaration)
 }
 
 // run calls test for each seed, and then makes the judgements that need all of them.

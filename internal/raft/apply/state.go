@@ -106,7 +106,7 @@ func (s *State) Index() uint64 { return s.at.Index }
 // Running returns the name of the command that caused ApplyEntry to panic, or "" if the state machine does not
 // report it.
 func (s *State) Running() string {
-	if m, ok := Innermost(s.machine).(interface{ Running() string }); ok {
+	if m, ok := Innermost(s.machine).(typed.RunningReporter); ok {
 		return m.Running()
 	}
 	return ""
@@ -115,7 +115,7 @@ func (s *State) Running() string {
 // Innermost calls Unwrap repeatedly and returns the underlying state machine.
 func Innermost(machine statemachine.Machine) statemachine.Machine {
 	for {
-		outer, ok := machine.(interface{ Unwrap() statemachine.Machine })
+		outer, ok := machine.(typed.Wrapper[statemachine.Machine])
 		if !ok {
 			return machine
 		}

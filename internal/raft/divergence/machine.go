@@ -96,6 +96,9 @@ type Machine struct {
 	panicked bool
 }
 
+var _ typed.Wrapper[statemachine.Machine] = (*Machine)(nil)
+var _ statemachine.Freezer = (*Machine)(nil)
+
 // Apply applies a command to the wrapped state machine, and returns the response unchanged.
 func (m *Machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
 	if meta.Index != m.index {
@@ -193,7 +196,7 @@ func (m *Machine) sumState() stateSum {
 	if sum := m.hash(); sum != 0 {
 		return stateSum{Sums: []uint64{sum}, ByHash: true}
 	}
-	inner, ok := apply.Innermost(m.Machine).(interface{ Digest() value.Digest })
+	inner, ok := apply.Innermost(m.Machine).(typed.Machine)
 	if !ok {
 		return stateSum{}
 	}
@@ -201,7 +204,7 @@ func (m *Machine) sumState() stateSum {
 	m.pause.Add(int64(d.Work) * int64(valuePause))
 	start := time.Now()
 	sum := stateSum{Sums: d.Sums, Partial: d.Partial, fields: d.Fields}
-	if s := typed.As[interface{ Sample() value.Digest }](m.Machine); s != nil {
+	if s := typed.As[typed.Sampler](m.Machine); s != nil {
 		sample := s.Sample()
 		if sum.Sample = sample.Sums; len(d.Sums) == 0 { // the Maps are on disk, where the cost depends on the page cache
 			sum.fields = sample.Fields
@@ -253,7 +256,7 @@ func (m *Machine) Unwrap() statemachine.Machine { return m.Machine }
 // stateTypeOf returns the type that holds a machine's state.
 func stateTypeOf(machine statemachine.Machine) reflect.Type {
 	machine = apply.Innermost(machine)
-	if m, ok := machine.(interface{ StateType() reflect.Type }); ok {
+	if m, ok := machine.(typed.StateHolder); ok {
 		return m.StateType()
 	}
 	return reflect.TypeOf(machine)

@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // pendingTimers returns the value for Checksums.Timers.
 func (m *Machine) pendingTimers() map[string]bool {
-	if inner, ok := apply.Innermost(m.Machine).(interface{ PendingTimers() map[string]bool }); ok {
+	if inner, ok := apply.Innermost(m.Machine).(typed.Machine); ok {
 		return inner.PendingTimers()
 	}
 	return nil

@@ -105,7 +105,7 @@ func (r *Runner) NewHook(group uint64, m statemachine.Machine) *Hook {
 	if len(r.effects) == 0 {
 		return nil
 	}
-	h := &Hook{state: m.(interface{ State() any }).State}
+	h := &Hook{state: m.(typed.StateHolder).State}
 	for _, e := range r.effects {
 		o := &outbox{effect: e}
 		o.onRemove = o.removed

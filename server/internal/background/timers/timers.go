@@ -83,7 +83,7 @@ type Hook struct {
 	next     func() time.Time
 	reported time.Time // the last result of next
 	// timers is nil unless the machine supports statemachine.Timers.
-	timers  timerMachine
+	timers  typed.Machine
 	pending *backlog
 }
 
@@ -98,22 +98,15 @@ type backlog struct {
 	hasWaker atomic.Bool
 }
 
-type timerMachine interface {
-	// NextTimer returns the earliest deadline, or the zero time.
-	NextTimer() time.Time
-	TimerStatus() (pending int, isSuspended bool)
-	Deadlines() (waker, cleanup time.Time)
-}
-
 // NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
 // NextWake method.
 func (c *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
-	w, ok := m.(interface{ NextWake() time.Time })
+	w, ok := m.(typed.Scheduler)
 	if !ok {
 		return nil
 	}
 	h := &Hook{clock: c, group: group, next: w.NextWake}
-	if h.timers, ok = m.(timerMachine); ok {
+	if h.timers, ok = m.(typed.Machine); ok {
 		h.pending = new(backlog)
 		c.pending.Store(group, h.pending)
 	}

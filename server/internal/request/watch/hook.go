@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -23,7 +24,7 @@ func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
 	h.isOnDisk.Store(apply.DurableOf(m) != nil)
 	hook := &Hook{hub: h, group: group}
 	// Do not unwrap m: a wrapper in the service may have state of its own, which the tracker does not cover.
-	if tracked, ok := m.(interface{ Tracker() *footprint.Tracker }); ok {
+	if tracked, ok := m.(typed.Machine); ok {
 		hook.tracker = tracked.Tracker()
 	}
 	return hook

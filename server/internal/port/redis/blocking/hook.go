@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -32,7 +33,7 @@ func NewHook(table commands.Table, m statemachine.Machine) *Hook {
 	if !table.HasWaits() {
 		return nil
 	}
-	return &Hook{nextDeadline: m.(interface{ NextWake() time.Time }).NextWake}
+	return &Hook{nextDeadline: m.(typed.Scheduler).NextWake}
 }
 
 // BeforeApply saves the next timer deadline, so that AfterApply can detect that a Waker ran before the command.
