@@ -21,7 +21,7 @@ to group 1 or a shard. The member continues as a follower and may be elected aga
 A node drains automatically on SIGTERM.
 
 Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcome unknown.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 )
 
 func newEffects() *cobra.Command {
-	c := family("effects", "Control the service's calls to other systems")
+	c := cli.Family("effects", "Control the service's calls to other systems")
 	c.AddCommand(newEffectsList(), newEffectsRetry(), newEffectsCancel(), newEffectsResume())
 	return c
 }
@@ -26,7 +26,7 @@ because the original cluster may have completed them already. Do not run it on a
 production systems. The command does nothing if effects are not paused.
 
 Exit codes: 0 effects are not paused anymore; 1 failure; 2 usage error; 3 outcome unknown.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		responses := c.Survey(ctx, remote.FirstGroup)
 		address, _ := remote.LeaderOf(responses, remote.FirstGroup)
 		if address == "" {

@@ -22,7 +22,7 @@ func newUpgradeFinalize() *cobra.Command {
 Every member must be connected and support them. Afterwards, the service cannot be rolled back, and Connect cannot
 be downgraded. The command returns when group 1 and all shards have activated them. Any other groups follow.
 It is safe to repeat.`}
-	return newAsk(command, changeLimit, finalizeUpgrade)
+	return newAsk(command, remote.ChangeLimit, finalizeUpgrade)
 }
 
 func finalizeUpgrade(ctx context.Context, c *cluster, _ []string) error {

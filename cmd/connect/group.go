@@ -18,7 +18,7 @@ import (
 )
 
 func newGroup() *cobra.Command {
-	c := family("group", "List, create and remove Raft groups")
+	c := cli.Family("group", "List, create and remove Raft groups")
 	c.AddCommand(newGroupList(), newGroupCreate(), newGroupRemove())
 	return c
 }
@@ -39,7 +39,7 @@ func newGroupList() *cobra.Command {
 		Long: `List each group with its leader, term, commit index and members, and any problem that a node reports for it.
 
 Exit codes: 0 all groups have a leader and are healthy; 1 a group is unhealthy; 2 usage error.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		rows, err := c.groupRows(ctx)
 		if err != nil {
 			return err
@@ -152,7 +152,7 @@ func newGroupCreate() *cobra.Command {
 		Short: "Create groups on all voters of group 1",
 		Long: `Create groups with the given IDs. Each new group has the same voters as group 1.
 The ID of a removed group cannot be reused.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
 			return c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id},
 				new(admin.Done))
@@ -165,7 +165,7 @@ func newGroupRemove() *cobra.Command {
 		Short: "Remove groups and all their data",
 		Long: `Remove groups and all their data from all nodes. This cannot be undone, and the group IDs
 cannot be reused.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "removed", func(address string, id uint64) error {
 			return c.Call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/groups/%d", id), nil,
 				new(admin.Done))

@@ -34,7 +34,7 @@ func newChange(command *cobra.Command,
 	work func(ctx context.Context, c *cluster, group uint64, args []string) error) *cobra.Command {
 	var group uint64
 	command.Flags().Uint64Var(&group, "group", 0, "change only the group with this `id`")
-	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.ChangeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		answers := c.Survey(ctx, remote.FirstGroup) // for the cluster's id, and for other members to ask
 		if c.members = overview.Newest(answers, remote.FirstGroup); c.members == nil {
 			return remote.NoAnswer(answers)

@@ -49,7 +49,7 @@ With --order-key, the argument is the name of an effect, and all its items with 
 func newItemCommand(result string, order *listing.Order, command *cobra.Command) *cobra.Command {
 	command.Args = cobra.ExactArgs(1)
 	command.Long += "\n\nExit codes: 0 success; 1 failure, or the item is not pending; 2 usage error; 3 outcome unknown."
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		if order.Tenant != "" && order.OrderKey == "" {
 			return errors.New("--tenant needs --order-key")
 		}
@@ -86,7 +86,7 @@ func newTimers() *cobra.Command {
 			}
 			return []any{t.Group, t.Name, t.Due.Format(time.RFC3339), in.Round(time.Second), cli.QuoteArg(t.Key)}
 		}}
-	c := family("timers", "Inspect the service's timers")
+	c := cli.Family("timers", "Inspect the service's timers")
 	c.AddCommand(l.command(&cobra.Command{Use: "list", Short: "List the pending timers", Args: cobra.NoArgs,
 		Long: "List the pending timers by group, by declaration, and then in firing order."}))
 	return c

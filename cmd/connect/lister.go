@@ -35,7 +35,7 @@ func (l *lister[T]) command(c *cobra.Command) *cobra.Command {
 	c.Flags().Uint64Var(&l.request.Group, "group", 0, "read only the group or shard with this `ID`")
 	c.Flags().UintVar(&l.limit, "limit", 0, "stop after this `number` of rows, and print a cursor (default all rows)")
 	c.Flags().StringVar(&l.request.Cursor, "cursor", "", "continue at the `cursor` that an earlier run printed")
-	return newAsk(c, changeLimit, l.run)
+	return newAsk(c, remote.ChangeLimit, l.run)
 }
 
 func (l *lister[T]) run(ctx context.Context, c *cluster, args []string) error {

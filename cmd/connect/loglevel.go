@@ -15,7 +15,7 @@ import (
 )
 
 func newLog() *cobra.Command {
-	f := family("log", "Manage the logging of members")
+	f := cli.Family("log", "Manage the logging of members")
 	f.AddCommand(newLogLevel())
 	return f
 }
@@ -27,7 +27,7 @@ func newLogLevel() *cobra.Command {
 A change lasts until the member restarts. The [output] table of the cluster file sets the initial level.
 
 Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcome unknown.`}
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		var wanted *admin.LogLevel
 		var only []uint64
 		if len(args) > 0 {

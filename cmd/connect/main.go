@@ -50,7 +50,9 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/dev"
+	"github.com/connectraft/connect/cmd/connect/internal/recovercmd"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/cmd/connect/internal/walcmd"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/escape"
 )
@@ -109,7 +111,7 @@ func longConfig(args []string) []string {
 }
 
 func newRoot() *cobra.Command {
-	root := family("connect", "Develop, inspect and manage Connect clusters")
+	root := cli.Family("connect", "Develop, inspect and manage Connect clusters")
 	root.Long = root.Short + `.
 
 Exit codes: 0 success; 1 failure, unhealthy cluster or corrupted data; 2 usage error or unreadable input;
@@ -119,26 +121,9 @@ Exit codes: 0 success; 1 failure, unhealthy cluster or corrupted data; 2 usage e
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.AddCommand(newNew(), newInit(), newCert(), dev.NewCommand(), newVet(), newStatus(), newMember(), newTransfer(), newDrain(), newSnapshot(),
 		newUpgrade(), backupcmd.NewBackup(), backupcmd.NewRestore(), newGroup(), newUser(), newEvents(), newLog(), newBench(),
-		newWAL(), newReplay(), newRecover(), newEffects(), newTimers(), newState(), newVersion())
+		walcmd.NewCommand(), newReplay(), recovercmd.NewCommand(), newEffects(), newTimers(), newState(), newVersion())
 	return root
 }
-
-// family makes a command that only groups subcommands, and refuses any other argument.
-func family(use, short string) *cobra.Command {
-	return &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs,
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q; see %s --help", args[0], c.CommandPath())
-			}
-			return c.Help()
-		}}
-}
-
-// Defaults of --timeout.
-const (
-	changeLimit = 10 * time.Minute // a new member may have to fetch a large snapshot
-	quickLimit  = 30 * time.Second
-)
 
 // cluster is one run of a command of this package that talks to a cluster.
 type cluster struct {

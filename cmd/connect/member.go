@@ -16,7 +16,7 @@ import (
 )
 
 func newMember() *cobra.Command {
-	c := family("member", "List and change cluster members")
+	c := cli.Family("member", "List and change cluster members")
 	c.Long = c.Short + `.
 
 Specify an existing member by its ID, and a new node by its admin address. Start the new node first,
@@ -36,7 +36,7 @@ func newMemberList() *cobra.Command {
 	command := &cobra.Command{Use: "list", Short: "List the members of a group", Args: cobra.NoArgs}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().BoolVar(&current, "current", false, "confirm the list with the leader, which needs a quorum; otherwise it may be stale")
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		answers := c.Survey(ctx, group)
 		m := overview.Newest(answers, group)
 		if m == nil {

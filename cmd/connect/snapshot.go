@@ -30,7 +30,7 @@ Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().BoolVar(&all, "all-groups", false, "snapshot all groups on the member, largest first (the default in a sharded cluster)")
 	command.MarkFlagsMutuallyExclusive("group", "all-groups")
-	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.ChangeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
 			return err

@@ -39,7 +39,7 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 	f.BoolVar(&settled, "settled", false, "like --wait, but also wait until no shard replica remains to be moved or evicted")
 	command.MarkFlagsMutuallyExclusive("group", "shards")
 	command.MarkFlagsMutuallyExclusive("group", "settled")
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		wait = wait || settled
 		answers := c.Survey(ctx, group)
 		if err := remote.CutShort(answers); err != nil {

@@ -21,7 +21,7 @@ a reachable voter. In-flight commands are not lost.
 
 Exit codes: 0 success; 1 the transfer failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
 			return err

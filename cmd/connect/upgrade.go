@@ -31,8 +31,8 @@ Before a rollback, check the old version in the same way.
 Exit codes: 0 compatible with all members; 1 incompatible with a member's data or with running clients; 2 usage error;
 3 a member could not be checked.`}
 	allowBreaking := check.Flags().Bool("allow-breaking", false, "report changes that break running clients without failing")
-	upgrade := family("upgrade", "Check or finalize a service upgrade")
-	upgrade.AddCommand(newAsk(check, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
+	upgrade := cli.Family("upgrade", "Check or finalize a service upgrade")
+	upgrade.AddCommand(newAsk(check, remote.ChangeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		types, err := typesOfProgram(ctx, args[0])
 		if err != nil {
 			return err

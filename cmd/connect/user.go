@@ -17,7 +17,7 @@ import (
 const defaultUsers = "users.toml"
 
 func newUser() *cobra.Command {
-	command := family("user", "Manage the users file")
+	command := cli.Family("user", "Manage the users file")
 	command.Long = command.Short + ". Each node has its own copy, and reloads it within seconds of a change.\n\n" +
 		"Exit codes: 0 success; 1 failure; 2 usage error."
 	file := command.PersistentFlags().String("users", defaultUsers, "users `file`, as set by access.users in the cluster file")

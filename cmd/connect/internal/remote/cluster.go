@@ -57,6 +57,12 @@ type Cluster struct {
 	progress map[uint64]progressMark
 }
 
+// Defaults of --timeout.
+const (
+	ChangeLimit = 10 * time.Minute // a new member may have to fetch a large snapshot
+	QuickLimit  = 30 * time.Second
+)
+
 // RequestTimeout limits one request to a member. Only tests change it.
 var RequestTimeout = 3 * time.Second
 

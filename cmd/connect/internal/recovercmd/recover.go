@@ -1,4 +1,5 @@
-package main
+// Package recovercmd implements connect recover. Package recovery selects the survivor and rewrites its data directory.
+package recovercmd
 
 import (
 	"cmp"
@@ -27,7 +28,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-func newRecover() *cobra.Command {
+// NewCommand returns connect recover.
+func NewCommand() *cobra.Command {
 	var apply, abandon bool
 	var saved, output string
 	command := &cobra.Command{Use: "recover [DIR...]", Short: "Recover a cluster that has permanently lost quorum",
@@ -51,8 +53,8 @@ interrupted, run it again.`}
 		"force recovery even if other members still have a quorum or a newer log; writes that exist only on those members are lost")
 	f.StringVar(&saved, "backup", "", "backup `file` or directory to compare with the surviving members")
 	f.StringVar(&output, "output", "", "backup `file` to write for a sharded cluster")
-	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, dirs []string) error {
-		r := &recoverRun{cluster: c}
+	return remote.NewCommand(command, remote.QuickLimit, func(ctx context.Context, c *remote.Cluster, dirs []string) error {
+		r := &recoverRun{Cluster: c}
 		if err := r.findSurvivors(ctx, dirs); err != nil {
 			return err
 		}
@@ -88,7 +90,7 @@ interrupted, run it again.`}
 
 // recoverRun holds the state of one invocation of connect recover.
 type recoverRun struct {
-	*cluster
+	*remote.Cluster
 	running []*recovery.Survivor
 	stopped []*recovery.Survivor
 	unknown []string // messages about running nodes whose state is unknown

@@ -1,4 +1,5 @@
-package main
+// Package walcmd implements connect wal dump, verify and stat, which only read the log.
+package walcmd
 
 import (
 	"encoding/json"
@@ -21,8 +22,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-func newWAL() *cobra.Command {
-	c := family("wal", "Inspect the write-ahead log of a node")
+// NewCommand returns connect wal.
+func NewCommand() *cobra.Command {
+	c := cli.Family("wal", "Inspect the write-ahead log of a node")
 	c.Long = c.Short + `.
 
 DIR is a node's data directory or its wal subdirectory. The node may be running: files are opened
