@@ -31,7 +31,7 @@ func (n *Node) Cluster() ClusterInfo {
 		info.Created = time.Unix(0, own.Created)
 	}
 	if n.drive.Retirement() == nil {
-		info.Conflict = n.drive.Condition().Conflict
+		info.Conflict = n.rejoin.Condition().Conflict
 	}
 	return info
 }
@@ -46,7 +46,7 @@ func (n *Node) Generation() string { return string(n.drive.AdvertisedIdentity().
 // Deprecated: Compare the UUID of [Node.Cluster] between nodes.
 func (n *Node) BeganApart() map[uint64]uint64 {
 	found, members := map[uint64]uint64{}, replicaid.Members(n.registry.members())
-	for _, s := range n.drive.Condition().Foreign {
+	for _, s := range n.rejoin.Condition().Foreign {
 		if member := replicaid.Member(s.ID); slices.Contains(members, member) && string(s.Cluster.Generation) == n.Generation() {
 			found[member] = s.Incarnation
 		}
@@ -61,7 +61,7 @@ func (n *Node) noLeaderError() error {
 			"registered ones", ErrNoLeader, formatMembers(ids))
 	}
 	own := n.drive.AdvertisedIdentity().Cluster.Generation
-	for _, s := range n.drive.Condition().Foreign {
+	for _, s := range n.rejoin.Condition().Foreign {
 		switch member, other := replicaid.Member(s.ID), s.Cluster.Generation; {
 		case other > own:
 			return fmt.Errorf("%w; the cluster was restored or recovered without this node: this node has generation %s, but "+
@@ -70,7 +70,7 @@ func (n *Node) noLeaderError() error {
 			return fmt.Errorf("%w; node %d has data from before a restore or recovery: its generation is %s, but this node "+
 				"has generation %s", ErrNoLeader, member, other, own)
 		default:
-			return fmt.Errorf("%w; %v", ErrNoLeader, n.drive.CheckCluster(&s.Identity))
+			return fmt.Errorf("%w; %v", ErrNoLeader, n.rejoin.CheckCluster(&s.Identity))
 		}
 	}
 	return ErrNoLeader

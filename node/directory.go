@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/storage/datadir"
@@ -21,23 +22,23 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// directory implements drive.Directory: it opens, retires and deletes the storage of a node.
+// directory implements rejoin.Directory: it opens, retires and deletes the storage of a node.
 //
 // Invariant: after Open has returned, only the rejoiner replaces the storage, and it holds exclusive while it does.
 type directory struct {
 	dataDir
 	node          *Node
 	peerReadSlots chan struct{} // semaphore for the disk reads that serve peers
-	// exclusive is write-locked during a drive.WriteDisk request, which may replace the WAL. It is read-locked while a group
+	// exclusive is write-locked during a rejoin.WriteDisk request, which may replace the WAL. It is read-locked while a group
 	// starts or reads the WAL for a peer.
 	exclusive sync.RWMutex
 	// lock is the file lock on the WAL directory. It is set only while an in-memory placeholder replaces the WAL.
 	lock io.Closer
 }
 
-var _ drive.Directory = (*directory)(nil)
+var _ rejoin.Directory = (*directory)(nil)
 
-// OpenLog implements drive.Directory. wal.Open performs the crash recovery.
+// OpenLog implements rejoin.Directory. wal.Open performs the crash recovery.
 func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	n := d.node
 	if err := os.RemoveAll(d.path(datadir.DeletedWAL)); err != nil { // left by a crash in DeleteLog

@@ -45,7 +45,7 @@ func (s *membershipLoop) run() {
 	}
 }
 
-// register stores the incarnations of the members in the lowest group, if this node leads it: see drive.PeerFilter.Incarnation.
+// register stores the incarnations of the members in the lowest group, if this node leads it: see peerfilter.Filter.Incarnation.
 func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
 	if g == nil || !g.drive.IsLeader() {

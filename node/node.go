@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -26,6 +27,7 @@ type Node struct {
 	snaps       *snap.Store
 	transport   *transport.Transport
 	drive       *drive.Node
+	rejoin      *rejoin.Node
 	control     *control
 	reconciler  *groupReconciler
 	rejoiner    *rejoiner

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/cluster/peerfilter"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -28,7 +29,7 @@ type registry struct {
 	renumbered atomic.Bool
 	mu         struct {
 		sync.Mutex
-		*drive.PeerFilter
+		*peerfilter.Filter
 		moved   bool              // Options.hasMoved for the lowest group
 		placed  map[uint64]bool   // members whose address the transport has from here
 		refused map[uint64]uint64 // incarnation that was refused last, by id
@@ -42,7 +43,7 @@ type registry struct {
 func newRegistry(n *Node) *registry {
 	r := &registry{node: n}
 	r.known.Store(&map[uint64]apply.Member{})
-	r.mu.PeerFilter = drive.NewPeerFilter(n.drive)
+	r.mu.Filter = peerfilter.New(&n.drive.Options, n.drive.Peers.Ticks)
 	r.mu.placed = map[uint64]bool{}
 	r.mu.refused = map[uint64]uint64{}
 	return r

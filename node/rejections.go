@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// rejections records which peers of this cluster refuse this node, and why; see drive.PeerFilter.
+// rejections records which peers of this cluster refuse this node, and why; see peerfilter.Filter.
 type rejections struct {
 	mu sync.Mutex
 	by map[uint64]refusal

@@ -6,22 +6,23 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/transport"
 )
 
-// rejoiner runs drive.Rejoin, the state machine that bootstraps a cluster or rejoins it after the WAL was lost, and performs
+// rejoiner runs rejoin.Rejoin, the state machine that bootstraps a cluster or rejoins it after the WAL was lost, and performs
 // its I/O. It sends leaders the same requests as Group.ChangeMembership, so the other members need no special handling.
 //
-// Invariant: only the run method steps drive.Rejoin. Each request executes in its own goroutine, and yields one response.
+// Invariant: only the run method steps rejoin.Rejoin. Each request executes in its own goroutine, and yields one response.
 type rejoiner struct {
 	node *Node
-	// wake steps drive.Rejoin without waiting for the timer.
+	// wake steps rejoin.Rejoin without waiting for the timer.
 	wake chan struct{}
 	// hellos carries the handshakes of incoming connections.
 	hellos    chan transport.Handshake
-	responses chan *drive.RejoinResponse
+	responses chan *rejoin.Response
 	// requestSlots is a semaphore for the control requests in flight.
 	requestSlots chan struct{}
 }
@@ -35,12 +36,12 @@ const (
 
 func newRejoiner(n *Node) *rejoiner {
 	return &rejoiner{node: n, wake: make(chan struct{}, 1), hellos: make(chan transport.Handshake, hellosMax),
-		responses: make(chan *drive.RejoinResponse), requestSlots: make(chan struct{}, groupRequestsMax)}
+		responses: make(chan *rejoin.Response), requestSlots: make(chan struct{}, groupRequestsMax)}
 }
 
-// run steps drive.Rejoin until the node closes or fails.
+// run steps rejoin.Rejoin until the node closes or fails.
 func (r *rejoiner) run() {
-	n, rejoin := r.node, drive.NewRejoin(r.node.drive)
+	n, machine := r.node, rejoin.New(r.node.rejoin, r.node.drive.Network.Peers)
 	ticker := time.NewTicker(n.drive.ElectionTimeout() / 2)
 	defer ticker.Stop()
 	var running sync.WaitGroup
@@ -48,7 +49,7 @@ func (r *rejoiner) run() {
 	ctx, cancel := context.WithCancel(n.ctx)
 	defer cancel()
 	for {
-		var in drive.RejoinInput
+		var in rejoin.Input
 		select {
 		case <-ticker.C:
 			in.Tick = true
@@ -62,7 +63,7 @@ func (r *rejoiner) run() {
 		case <-n.done:
 			return
 		}
-		for _, request := range rejoin.Step(in) {
+		for _, request := range machine.Step(in) {
 			running.Go(func() {
 				select {
 				case r.responses <- r.execute(ctx, request):
@@ -73,13 +74,13 @@ func (r *rejoiner) run() {
 	}
 }
 
-// execute performs one request of drive.Rejoin.
-func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *drive.RejoinResponse {
-	n, response := r.node, &drive.RejoinResponse{RejoinRequest: request}
+// execute performs one request of rejoin.Rejoin.
+func (r *rejoiner) execute(ctx context.Context, request rejoin.Request) *rejoin.Response {
+	n, response := r.node, &rejoin.Response{Request: request}
 	switch request.Kind {
-	case drive.Probe:
+	case rejoin.Probe:
 		response.Status, response.Err = n.probe(ctx, n.options.configuredMember(request.Peer), false)
-	case drive.WriteDisk:
+	case rejoin.WriteDisk:
 		n.directory.exclusive.Lock()
 		response.Err = request.Write()
 		n.directory.exclusive.Unlock()
@@ -94,15 +95,15 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 
 // probe fetches the status of the node at m's address. If isAdding is set, the probe also invites an empty node to join this
 // cluster.
-func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {
-	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.drive.Status(m.ID, isAdding) })
-	status := drive.DecodeStatus(received)
+func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (rejoin.NodeStatus, error) {
+	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.rejoin.Status(m.ID, isAdding) })
+	status := rejoin.DecodeStatus(received)
 	status.Address = m.Address
 	return status, err
 }
 
 // Status returns this node's status for a handshake.
-func (h handler) Status(peer uint64) []byte { return h.node.drive.Status(peer, false) }
+func (h handler) Status(peer uint64) []byte { return h.node.rejoin.Status(peer, false) }
 
 // CheckHandshake rejects nodes of other clusters. It also passes the handshakes of incoming connections to the rejoiner.
 func (h handler) CheckHandshake(received transport.Handshake) error {
@@ -112,8 +113,8 @@ func (h handler) CheckHandshake(received transport.Handshake) error {
 		default:
 		}
 	}
-	peer := drive.DecodeStatus(received)
-	return h.node.drive.CheckCluster(&peer.Identity)
+	peer := rejoin.DecodeStatus(received)
+	return h.node.rejoin.CheckCluster(&peer.Identity)
 }
 
 // call executes a request, and replaces the reported addresses with those that this node may store.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/divergence"
@@ -66,6 +67,7 @@ func open(o Options) (*Node, error) {
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
 	n.drive.Tables.Limit = n.options.Memory.Limit() / 100 * tablePercent
 	n.drive.Disk.MayFree, n.drive.Disk.IsEssential = o.mayFree, o.isEssential
+	n.rejoin = rejoin.NewNode(n.drive, o.rejoinConfig(process{n}, &n.directory))
 	if err := n.openStorage(); err != nil {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.directory.withOperatorHint(err)), o.closeListener())
@@ -116,11 +118,16 @@ const joinTimeouts = 15
 
 // driveOptions converts the node's options to those of package drive.
 func (o *Options) driveOptions() drive.Options {
-	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
+	return drive.Options{Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
-		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		HasConfiguredPeers: o.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
+		ClusterName: o.ClusterID, Member: o.ID, Join: o.Join, HasConfiguredPeers: o.hasConfiguredPeers(), Shards: o.Shards}
+}
+
+// rejoinConfig converts the options to those of package rejoin.
+func (o *Options) rejoinConfig(p rejoin.Process, dir rejoin.Directory) rejoin.Config {
+	d := rejoin.Config{Initial: slices.Sorted(slices.Values(idsOf(o.Members))), JoinTimeouts: joinTimeouts, ReplaceAfter: o.ReplaceAfter,
+		Process: p, Directory: dir}
 	for _, m := range o.Others {
 		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)
@@ -130,7 +137,7 @@ func (o *Options) driveOptions() drive.Options {
 	return d
 }
 
-// openStorage opens the snapshot store and recovers the WAL. drive.Node.OpenLog calls directory.OpenLog.
+// openStorage opens the snapshot store and recovers the WAL. rejoin.Node.OpenLog calls directory.OpenLog.
 func (n *Node) openStorage() (err error) {
 	// Fail before modifying the directory if `connect restore` or `connect recover` was interrupted in it.
 	if _, err := generation.Read(n.options.Dir); err != nil {
@@ -148,8 +155,8 @@ func (n *Node) openStorage() (err error) {
 			break
 		}
 	}
-	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.directory.removeUnfinished() {
-		err = n.drive.OpenLog(n.hasPeers())
+	if err = n.rejoin.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.directory.removeUnfinished() {
+		err = n.rejoin.OpenLog(n.hasPeers())
 	}
 	if err != nil {
 		return errors.Join(n.directory.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
@@ -349,7 +356,7 @@ func (g *Group) runDeferredStart(r *drive.DeferredStart) error {
 
 // startupError explains why the group has not started yet.
 func (g *Group) startupError() error {
-	if n := g.node.drive; n.AdvertisedIdentity().Cluster.UUID == "" {
+	if n := g.node.rejoin; n.AdvertisedIdentity().Cluster.UUID == "" {
 		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().WaitReason, "probing the other nodes"))
 	}
 	if g.node.drive.HasTombstone(g.id) {

@@ -116,7 +116,7 @@ func (g *Group) Ready() error {
 	} else if err != nil {
 		return err
 	}
-	if err := g.node.drive.RetirementError(); err != nil {
+	if err := g.node.rejoin.RetirementError(); err != nil {
 		return g.node.directory.withStrayFiles(err)
 	}
 	restoring := g.snapshots.waitsFor()
@@ -126,7 +126,7 @@ func (g *Group) Ready() error {
 		}
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}
-	if err := d.RejoinError(); err != nil && restoring != nil {
+	if err := g.node.rejoin.RejoinError(d.Group); err != nil && restoring != nil {
 		return fmt.Errorf("%w: %w", err, restoring)
 	} else if err != nil {
 		return err

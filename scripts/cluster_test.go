@@ -42,7 +42,7 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
 	const words = "waiting until the member's previous replica"
-	if source, err := os.ReadFile("../internal/raft/drive/rejoingroup.go"); !strings.Contains(string(source), words) {
+	if source, err := os.ReadFile("../internal/cluster/rejoin/group.go"); !strings.Contains(string(source), words) {
 		t.Errorf("cluster.sh looks for %q, which a node no longer says (%v)", words, err)
 	}
 	const script = `source cluster.sh help >/dev/null

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// RegistrationStep returns the step that stores the missing incarnations of d: see PeerFilter.Incarnation. The step is empty if none
+// RegistrationStep returns the step that stores the missing incarnations of d: see peerfilter.Filter.Incarnation. The step is empty if none
 // can be stored now. incarnationOf returns 0 for a replica that is not running the group; isPartial reports that there is one.
 func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64) (s drive.ConfStep, isPartial bool) {
 	all := drive.AllIDs(d.ConfState)

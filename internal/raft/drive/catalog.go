@@ -74,12 +74,13 @@ func (a *Applier) stopIfMisconfigured() error {
 	}
 	err := fmt.Errorf("the cluster file has %s, but the cluster was created with %s; the data is intact: correct the file and restart this "+
 		"node (to shard a cluster or add shards, split a backup and restore it)",
-		describeShards(n.Shards.Count, n.Shards.Replicas), describeShards(count, replicas))
+		DescribeShards(n.Shards.Count, n.Shards.Replicas), DescribeShards(count, replicas))
 	n.Process.Fail(err)
 	return err
 }
 
-func describeShards(count, replicas int) string {
+// DescribeShards formats the [shards] settings for messages.
+func DescribeShards(count, replicas int) string {
 	if count == 0 {
 		return "no [shards]"
 	}

@@ -17,7 +17,7 @@ import (
 
 // Most groups start from their own log and snapshot (start.go). The start is deferred if the group may be new
 // (confirmvoters.go), if the log has a corrupted range or the snapshots are lost (repair.go), and while the WAL has no cluster
-// UUID or is retired (rejoin.go).
+// UUID or is retired (see package rejoin).
 
 // DeferredStart is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
 type DeferredStart struct {

@@ -1,7 +1,7 @@
 // Package drive implements the Ready loop of a multi-Raft node. Each Raft group has a core, a replica.Replica, which wraps
 // raft.RawNode. This package steps the cores, batches their writes to the WAL, applies committed entries, forwards commands to
-// the leader, and takes and sends snapshots. It also starts groups, repairs a corrupt log, quiesces idle groups, bootstraps
-// a cluster, and rejoins the cluster under a new replica ID after the log is lost (rejoin.go).
+// the leader, and takes and sends snapshots. It also starts groups, repairs a corrupt log, and quiesces idle groups. Cluster
+// management is in the packages below internal/cluster, which import this one.
 //
 // The package has no goroutines, locks, timers or files of its own. Package node provides them in production, and the
 // simulation runs the same code in virtual time.

@@ -185,7 +185,7 @@ func TestEvictionResumesAfterCrash(t *testing.T) {
 			if log := h.node.WAL().Group(2); log.State() != state || log.FirstIndex() != 3 || log.LastIndex() != 3 {
 				t.Errorf("got state %v and entries %d to %d, want %v and entry 3", log.State(), log.FirstIndex(), log.LastIndex(), state)
 			}
-			if groups := NewRejoin(h.node).groupsWithData(); slices.Contains(groups, 2) {
+			if !h.node.HasTombstone(2) {
 				t.Error("a rejoin would wait for the evicted shard")
 			}
 			h.expectSnapshotRequest()

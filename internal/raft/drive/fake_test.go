@@ -155,7 +155,6 @@ func (f *fake) Append(u wal.Update) error {
 func (f *fake) Read(work func())                                          { work() }
 func (f *fake) Random() uint64                                            { return 1 }
 func (f *fake) Rejection() string                                         { return "" }
-func (f *fake) SetIdentity(transport.Identity)                            {}
 func (f *fake) CatalogChanged(*apply.Catalog)                             {}
 func (f *fake) Members() []uint64                                         { return f.peers }
 func (f *fake) Yield()                                                    {}

@@ -54,8 +54,6 @@ type Group struct {
 	// DeferredStart is nil if the group could start without querying its peers.
 	DeferredStart atomic.Pointer[DeferredStart]
 	raftLog       atomic.Pointer[wal.Group]
-	// progress is the leader's latest report on this replica during a rejoin, or nil.
-	progress atomic.Pointer[rejoinStatus]
 	View
 	Lifecycle
 	replicatedClock  clocks.Replicated

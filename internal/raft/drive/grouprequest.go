@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// RequestKind is the operation of a GroupRequest or a RejoinRequest.
+// RequestKind is the operation of a GroupRequest.
 type RequestKind int
 
 const (
@@ -19,12 +19,6 @@ const (
 	ChangeMembers
 	// TransferLeader makes the leader Peer transfer leadership to Transferee.
 	TransferLeader
-
-	// Probe requests the Status of the configured member Peer. Only Rejoin uses it.
-	Probe
-	// WriteDisk makes the caller of Rejoin.Step run Write with exclusive access to the log, and then wake the waiting groups. They
-	// start as soon as the log has a UUID and is not retired.
-	WriteDisk
 )
 
 // RequestTimeout returns the time limit of a GroupRequest. A step may wait one election timeout before it is proposed, and a

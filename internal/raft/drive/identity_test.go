@@ -2,19 +2,17 @@ package drive
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 
-// New replicas of member 1: that of the node under test, and one that died while it caught up.
-var newDisk, deadDisk = replicaid.New(1, 2<<16), replicaid.New(1, 1<<16)
+// newDisk is a new replica of member 1.
+var newDisk = replicaid.New(1, 2<<16)
 
 var errLost = errors.New("the log has lost its tail")
 
@@ -101,7 +99,7 @@ func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 	f, d := newDamaged(t, 0)
 	n := d.Node
 	_ = n.Retire(1, errLost)
-	_ = n.Retire(2, errDirectoryLost)
+	_ = n.Retire(2, errors.New("another cause"))
 	e := n.Retirement()
 	if e == nil || e.Cause != errLost {
 		t.Fatalf("the replica is retired with %+v, want the first cause", e)
@@ -128,67 +126,5 @@ func TestReplicaThatHasStartedIsRetiredAtTheNextStart(t *testing.T) {
 	}
 	if f.restart(d.Node, 0).Node.Retirement() == nil {
 		t.Error("the next start takes the log for whole")
-	}
-}
-
-func TestHighMemberNumberDrawsNoID(t *testing.T) {
-	for member, draws := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
-		_, d := newReplica(t, member, member, 2, 3)
-		n := d.Node
-		n.Member, n.Directory = member, onlyLog{}
-		_ = n.Retire(1, errLost)
-		NewRejoin(n).Step(RejoinInput{Tick: true})
-		if id := n.AdvertisedIdentity().ID; replicaid.JoinedAfterBootstrap(id) != draws || replicaid.Member(id) != member {
-			t.Errorf("member %d has the replica ID %d", member, id)
-		}
-	}
-}
-
-// onlyLog is a data directory without snapshots and states.
-type onlyLog struct{ Directory }
-
-func (onlyLog) Contents() Contents { return Contents{} }
-
-// Member 1 puts its log aside only when a majority of the newest members follows another leader.
-func TestQuorumThatCanSpareALog(t *testing.T) {
-	type report struct {
-		version, leader uint64
-		members         *pb.ConfState
-	}
-	three, five := voters(1, 2, 3), voters(1, 2, 3, 4, 5)
-	joint := &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}}
-	for name, c := range map[string]struct {
-		told     map[uint64]report
-		canSpare bool
-		silent   []uint64
-	}{
-		"no answer":           {},
-		"one of three":        {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
-		"two of three":        {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
-		"one of two":          {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
-		"no leader":           {map[uint64]report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
-		"this member leads":   {map[uint64]report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
-		"one knows of more":   {map[uint64]report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
-		"three of five":       {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
-		"half of a joint one": {map[uint64]report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
-		"both halves":         {map[uint64]report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
-		"a stranger":          {map[uint64]report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
-	} {
-		f, d := newFake(t, 1, 2, 3)
-		f.peers = sortedKeys(c.told)
-		_ = d.Node.Retire(1, errLost)
-		r := NewRejoin(d.Node)
-		r.startQuorumCheck([]uint64{1})
-		for _, request := range r.requests {
-			p := c.told[request.Peer]
-			r.handleResponse(&RejoinResponse{RejoinRequest: request,
-				Report: GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
-		}
-		if r.quorumCheck.isComplete() != c.canSpare {
-			t.Errorf("%s: the log can be spared: %t, want %t", name, r.quorumCheck.isComplete(), c.canSpare)
-		}
-		if !c.canSpare && !strings.HasSuffix(r.waitReason, listMembers(c.silent)+")") {
-			t.Errorf("%s: the node says %q, want it to name %v", name, r.waitReason, c.silent)
-		}
 	}
 }

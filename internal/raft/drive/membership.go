@@ -59,6 +59,11 @@ func ReplicasOf(c *pb.ConfState, member uint64) []uint64 {
 	return slices.DeleteFunc(all, func(id uint64) bool { return !replicaid.Same(id, member) })
 }
 
+// OtherReplicas returns the IDs in c that belong to the same member as self, excluding self.
+func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
+	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !replicaid.Same(id, self) })
+}
+
 // ReplicaOf returns the replica that represents a member, or the member ID if the configuration has none.
 func ReplicaOf(c *pb.ConfState, member uint64) uint64 {
 	return append(ReplicasOf(c, member), member)[0]
@@ -337,18 +342,36 @@ func (t *RemovalTracker) PeersToQuery(mayAsk bool) (others []uint64) {
 	return slices.DeleteFunc(AllIDs(t.group.Applier.Membership().ConfState), func(id uint64) bool { return id == t.group.Node.ID() })
 }
 
+// Conflict records that this node has met another cluster with the same name.
+type Conflict struct {
+	Reason string // why the node rejects its own clients, or "" if it does not
+}
+
+// SetConflict sets the conflict that ParticipationError reports. c is nil if there is none.
+func (n *Node) SetConflict(c *Conflict) { n.conflict.Store(c) }
+
+// notAdded returns the error for calls to a group that does not list this replica yet.
+func (n *Node) notAdded(g *Group) error {
+	if n.ExplainRejoin != nil {
+		if err := n.ExplainRejoin(g); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, n.Member)
+}
+
 // ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is rejected, was
 // never added, or is in another cluster than its options describe. It returns nil if none of these is known.
 func (g *Group) ParticipationError() error {
-	n, condition := g.Node, g.Node.Condition()
+	n, conflict := g.Node, g.Node.conflict.Load()
 	if err := g.membershipError(); err != nil || n.Retirement() != nil {
 		return err
 	}
-	if condition.Conflict != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, condition.Conflict)
+	if conflict != nil && conflict.Reason != "" {
+		return fmt.Errorf("%w: %s", ErrRefused, conflict.Reason)
 	}
-	if !n.ownLog.Load().hasUUID && (n.Join || len(condition.Foreign) > 0) {
-		return g.notAdded()
+	if !n.HasUUID() && (n.Join || conflict != nil) {
+		return g.Node.notAdded(g)
 	}
 	return nil
 }
@@ -377,7 +400,7 @@ func (g *Group) membershipError() error {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
 	if g.Started.Load() && !g.Startup.IsRecoveringState() && !IsMember(g.Applier.Membership().ConfState, self) {
-		return g.notAdded()
+		return g.Node.notAdded(g)
 	}
 	return nil
 }

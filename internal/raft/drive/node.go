@@ -9,7 +9,6 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
-	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/raft/slow"
@@ -28,7 +27,6 @@ type Options struct {
 	Lease time.Duration
 	// SyncTimeout is how long an fsync may take before the disk is considered stalled.
 	SyncTimeout   time.Duration
-	ReplaceAfter  time.Duration // see node.Options.ReplaceAfter
 	CommandBytes  int
 	EntryBytes    int
 	InflightBytes int64
@@ -44,14 +42,8 @@ type Options struct {
 	HasConfiguredPeers bool
 	// StoredMembers lists the replicas in the lowest group's newest snapshot, as of the start of the node.
 	StoredMembers []uint64
-	// Initial lists the configured initial members in ascending order.
-	Initial []uint64
-	// Join is true if this node must join an existing cluster instead of bootstrapping, even if Initial lists it.
+	// Join is true if this node must join an existing cluster instead of bootstrapping, even if it is configured as an initial member.
 	Join bool
-	// Joining lists the configured nodes that are not initial members. They may belong to an existing cluster.
-	Joining []uint64
-	// JoinTimeouts is the number of election timeouts that bootstrap waits for unreachable nodes in Joining.
-	JoinTimeouts int
 
 	Shards placement.Config
 }
@@ -91,8 +83,6 @@ type Process interface {
 	Emit(Notification)
 	// Rejection returns the reason why a peer rejects this node's incarnation, or "" if no peer does.
 	Rejection() string
-	// SetIdentity changes the identity that the node sends in handshakes, and reconnects so that all peers receive it.
-	SetIdentity(transport.Identity)
 	// CatalogChanged starts and stops groups so that the running ones match the catalog.
 	CatalogChanged(*apply.Catalog)
 	// Members returns the other members of all local groups, whether or not they are connected.
@@ -130,13 +120,13 @@ type Node struct {
 	HandOver func(group uint64)
 	// AwaitsServiceVersion reports whether group 1 must activate a service version before the first write. It may be nil.
 	AwaitsServiceVersion func() bool
+	// ExplainRejoin returns the error for calls to a group that this replica is rejoining, and nil for other groups. It may be nil.
+	ExplainRejoin func(*Group) error
 
-	catalog   catalogState
-	ownLog    atomic.Pointer[nodeLog] // see SetLog
-	identity  atomic.Pointer[Identity]
-	condition atomic.Pointer[Condition]
-	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
-	hasPredecessor atomic.Bool
+	catalog  catalogState
+	ownLog   atomic.Pointer[nodeLog] // see SetLog
+	identity atomic.Pointer[Identity]
+	conflict atomic.Pointer[Conflict] // see SetConflict
 	// stopAnnouncements counts the calls of AnnounceStop that have not been withdrawn.
 	stopAnnouncements atomic.Int32
 	// dispatchers maps each shard to its dispatcher. It does not change once the event loops are running.
@@ -166,27 +156,11 @@ func (n *Node) HandleLivenessFrame(from uint64, kind transport.Kind, payload []b
 	return handleQuiesceFrame(from, kind, payload, group)
 }
 
-// Directory is the data directory of a node. Each change is durable when its method returns.
-type Directory interface {
-	// OpenLog opens or creates the log. The caller has set Identity, Metadata, Existing and Repair.
-	OpenLog(o wal.Options) (*wal.Log, error)
-	// OpenPlaceholder locks the directory of a log that cannot be opened, and returns an empty log in memory.
-	OpenPlaceholder(owner wal.Identity) (*wal.Log, error)
-	// Contents describes what the directory has besides its log.
-	Contents() Contents
-	// RetireLog renames the closed log, and DeleteLog deletes it.
-	RetireLog() error
-	DeleteLog() error
-	// RetireSnapshots renames the snapshots and the states on disk.
-	RetireSnapshots() error
-	Generation() (generation.ID, error)
-	SetGeneration(generation.ID) error
-	// Origin returns what release 0.3 has stored for the log with this incarnation, or "".
-	Origin(incarnation uint64) string
-}
-
 // Contents describes what a data directory has besides its log.
 type Contents struct {
 	Snapshots, States []uint64 // the groups that have some; a state may be empty
 	HasRetiredLog     bool
 }
+
+// Directory lists the data directory of a node.
+type Directory interface{ Contents() Contents }

@@ -64,7 +64,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
 	// replica cannot be an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
 	// election, because the membership can change after that. The initial voters of a shard are in the catalog.
-	votersAlreadyAgreed := d.Startup.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
+	votersAlreadyAgreed := d.Startup.usesBootstrapVoters() && !IsPastBootstrapTerm(n.WAL())
 	cannotBeInitialVoter := d.Startup.awaitsLeaderSnapshot() && !d.Startup.mayBecomeInitialVoter()
 	if cannotBeInitialVoter || votersAlreadyAgreed || n.IsShard(d.ID) {
 		d.NeedsVoterConfirmation.Store(false)

@@ -115,7 +115,7 @@ func (g *Group) serveTerm(from uint64) error {
 	if isEmpty && replicaid.JoinedAfterBootstrap(g.Node.ID()) && !g.CreatedAtRuntime {
 		return nil
 	}
-	if p.isNew() && isPastBootstrapTerm(g.Node.WAL()) {
+	if p.isNew() && IsPastBootstrapTerm(g.Node.WAL()) {
 		p.Last = 1 - p.Term // Term is 0 or 1 here; Last != Term signals that another group has held an election
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)

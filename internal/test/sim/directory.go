@@ -126,7 +126,7 @@ func (w *world) initialStates(index uint64, voters ...uint64) (updates []wal.Upd
 	return updates
 }
 
-// dataDirectory implements drive.Directory on the host's mounted directory.
+// dataDirectory implements rejoin.Directory on the host's mounted directory.
 type dataDirectory struct{ *process }
 
 // OpenLog also checks that the log contains all acknowledged writes.

@@ -3,7 +3,7 @@ package sim
 import (
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
@@ -27,7 +27,7 @@ type handshakeResult struct {
 	verdict  verdict
 }
 
-// removedPeers implements drive.PeerList. It holds the peers that a process rejects as removed.
+// removedPeers implements peerfilter.PeerList. It holds the peers that a process rejects as removed.
 type removedPeers map[uint64]bool
 
 func (r removedPeers) RemovePeer(id uint64) { r[id] = true }
@@ -47,7 +47,7 @@ func (p *process) SetIdentity(id transport.Identity) {
 func (p *process) handshake(peer uint64, isAdding bool) transport.Handshake {
 	h := transport.Handshake{Identity: *p.identity, Target: peer}
 	if isOldRelease := p.h.isLegacy && p.boot == 1; !isOldRelease {
-		h.Status = p.node.Status(peer, isAdding)
+		h.Status = p.rejoinNode.Status(peer, isAdding)
 	}
 	return h
 }
@@ -57,8 +57,8 @@ func (p *process) checkHandshake(q *process) verdict {
 	result := &p.handshakes[q.h.id]
 	if result.identity != q.identity {
 		*result = handshakeResult{identity: q.identity}
-		switch peer := drive.DecodeStatus(transport.Handshake{Identity: *q.identity}); {
-		case p.node.CheckCluster(&peer.Identity) != nil || p.identity.ClusterID != q.identity.ClusterID:
+		switch peer := rejoin.DecodeStatus(transport.Handshake{Identity: *q.identity}); {
+		case p.rejoinNode.CheckCluster(&peer.Identity) != nil || p.identity.ClusterID != q.identity.ClusterID:
 			result.verdict = wrongCluster
 		case !p.peerFilter.Admits(peer.ID, peer.Incarnation):
 			result.verdict = wrongIncarnation
@@ -123,7 +123,7 @@ func (p *process) dial() {
 		}
 		for _, target := range targets {
 			if target != q.id || q.checkHandshake(p) == wrongCluster {
-				q.stepRejoin(drive.RejoinInput{Hello: new(p.handshake(target, false))})
+				q.stepRejoin(rejoin.Input{Hello: new(p.handshake(target, false))})
 			}
 		}
 		if q.checkHandshake(p) == wasRemoved {
@@ -138,17 +138,17 @@ func (p *process) dial() {
 func (p *process) Rejection() string { return "" }
 
 // probe simulates Transport.Probe. If isAdding is set, it invites an empty node to join the cluster.
-func (p *process) probe(member uint64, isAdding bool, then func(drive.NodeStatus, error)) {
+func (p *process) probe(member uint64, isAdding bool, then func(rejoin.NodeStatus, error)) {
 	hello, net := p.handshake(member, isAdding), p.w.net
 	hello.IsProbe = true
 	p.w.after(net.delay(), func() {
 		q := p.listenerAt(member)
 		if q == nil {
-			p.after(net.delay(), func() { then(drive.NodeStatus{}, errNotConnected) })
+			p.after(net.delay(), func() { then(rejoin.NodeStatus{}, errNotConnected) })
 			return
 		}
-		status := drive.DecodeStatus(q.handshake(hello.NodeID, false))
-		q.stepRejoin(drive.RejoinInput{Hello: &hello})
+		status := rejoin.DecodeStatus(q.handshake(hello.NodeID, false))
+		q.stepRejoin(rejoin.Input{Hello: &hello})
 		p.after(net.delay(), func() { then(status, nil) })
 	})
 }

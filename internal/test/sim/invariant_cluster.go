@@ -57,7 +57,7 @@ func (p *process) checkMayStore() {
 // checkConflict checks that no cluster ID conflict is reported while only one cluster exists, regardless of the release that
 // created each directory.
 func (p *process) checkConflict() {
-	c := p.node.Condition()
+	c := p.rejoinNode.Condition()
 	if p.w.other == nil && p.node.AdvertisedIdentity().Cluster.UUID != "" && (c.Conflict != "" || len(c.Foreign) > 0) {
 		p.w.violated("no conflict", "node %d reports %d nodes of another cluster, and the conflict %q", p.h.id, len(c.Foreign), c.Conflict)
 	}

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -129,7 +130,7 @@ func (o *groupOracle) tagOf(data []byte) *change {
 // instead of its member ID (node/invite.go).
 func (w *world) operate(r *rand.Rand) {
 	if g, h := w.someGroup(1, r), choose(r, w.hosts...); g != nil && !w.oracle.group(1).used[h.id] {
-		g.p.probe(h.id, true, func(drive.NodeStatus, error) {})
+		g.p.probe(h.id, true, func(rejoin.NodeStatus, error) {})
 	}
 	for range choose(r, 1, 1, 1, 2, 3) {
 		if o := choose(r, w.oracle.groups...); w.usesChanger && r.IntN(4) > 0 {
@@ -169,7 +170,7 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 		id := from[r.IntN(len(from))]
 		others := drive.OtherReplicas(s, id)
 		if kind != pb.ConfChangeRemoveNode && len(others) > 0 {
-			return // that is left to drive.Rejoin
+			return // that is left to rejoin.Rejoin
 		}
 		for _, one := range append(others, id) { // a member leaves with all its replicas
 			steps = append(steps, single(kind, one))

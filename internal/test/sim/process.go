@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/peerfilter"
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -48,8 +50,9 @@ type process struct {
 	passing  bool     // one is scheduled
 	asked    int64    // when lookForRoom last asked
 
-	rejoin        *drive.Rejoin
-	peerFilter    *drive.PeerFilter
+	rejoinNode    *rejoin.Node
+	rejoin        *rejoin.Rejoin
+	peerFilter    *peerfilter.Filter
 	members       []uint64 // the Peers of admission
 	removed       removedPeers
 	handshakes    []handshakeResult // by member
@@ -85,19 +88,25 @@ func newProcess(h *host) *process {
 // options are what package node would make of the plan.
 func (p *process) options() drive.Options {
 	c := &p.w.plan.config
-	o := drive.Options{Tick: c.tick, ReplaceAfter: c.replaceAfter, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
+	o := drive.Options{Tick: c.tick, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
-		ClusterName: p.h.cluster(), Member: p.h.id, Initial: p.w.voters(), Join: !p.h.isFirst(),
-		HasConfiguredPeers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts(), Shards: c.shards}
+		ClusterName: p.h.cluster(), Member: p.h.id, Join: !p.h.isFirst(),
+		HasConfiguredPeers: p.h.namesOthers(), Shards: c.shards}
 	if o.BusyGroups = c.groups + 1; c.busy {
 		o.BusyGroups = 1
 	}
-	if o.Join {
-		o.Initial = append(o.Initial, p.h.id)
-	}
 	if p.w.is(longLease) {
 		o.Lease *= 3
+	}
+	return o
+}
+
+func (p *process) rejoinConfig() rejoin.Config {
+	o := rejoin.Config{Initial: p.w.voters(), JoinTimeouts: p.w.joinTimeouts(), ReplaceAfter: p.w.plan.config.replaceAfter,
+		Process: p, Directory: dataDirectory{p}}
+	if p.node.Join {
+		o.Initial = append(o.Initial, p.h.id)
 	}
 	for _, h := range p.w.hosts {
 		if !h.isFirst() && h != p.h && !p.w.is(blindBootstrap) {
@@ -159,13 +168,14 @@ func (p *process) open() bool {
 	c := &p.w.plan.config
 	p.node = &drive.Node{Options: p.options(), Logger: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
 		Network: p, Process: p, Directory: dataDirectory{p}, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
-	if err := p.node.OpenLog(p.h.hasPeers()); err != nil {
+	p.rejoinNode = rejoin.NewNode(p.node, p.rejoinConfig())
+	if err := p.rejoinNode.OpenLog(p.h.hasPeers()); err != nil {
 		p.h.checkOpenError(err)
 		return false
 	}
 	p.noteCluster()
 	p.SetIdentity(p.node.AdvertisedIdentity().Handshake())
-	p.rejoin, p.peerFilter = drive.NewRejoin(p.node), drive.NewPeerFilter(p.node)
+	p.rejoin, p.peerFilter = rejoin.New(p.rejoinNode, p.Peers), peerfilter.New(&p.node.Options, p.node.Peers.Ticks)
 	p.loop = drive.NewLoop(p.node, c.readyQuota, p)
 	p.writer = newWriter(p)
 	for id := uint64(1); id <= uint64(c.groups); id++ {

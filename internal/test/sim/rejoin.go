@@ -4,17 +4,18 @@ import (
 	"errors"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// This file executes the requests of drive.Rejoin, as node/rejoin.go does.
+// This file executes the requests of rejoin.Rejoin, as node/rejoin.go does.
 
 func (p *process) tickRejoin() {
-	p.stepRejoin(drive.RejoinInput{Tick: true})
+	p.stepRejoin(rejoin.Input{Tick: true})
 	p.after(p.w.plan.config.electionTime()/2, p.tickRejoin)
 }
 
-func (p *process) stepRejoin(in drive.RejoinInput) {
+func (p *process) stepRejoin(in rejoin.Input) {
 	if p.failed != nil {
 		return
 	}
@@ -29,19 +30,19 @@ func (p *process) stepRejoin(in drive.RejoinInput) {
 	}
 }
 
-func (p *process) execute(request drive.RejoinRequest) {
-	response := &drive.RejoinResponse{RejoinRequest: request}
+func (p *process) execute(request rejoin.Request) {
+	response := &rejoin.Response{Request: request}
 	respond := func(err error) {
 		response.Err = err
-		p.stepRejoin(drive.RejoinInput{Response: response})
+		p.stepRejoin(rejoin.Input{Response: response})
 	}
 	switch c := &p.w.plan.config; request.Kind {
-	case drive.Probe:
-		p.probe(request.Peer, false, func(status drive.NodeStatus, err error) {
+	case rejoin.Probe:
+		p.probe(request.Peer, false, func(status rejoin.NodeStatus, err error) {
 			response.Status = status
 			respond(err)
 		})
-	case drive.WriteDisk:
+	case rejoin.WriteDisk:
 		p.after(p.w.between(c.diskMin, c.diskMax), func() { p.writeDisk(request.Write, respond) })
 	default:
 		from := p.id

@@ -104,7 +104,7 @@ func (w *world) checkAdvice(uuid string) {
 // status returns what the admin port would report about the cluster and the first group.
 func (p *process) status() *admin.Status {
 	own, g := p.node.AdvertisedIdentity(), p.Group(1)
-	s := &admin.Status{Cluster: own.Cluster.Name, UUID: own.Cluster.UUID, Conflict: p.node.Condition().Conflict, Self: admin.Member{ID: p.h.id},
+	s := &admin.Status{Cluster: own.Cluster.Name, UUID: own.Cluster.UUID, Conflict: p.rejoinNode.Condition().Conflict, Self: admin.Member{ID: p.h.id},
 		Groups: []admin.Group{{Group: 1, Term: g.Term.Load(), Leader: replicaid.Member(g.Leader.Load()), LastIndex: g.RaftLog().LastIndex()}}}
 	if own.Created != 0 {
 		s.Created = time.Unix(0, own.Created)

@@ -256,44 +256,44 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/repair.go", " || IsQuorum(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"log retired without a quorum", []mutanttest.Edit{
-		{"internal/raft/drive/quorumcheck.go", "IsQuorum(newest.ConfState, followsAnother)", "len(s.reports) > 0"}},
+		{"internal/cluster/rejoin/quorumcheck.go", "drive.IsQuorum(newest.ConfState, followsAnother)", "len(s.reports) > 0"}},
 		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
 	{"log retired while the others still follow this replica", []mutanttest.Edit{
-		{"internal/raft/drive/quorumcheck.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
+		{"internal/cluster/rejoin/quorumcheck.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
 		under(faultFlip).with(rejoining(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
 	{"log with entries deleted instead of renamed", []mutanttest.Edit{
-		{"internal/raft/drive/identity.go", "if !p.hasData {", "if true {"}},
+		{"internal/cluster/rejoin/log.go", "if !p.hasData {", "if true {"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, pace(500, 200))},
 	{"replica replaced although it is heard", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "case slices.ContainsFunc(others, isConnected):", "case false && isConnected(0):"},
-		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
+		{"internal/cluster/rejoin/group.go", "case slices.ContainsFunc(others, isConnected):", "case false && isConnected(0):"},
+		{"internal/cluster/rejoin/group.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"replica replaced as soon as it is silent", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
+		{"internal/cluster/rejoin/group.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "step.Add(pb.ConfChangeAddLearnerNode, self)", "step.Add(pb.ConfChangeAddNode, self)"},
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go", "step.Add(pb.ConfChangeAddLearnerNode, self)", "step.Add(pb.ConfChangeAddNode, self)"},
+		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.ProgressOf(self).IsCaughtUp():", "case false:"}},
+		{"internal/cluster/rejoin/group.go", "case state == learning && !report.ProgressOf(self).IsCaughtUp():", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica of a learner gets a vote", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "case !votes(self) && slices.ContainsFunc(others, votes):", "case !votes(self):"},
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go", "case !votes(self) && slices.ContainsFunc(others, votes):", "case !votes(self):"},
+		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			"		remove = nil\n"}},
 		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
 	{"other replicas not removed", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "remove...)", "remove[:0]...)"}},
+		{"internal/cluster/rejoin/group.go", "remove...)", "remove[:0]...)"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"voter leaves a dead learner of its member", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "return len(OtherReplicas(members, self)) > 0",
-			"return len(OtherReplicas(members, self)) > 0 && g.Applier.Learner()"}},
+		{"internal/cluster/rejoin/group.go", "return len(drive.OtherReplicas(members, self)) > 0",
+			"return len(drive.OtherReplicas(members, self)) > 0 && g.Applier.Learner()"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"state that names this replica inherited", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
@@ -305,43 +305,43 @@ var sourceMutants = []sourceMutant{
 	// Identity and bootstrap. Each name starts with the invariant that the mutant breaks.
 	{"isolation: nodes with different UUIDs connect", []mutanttest.Edit{
 		{"internal/raft/clusterid/clusterid.go", "return text + uuidTag + c.UUID", "return text"},
-		{"internal/raft/drive/cluster.go", "case own.SameCluster(peer) ||", "case peer.Cluster.UUID != \"\" ||"},
-		{"internal/raft/drive/cluster.go", "i.Cluster == other.Cluster", "other.Cluster.UUID != \"\""}},
+		{"internal/cluster/rejoin/cluster.go", "case own.SameCluster(peer) ||", "case peer.Cluster.UUID != \"\" ||"},
+		{"internal/raft/drive/identity.go", "i.Cluster == other.Cluster", "other.Cluster.UUID != \"\""}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"isolation: Raft starts before the UUID is durable", []mutanttest.Edit{
 		{"wal/metadata.go", "err := l.writeSuperblock(false);", "err := l.usable();"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"one bootstrap: a node with a UUID is ignored", []mutanttest.Edit{
-		{"internal/raft/drive/bootstrap.go", "case len(notEmpty) > 0:", "case false:"}},
+		{"internal/cluster/rejoin/bootstrap.go", "case len(notEmpty) > 0:", "case false:"}},
 		under(faultChange, faultChange, faultWipe).with(rejoining(1, 1), cluster(1, 2, 1), pace(300, 300))},
 	{"progress: a proposal needs no acceptance", []mutanttest.Edit{
-		{"internal/raft/drive/bootstrap.go", "if !c.accepts {", "if false {"}},
+		{"internal/cluster/rejoin/bootstrap.go", "if !c.accepts {", "if false {"}},
 		under(faultEarly).with(rejoining(3, 1), pace(10_000, 1000))},
 	{"progress: a wiped node keeps its replica ID", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if false {"}},
+		{"internal/cluster/rejoin/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if false {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"one log: a member that is added again uses its number", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if !n.Join {"}},
+		{"internal/cluster/rejoin/rejoin.go", "if n.Member <= replicaid.RandomMemberMax {", "if !n.Join {"}},
 		under(faultChange).with(rejoining(3, 1), cluster(3, 1, 1), pace(300, 300))},
 	{"fencing: one group that has replaced a log fences it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "return !isOut[id] &&", "return false &&"},
-		{"internal/raft/drive/quorumcheck.go", " && !IsMember(newest.ConfState, n.ID())", ""}},
+		{"internal/cluster/rejoin/group.go", "return !isOut[id] &&", "return false &&"},
+		{"internal/cluster/rejoin/quorumcheck.go", " && !drive.IsMember(newest.ConfState, n.ID())", ""}},
 		under(faultLate).with(rejoining(3, 4))},
 	{"progress: an interrupted bootstrap is not resumed", []mutanttest.Edit{
-		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
+		{"internal/cluster/rejoin/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "return !s.group.CreatedAtRuntime && s.group.Node.ownLog", "return false && s.group.Node.ownLog"},
 		{"internal/raft/drive/confirmvoters.go", "return !slices.Contains(peers, id) &&", "return false &&"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "if s == nil || !s.ReceiverIsMember {", "if s == nil || !n.Join {"}},
+		{"internal/cluster/rejoin/rejoin.go", "if s == nil || !s.ReceiverIsMember {", "if s == nil || !n.Join {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"no conflict: a missing origin differs from a stored one", []mutanttest.Edit{
-		{"internal/raft/drive/cluster.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},
+		{"internal/raft/drive/identity.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},
 		under(faultKill).with(rejoining(3, 1), upgraded)},
 	{"conflict: the newer cluster keeps serving", []mutanttest.Edit{
-		{"internal/raft/drive/cluster.go", "isOlder := s.Created < own.Created", "isOlder := false"}},
+		{"internal/cluster/rejoin/cluster.go", "isOlder := s.Created < own.Created", "isOlder := false"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"advice: the newer cluster is taken for the real one", []mutanttest.Edit{
 		{"internal/operate/overview/conflict.go", "a.Created.Compare(b.Created)", "b.Created.Compare(a.Created)"}},

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3"
+
+	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 // A node refuses a removed member only while it can count on hearing that the member was added again.
@@ -32,7 +34,8 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		for _, s := range test.groups {
 			c := newTestMember(t)
 			if s.isNew {
-				rejoiner{Driver: c.Driver}.applies(voters())
+				c.Applier.state.Init(apply.Position{Index: 9, Term: 2, Members: voters()}, nil)
+				c.Applier.publish()
 			}
 			c.Leader.Store(s.leader)
 			c.Removal.isApplied.Store(s.isLeft)

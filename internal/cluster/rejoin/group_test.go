@@ -1,4 +1,4 @@
-package drive
+package rejoin
 
 import (
 	"errors"
@@ -10,42 +10,21 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// replaceTicks is Options.ReplaceAfter in these tests.
+// replaceTicks is Config.ReplaceAfter in these tests.
 const replaceTicks = 100
 
-// rejoiner is a replica of member 1 whose group has begun.
-type rejoiner struct {
-	*Driver
-	rejoin *Rejoin
-}
-
-func newRejoiner(t *testing.T, id uint64) rejoiner {
-	t.Helper()
-	_, d := newReplica(t, id, 1, 2, 3)
-	d.Node.ReplaceAfter = replaceTicks * d.Node.Tick
-	if err := d.startCore(); err != nil {
-		t.Fatal(err)
-	}
-	return rejoiner{d, NewRejoin(d.Node)}
-}
-
-// applies has the node apply a membership.
-func (k rejoiner) applies(members *pb.ConfState) {
-	k.Applier.state.Init(apply.Position{Index: 9, Term: 2, Members: members}, nil)
-	k.Applier.publish()
-}
-
 // after returns the step that the replica asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
-func (k rejoiner) after(ticks int64, l leaderView) string {
-	k.Node.Peers.now.Add(ticks)
+func (k *rejoiner) after(ticks int64, l leaderView) string {
+	k.now += ticks
 	r := k.rejoin
-	report := &GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
-	for _, id := range AllIDs(l.Members) {
-		report.Progress = append(report.Progress, Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
+	report := &drive.GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
+	for _, id := range drive.AllIDs(l.Members) {
+		report.Progress = append(report.Progress, drive.Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
 		if l.Dialled(id) {
-			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
+			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.now
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member{ID: id, Incarnation: 7})
 	}
@@ -70,7 +49,8 @@ type leaderView struct {
 	CaughtUp           bool
 }
 
-func all(uint64) bool { return true }
+func all(uint64) bool  { return true }
+func none(uint64) bool { return false }
 
 // look is that of a leader which dials this address in vain for the other replicas.
 func look(members *pb.ConfState) leaderView {
@@ -125,19 +105,20 @@ func TestWhatPreventsARejoin(t *testing.T) {
 		says               string
 		class              error
 	}{
-		"the other replica runs":       {all, all, time.Second, "two machines use the same ID", ErrRefused},
-		"no member dials this address": {none, none, time.Second, "has a different address for member 1", ErrNotAdded},
-		"never":                        {none, all, -1, "waiting for an operator", ErrRefused},
+		"the other replica runs":       {all, all, time.Second, "two machines use the same ID", drive.ErrRefused},
+		"no member dials this address": {none, none, time.Second, "has a different address for member 1", drive.ErrNotAdded},
+		"never":                        {none, all, -1, "waiting for an operator", drive.ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newRejoiner(t, newDisk)
-			k.Node.ReplaceAfter = c.replaceAfter
+			k.node.ReplaceAfter = c.replaceAfter
 			for range 2 {
 				if got := k.after(1e6, leaderView{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
 					t.Errorf("asks for %q", got)
 				}
 			}
-			if err := k.ParticipationError(); !errors.Is(err, ErrRejoining) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
+			err := k.ParticipationError()
+			if !errors.Is(err, drive.ErrRejoining) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("the node says %q, want %v and %q", err, c.class, c.says)
 			}
 		})
@@ -147,10 +128,10 @@ func TestWhatPreventsARejoin(t *testing.T) {
 // An operator has made it a learner. It asks for nothing, and needs the operator again only when it has caught up.
 func TestAdmittedByHandCatchesUp(t *testing.T) {
 	k, l := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
-	k.Node.ReplaceAfter = -1
+	k.node.ReplaceAfter = -1
 	for caughtUp, want := range map[bool]string{false: "catching up", true: "waiting for an operator"} {
 		l.CaughtUp = caughtUp
-		if got, err := k.after(1e6, l), k.RejoinError(); got != "" || err == nil || !strings.Contains(err.Error(), want) {
+		if got, err := k.after(1e6, l), k.node.RejoinError(k.Group); got != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("asks for %q and says %v, want %q", got, err, want)
 		}
 	}
@@ -196,12 +177,12 @@ func TestWhoAsksTheLeader(t *testing.T) {
 	} {
 		k := newRejoiner(t, c.self)
 		k.applies(c.members)
-		if err := k.RejoinError(); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, ErrRejoining) != c.isRejoining {
+		if err := k.node.RejoinError(k.Group); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, drive.ErrRejoining) != c.isRejoining {
 			t.Errorf("%s: asks: %t, %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.asks, c.isRejoining)
 		}
 	}
 	k := newRejoiner(t, newDisk)
-	k.Removal.Learn(Removal{How: "removed", Told: true})
+	k.Removal.Learn(drive.Removal{How: "removed", Told: true})
 	if k.rejoin.needsReport(k.Group) {
 		t.Error("a replica that was removed asks")
 	}
@@ -211,7 +192,8 @@ func TestWhoAsksTheLeader(t *testing.T) {
 func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.after(0, look(voters(2, 3)))
-	if err := k.ParticipationError(); errors.Is(err, ErrRejoining) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
+	err := k.ParticipationError()
+	if errors.Is(err, drive.ErrRejoining) || !errors.Is(err, drive.ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
 		t.Errorf("the node says %q", err)
 	}
 }

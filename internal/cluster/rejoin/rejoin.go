@@ -1,4 +1,4 @@
-package drive
+package rejoin
 
 import (
 	"errors"
@@ -8,23 +8,24 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
 
-// RejoinState is a state of Rejoin.
-type RejoinState int
+// State is a state of Rejoin.
+type State int
 
-// The states of a node. An Active node also has a state in each group: see rejoingroup.go.
+// The states of a node. An Active node also has a state in each group: see group.go.
 const (
 	// Empty: the log belongs to no cluster. The node bootstraps a new cluster (bootstrap.go), or waits until a member of an existing
 	// cluster connects.
-	Empty RejoinState = iota
+	Empty State = iota
 	// Retiring: the member's previous log is gone, or may have lost a vote or an acknowledged entry. The node picks a new replica
 	// ID. Any remaining data is kept until every group has a quorum without this replica, because a forced recovery may need the data.
 	Retiring
-	// Resetting: the log is being replaced with an empty one (identity.go).
+	// Resetting: the log is being replaced with an empty one (log.go).
 	Resetting
 	// Active: groups run on the log.
 	Active
@@ -34,25 +35,14 @@ const (
 )
 
 // Rejoin is the state machine that brings a node with an empty or lost log back into every group, in the role that its member
-// had. A member is a node in the configuration. Each WAL that a member creates has its own Raft ID, the replica ID, which all
-// its groups share. See [Identity] for the other identifiers. One goroutine calls Step, executes the requests that it returns,
-// and passes their responses to Step.
-//
-// A member that has lost its disk takes these steps:
-//
-//  1. Empty. The node does not bootstrap, because the other initial members have data. They keep dialling its address. Having
-//     no cluster UUID yet, the node rejects these connections, but learns the UUID from their handshakes.
-//  2. Retiring. The node gives up the replica ID of the lost log, picks a new one, and connects. Peers accept any new ID that
-//     comes with their UUID.
-//  3. Resetting. The node creates a log with the new ID, and its groups start empty.
-//  4. Active. Once the old replica has been unreachable for ReplaceAfter, the node asks each leader to add the new replica as a
-//     learner, and later to promote it (rejoingroup.go).
+// had. One goroutine calls Step, executes the requests that it returns, and passes their responses to Step.
 type Rejoin struct {
 	node      *Node
-	state     RejoinState
+	peers     func() []uint64
+	state     State
 	startedAt int64 // in Raft ticks, like all times in Rejoin
 	round     int   // the number of rounds so far
-	requests  []RejoinRequest
+	requests  []Request
 	// waitReason describes what an Empty, Retiring or Resetting node is waiting for.
 	waitReason string
 	// isWriting is true while a WriteDisk request is pending. isDiskFull is true from a failed write until the next round.
@@ -83,33 +73,42 @@ type dialForOtherReplica struct{ peer, incarnation, target uint64 }
 // dialMemory is how long a dial is remembered. Peers dial about once a second.
 const dialMemory = 10 * time.Second
 
-// RejoinInput is an event for Rejoin.Step. Exactly one field is set.
-type RejoinInput struct {
+// Input is an event for Rejoin.Step. Exactly one field is set.
+type Input struct {
 	// Tick starts a round of periodic work. It is sent every half election timeout, and when the application starts a group.
 	Tick bool
 	// Hello is the handshake of an incoming connection, whether or not the connection is accepted.
 	Hello    *transport.Handshake
-	Response *RejoinResponse
+	Response *Response
 }
 
-// RejoinRequest is work that Step asks for. Requests may run concurrently, and each needs exactly one RejoinResponse.
-type RejoinRequest struct {
-	GroupRequest
+// A Request has one of these kinds, or one of package drive. Those are not negative.
+const (
+	// Probe requests the Status of the configured member Peer.
+	Probe drive.RequestKind = -1 - iota
+	// WriteDisk makes the caller of Rejoin.Step run Write with exclusive access to the log, and then wake the waiting groups. They
+	// start as soon as the log has a UUID and is not retired.
+	WriteDisk
+)
+
+// Request is work that Step asks for. Requests may run concurrently, and each needs exactly one Response.
+type Request struct {
+	drive.GroupRequest
 	Write func() error
 
 	// The remaining fields tell Step what the response is for.
 	probed         *configuredNode
 	proposalNumber int
 	quorumCheck    *quorumCheck
-	group          *Group
+	group          *drive.Group
 }
 
-// RejoinResponse is the result of a RejoinRequest.
-type RejoinResponse struct {
-	RejoinRequest
+// Response is the result of a Request.
+type Response struct {
+	Request
 	Err    error
 	Status NodeStatus
-	Report GroupReport
+	Report drive.GroupReport
 }
 
 // Condition is the status of Rejoin: the reasons why the node cannot serve yet. Other goroutines read it.
@@ -124,16 +123,12 @@ type Condition struct {
 }
 
 // Condition returns the result of the last Rejoin.Step. The caller must not modify it.
-func (n *Node) Condition() *Condition {
-	if c := n.condition.Load(); c != nil {
-		return c
-	}
-	return &Condition{}
-}
+func (n *Node) Condition() *Condition { return n.condition.Load() }
 
-// NewRejoin returns the state machine of a node whose log is open.
-func NewRejoin(n *Node) *Rejoin {
-	r := &Rejoin{node: n, state: Active, startedAt: n.Peers.Ticks(), dialsForOtherReplicas: map[dialForOtherReplica]int64{}, groups: newGroupRejoins()}
+// New returns the state machine of a node whose log is open. peers returns the replicas that may be connected.
+func New(n *Node, peers func() []uint64) *Rejoin {
+	r := &Rejoin{node: n, peers: peers, state: Active, startedAt: n.ticks(),
+		dialsForOtherReplicas: map[dialForOtherReplica]int64{}, groups: newGroupRejoins()}
 	for _, member := range slices.Concat(n.Initial, n.Joining) {
 		if member != n.Member {
 			r.configured = append(r.configured, &configuredNode{member: member})
@@ -148,7 +143,7 @@ func NewRejoin(n *Node) *Rejoin {
 }
 
 // Step handles one input and returns the resulting requests.
-func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
+func (r *Rejoin) Step(in Input) []Request {
 	switch {
 	case in.Tick:
 		r.startRound()
@@ -172,7 +167,7 @@ func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
 }
 
 // transition acts in the current state, and returns the next one.
-func (r *Rejoin) transition() RejoinState {
+func (r *Rejoin) transition() State {
 	n := r.node
 	isRetired := n.Retirement() != nil
 	switch r.state {
@@ -200,8 +195,9 @@ func (r *Rejoin) transition() RejoinState {
 			r.quorumCheck = nil
 			return Active
 		}
-		if r.quorumCheck.isComplete() && !n.ownLog.Load().isFencing.Load() {
-			_ = n.Retire(sortedKeys(r.groups.replaced)[0], fmt.Errorf("another data directory has replaced this one as member %d", n.Member))
+		if r.quorumCheck.isComplete() && !n.IsFencing() {
+			group := slices.Sorted(maps.Keys(r.groups.replaced))[0]
+			_ = n.Retire(group, fmt.Errorf("another data directory has replaced this one as member %d", n.Member))
 		}
 	}
 	return r.state
@@ -209,9 +205,9 @@ func (r *Rejoin) transition() RejoinState {
 
 var errDirectoryLost = errors.New("the data directory is empty, and the cluster already exists")
 
-func (r *Rejoin) stepEmpty() RejoinState {
+func (r *Rejoin) stepEmpty() State {
 	n := r.node
-	if n.ownLog.Load().hasUUID {
+	if n.HasUUID() {
 		r.inboundPeer = nil
 		n.Process.SetIdentity(n.AdvertisedIdentity().Handshake())
 		return Active
@@ -237,7 +233,7 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	return Empty
 }
 
-func (r *Rejoin) stepRetiring() RejoinState {
+func (r *Rejoin) stepRetiring() State {
 	n := r.node
 	if n.Member > replicaid.RandomMemberMax {
 		r.waitReason = fmt.Sprintf("automatic rejoin requires a member ID of at most %d", replicaid.RandomMemberMax)
@@ -245,7 +241,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	}
 	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the quorum check below is complete.
 	own := n.AdvertisedIdentity()
-	retiredID := n.ownLog.Load().id
+	retiredID := n.ID()
 	if own.Cluster.UUID == "" { // the disk was lost, so a peer must identify the cluster
 		if peer := r.peerToJoin(); peer != nil {
 			r.pickReplicaID(&peer.Identity)
@@ -280,8 +276,8 @@ func (n *Node) isConfirmedEmpty() bool {
 func (n *Node) hasAttemptedGroupStart() bool { return len(n.deferredGroups()) > 0 }
 
 // deferredGroups returns the groups whose start is or was deferred.
-func (n *Node) deferredGroups() (groups []*Group) {
-	n.Process.Each(func(g *Group) {
+func (n *Node) deferredGroups() (groups []*drive.Group) {
+	n.Process.Each(func(g *drive.Group) {
 		if g.DeferredStart.Load() != nil {
 			groups = append(groups, g)
 		}
@@ -298,11 +294,11 @@ func (r *Rejoin) handleHello(h *transport.Handshake) {
 		return
 	case own.SameCluster(&s.Identity):
 		if h.Target != own.ID && !h.IsProbe {
-			r.dialsForOtherReplicas[dialForOtherReplica{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
+			r.dialsForOtherReplicas[dialForOtherReplica{s.ID, s.Incarnation, h.Target}] = n.ticks()
 		}
 		return
 	case s.Cluster.UUID != "" && r.prefersInbound(&s):
-		r.inboundPeer, r.dialedAt = &s, n.Peers.Ticks()
+		r.inboundPeer, r.dialedAt = &s, n.ticks()
 	}
 	for _, c := range r.configured {
 		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
@@ -332,7 +328,7 @@ func (r *Rejoin) peerToJoin() *NodeStatus {
 	if s.Cluster.Generation < own {
 		return nil
 	}
-	if s.Cluster.Generation > own && n.ownLog.Load().isUnidentified {
+	if s.Cluster.Generation > own && n.isUnidentified.Load() {
 		return nil // the log's volume may not be mounted yet, and its old data must not enter a later generation
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
@@ -347,16 +343,17 @@ func (r *Rejoin) peerToJoin() *NodeStatus {
 		return nil
 	}
 	isUnknown := func(c *configuredNode) bool { return !c.wasProbed }
-	if n.Peers.Ticks()-r.startedAt < int64(n.ElectionTicks) && slices.ContainsFunc(r.configured, isUnknown) {
+	if n.ticks()-r.startedAt < int64(n.ElectionTicks) && slices.ContainsFunc(r.configured, isUnknown) {
 		return nil
 	}
 	return s
 }
 
 // pickReplicaID chooses the identity of the node's new log, in the cluster of the given identity, and reconnects with it.
-func (r *Rejoin) pickReplicaID(of *Identity) {
+func (r *Rejoin) pickReplicaID(of *drive.Identity) {
 	n := r.node
-	next := &Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member, Incarnation: n.AdvertisedIdentity().Incarnation}
+	next := &drive.Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member,
+		Incarnation: n.AdvertisedIdentity().Incarnation}
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
 	}
@@ -365,11 +362,11 @@ func (r *Rejoin) pickReplicaID(of *Identity) {
 		next.Incarnation = n.Process.Random() | 1 // never 0, which means unknown
 	}
 	r.inboundPeer = nil
-	n.identity.Store(next)
+	n.SetAdvertisedIdentity(next)
 	n.Process.SetIdentity(next.Handshake())
 }
 
-func (r *Rejoin) stepResetting() RejoinState {
+func (r *Rejoin) stepResetting() State {
 	n, reset := r.node, r.reset
 	if reset.isOutdated(n) {
 		r.reset = nil
@@ -379,9 +376,9 @@ func (r *Rejoin) stepResetting() RejoinState {
 		r.writeDisk(func() error { return reset.run(n) })
 		return Resetting
 	}
-	n.Logger.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.reusesSnapshots)
+	n.logger.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.reusesSnapshots)
 	if reset.retirement != nil {
-		n.Process.Emit(Notification{Kind: LogReset, Detail: reset.retirement.Cause.Error()})
+		n.Process.Emit(drive.Notification{Kind: drive.LogReset, Detail: reset.retirement.Cause.Error()})
 	}
 	r.reset = nil
 	return Active
@@ -405,7 +402,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 
 // groupsWithData returns the sorted IDs of the groups that may have data in the directory, except for evicted shards.
 func (r *Rejoin) groupsWithData() []uint64 {
-	n, isUnidentified := r.node, r.node.ownLog.Load().isUnidentified
+	n, isUnidentified := r.node, r.node.isUnidentified.Load()
 	contents := n.Directory.Contents()
 	ids := slices.Concat(n.WAL().Groups(), contents.Snapshots)
 	if isUnidentified {
@@ -430,7 +427,7 @@ const (
 // startRound expires old dials, and repeats probes and requests.
 func (r *Rejoin) startRound() {
 	n := r.node
-	isExpired := func(at int64) bool { return time.Duration(n.Peers.Ticks()-at)*n.Tick > dialMemory }
+	isExpired := func(at int64) bool { return time.Duration(n.ticks()-at)*n.Tick > dialMemory }
 	maps.DeleteFunc(r.dialsForOtherReplicas, func(_ dialForOtherReplica, at int64) bool { return isExpired(at) })
 	if isExpired(r.dialedAt) {
 		r.inboundPeer = nil
@@ -441,7 +438,7 @@ func (r *Rejoin) startRound() {
 		}
 	}
 	if r.state == Empty && r.waitReason != "" && r.round%logRounds == firstLogRound {
-		n.Logger.Info("waiting for the bootstrap", "reason", r.waitReason)
+		n.logger.Info("waiting for the bootstrap", "reason", r.waitReason)
 	}
 	r.isDiskFull = false
 	r.continueQuorumCheck()
@@ -449,15 +446,15 @@ func (r *Rejoin) startRound() {
 	r.round++
 }
 
-func (r *Rejoin) request(request RejoinRequest) { r.requests = append(r.requests, request) }
+func (r *Rejoin) request(request Request) { r.requests = append(r.requests, request) }
 
 // writeDisk requests a write. No transition runs until it has finished, so write may modify fields that only transitions use.
 func (r *Rejoin) writeDisk(write func() error) {
 	r.isWriting = true
-	r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: WriteDisk}, Write: write})
+	r.request(Request{GroupRequest: drive.GroupRequest{Kind: WriteDisk}, Write: write})
 }
 
-func (r *Rejoin) handleResponse(response *RejoinResponse) {
+func (r *Rejoin) handleResponse(response *Response) {
 	switch {
 	case response.Kind == Probe:
 		r.handleProbeResponse(response)
@@ -477,7 +474,7 @@ func (r *Rejoin) handleResponse(response *RejoinResponse) {
 
 func (r *Rejoin) setWaitReason(what string) {
 	if what != r.waitReason {
-		r.node.Logger.Warn("waiting to create a new log", "reason", what)
+		r.node.logger.Warn("waiting to create a new log", "reason", what)
 	}
 	r.waitReason = what
 }
@@ -490,7 +487,7 @@ func (n *Node) RetirementError() error {
 		return nil
 	}
 	if waits := n.Condition().WaitReason; waits != "" {
-		return fmt.Errorf("%w: %w: %s", ErrRejoining, retirement.Cause, waits)
+		return fmt.Errorf("%w: %w: %s", drive.ErrRejoining, retirement.Cause, waits)
 	}
-	return fmt.Errorf("%w: %w", ErrRejoining, retirement.Cause)
+	return fmt.Errorf("%w: %w", drive.ErrRejoining, retirement.Cause)
 }

@@ -1,4 +1,4 @@
-package drive
+package rejoin
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
@@ -31,8 +32,8 @@ import (
 const proposalsMax = 8
 
 // proposeUUID returns the UUID of a cluster with these initial members.
-func proposeUUID(name string, members []Identity) string {
-	slices.SortFunc(members, func(a, b Identity) int { return cmp.Compare(a.ID, b.ID) })
+func proposeUUID(name string, members []drive.Identity) string {
+	slices.SortFunc(members, func(a, b drive.Identity) int { return cmp.Compare(a.ID, b.ID) })
 	text := name
 	for _, m := range members {
 		text += fmt.Sprintf(" %d:%x", m.ID, m.Incarnation)
@@ -68,7 +69,7 @@ func (r *Rejoin) tryBootstrap() {
 		return
 	}
 	initial := slices.DeleteFunc(slices.Clone(r.configured), func(c *configuredNode) bool { return !slices.Contains(n.Initial, c.member) })
-	members, g := []Identity{*n.AdvertisedIdentity()}, n.AdvertisedIdentity().Cluster.Generation
+	members, g := []drive.Identity{*n.AdvertisedIdentity()}, n.AdvertisedIdentity().Cluster.Generation
 	for _, c := range initial {
 		members, g = append(members, c.status.Identity), max(g, c.status.Cluster.Generation)
 	}
@@ -90,18 +91,18 @@ func (r *Rejoin) tryBootstrap() {
 			"cluster files", listMembers(undecided))
 		return
 	}
-	r.storeUUID(clusterid.Record{UUID: proposal, Generation: g, Created: n.Clock.Now().Wall})
+	r.storeUUID(clusterid.Record{UUID: proposal, Generation: g, Created: n.now().Wall})
 }
 
 // bootstrapObstacle returns why this node cannot propose a UUID now, or "".
 func (r *Rejoin) bootstrapObstacle() string {
 	n := r.node
-	ticksLeft := r.startedAt + int64(n.JoinTimeouts*n.ElectionTicks) - n.Peers.Ticks()
+	ticksLeft := r.startedAt + int64(n.JoinTimeouts*n.ElectionTicks) - n.ticks()
 	var notEmpty, silentInitial, silentJoining []uint64
 	for _, c := range r.configured {
 		switch {
 		case c.status != nil && c.status.IsEmpty:
-			own, other := describeShards(n.Shards.Count, n.Shards.Replicas), describeShards(c.status.Shards, c.status.Replicas)
+			own, other := drive.DescribeShards(n.Shards.Count, n.Shards.Replicas), drive.DescribeShards(c.status.Shards, c.status.Replicas)
 			if own != other && slices.Contains(n.Initial, c.member) {
 				return fmt.Sprintf("this node's cluster file has %s, but that of node %d has %s; correct the wrong file and restart its node",
 					own, c.member, other)

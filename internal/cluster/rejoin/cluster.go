@@ -1,4 +1,4 @@
-package drive
+package rejoin
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
@@ -17,7 +18,7 @@ import (
 
 // NodeStatus is the status that a node sends in every handshake. Releases up to 0.3 send only the Identity.
 type NodeStatus struct {
-	Identity `json:"-"`
+	drive.Identity `json:"-"`
 	// Address is where a probe has reached the node.
 	Address string `json:"-"`
 
@@ -47,7 +48,7 @@ func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
 	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isConfirmedEmpty(), IsRetired: n.Retirement() != nil,
 		Proposal: n.Condition().proposal, ReceiverIsMember: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
-		HasEntries: isPastBootstrapTerm(n.WAL()), Shards: n.Shards.Count, Replicas: n.Shards.Replicas}
+		HasEntries: drive.IsPastBootstrapTerm(n.WAL()), Shards: n.Shards.Count, Replicas: n.Shards.Replicas}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
 }
@@ -60,21 +61,15 @@ func DecodeStatus(h transport.Handshake) NodeStatus {
 		// An earlier release dials its members and the nodes of its configuration alike.
 		s = NodeStatus{ReceiverIsMember: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
 	}
-	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
+	s.Identity = drive.Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
 	if !isEmpty {
 		s.Origin = h.Origin
 	}
 	return s
 }
 
-// SameCluster reports whether two logs belong to one history.
-func (i *Identity) SameCluster(other *Identity) bool {
-	originsDiffer := i.Origin != "" && other.Origin != "" && i.Origin != other.Origin
-	return i.Cluster.UUID != "" && i.Cluster == other.Cluster && !originsDiffer
-}
-
 // CheckCluster returns why this node must not connect to a peer. It leaves different names and generations to the transport.
-func (n *Node) CheckCluster(peer *Identity) error {
+func (n *Node) CheckCluster(peer *drive.Identity) error {
 	own, member := n.AdvertisedIdentity(), replicaid.Member(peer.ID)
 	switch {
 	case own.SameCluster(peer) || own.Cluster.Name != peer.Cluster.Name:
@@ -86,12 +81,12 @@ func (n *Node) CheckCluster(peer *Identity) error {
 	case own.Cluster.Generation != peer.Cluster.Generation:
 		return nil
 	}
-	return fmt.Errorf("there are two clusters named %q: node %d is in %s, node %d in %s", own.Cluster.Name, n.Member, own.label(),
-		member, peer.label())
+	return fmt.Errorf("there are two clusters named %q: node %d is in %s, node %d in %s", own.Cluster.Name, n.Member, label(own),
+		member, label(peer))
 }
 
 // label names the history of a log in messages.
-func (i *Identity) label() string {
+func label(i *drive.Identity) string {
 	if i.Origin != "" {
 		return "the one with origin " + i.Origin
 	}
@@ -125,16 +120,16 @@ func (r *Rejoin) probeDueNodes() {
 			continue
 		}
 		c.isDue = false
-		if slices.Contains(replicaid.Members(r.node.Network.Peers()), c.member) {
+		if slices.Contains(replicaid.Members(r.peers()), c.member) {
 			c.status, c.isReachable = nil, true
 			continue
 		}
 		c.isProbing = true
-		r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: Probe, Peer: c.member}, probed: c, proposalNumber: r.proposalNumber})
+		r.request(Request{GroupRequest: drive.GroupRequest{Kind: Probe, Peer: c.member}, probed: c, proposalNumber: r.proposalNumber})
 	}
 }
 
-func (r *Rejoin) handleProbeResponse(response *RejoinResponse) {
+func (r *Rejoin) handleProbeResponse(response *Response) {
 	c, s := response.probed, &response.Status
 	c.isProbing, c.wasProbed = false, true
 	c.isReachable = response.Err == nil && s.Cluster.Name == r.node.ClusterName
@@ -145,14 +140,14 @@ func (r *Rejoin) handleProbeResponse(response *RejoinResponse) {
 		return
 	}
 	if c.status == nil || c.status.Cluster != s.Cluster {
-		c.since = r.node.Peers.Ticks()
+		c.since = r.node.ticks()
 	}
 	c.status = s
 	c.accepts = response.proposalNumber == r.proposalNumber && s.Proposal == r.proposal
 }
 
 // foreignNodes returns the configured nodes that have a UUID, and are not in the cluster of own.
-func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
+func (r *Rejoin) foreignNodes(own *drive.Identity) (list []*NodeStatus) {
 	for _, c := range r.configured {
 		if s := c.status; s != nil && s.Cluster.UUID != "" && !own.SameCluster(&s.Identity) {
 			list = append(list, s)
@@ -170,9 +165,14 @@ func (r *Rejoin) publishCondition() {
 		c.Conflict = r.conflict(c.Foreign)
 	}
 	if c.Conflict != "" && n.Condition().Conflict == "" && n.Retirement() == nil {
-		n.Logger.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
-		n.Process.Emit(Notification{Kind: PeerRefused, Detail: c.Conflict})
+		n.logger.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
+		n.Process.Emit(drive.Notification{Kind: drive.PeerRefused, Detail: c.Conflict})
 	}
+	var conflict *drive.Conflict
+	if c.Conflict != "" || len(c.Foreign) > 0 {
+		conflict = &drive.Conflict{Reason: c.Conflict}
+	}
+	n.SetConflict(conflict)
 	n.condition.Store(c)
 }
 
@@ -183,7 +183,7 @@ func (r *Rejoin) mayBeAboutToJoin() bool {
 		return false
 	}
 	return r.isWriting || !slices.ContainsFunc(r.configured, func(c *configuredNode) bool {
-		return c.status != nil && c.status.Cluster.UUID != "" && n.Peers.Ticks()-c.since >= int64(2*n.ElectionTicks)
+		return c.status != nil && c.status.Cluster.UUID != "" && n.ticks()-c.since >= int64(2*n.ElectionTicks)
 	})
 }
 
@@ -194,7 +194,7 @@ func (r *Rejoin) mayBeReinstalled() bool {
 	if len(r.configured) > 0 || len(n.Process.Members()) > 0 || n.AdvertisedIdentity().Created == 0 {
 		return false
 	}
-	return time.Duration(n.Clock.Now().Wall-n.AdvertisedIdentity().Created) < time.Hour || n.Condition().Conflict != ""
+	return time.Duration(n.now().Wall-n.AdvertisedIdentity().Created) < time.Hour || n.Condition().Conflict != ""
 }
 
 // conflict returns why this node rejects its own clients, or "". It keeps replicating. Only the nodes of its own configuration count,
@@ -233,8 +233,8 @@ func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 // isConfiguredCluster reports whether this node is in the cluster that its configuration describes: most of the configured initial
 // members are or were in it, or an operator has added this node. It is true while the membership is unknown.
 func (n *Node) isConfiguredCluster() bool {
-	var lowest *Group
-	n.Process.Each(func(g *Group) {
+	var lowest *drive.Group
+	n.Process.Each(func(g *drive.Group) {
 		if lowest == nil || g.ID < lowest.ID {
 			lowest = g
 		}
@@ -245,10 +245,10 @@ func (n *Node) isConfiguredCluster() bool {
 	d := lowest.Applier.Membership()
 	self, _ := d.Member(n.ID())
 	wasAdded := n.Join && self.Address != "" // only a membership change stores an address
-	if wasAdded || !IsMember(d.ConfState, n.ID()) {
+	if wasAdded || !drive.IsMember(d.ConfState, n.ID()) {
 		return true
 	}
-	known, count := replicaid.Members(slices.Concat(AllIDs(d.ConfState), d.Removed)), 0
+	known, count := replicaid.Members(slices.Concat(drive.AllIDs(d.ConfState), d.Removed)), 0
 	for _, member := range n.Initial {
 		if slices.Contains(known, member) {
 			count++

@@ -1,13 +1,16 @@
-package drive
+package rejoin
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
 )
@@ -38,12 +41,12 @@ const (
 )
 
 func stateIn(c *pb.ConfState, self uint64) groupState {
-	others := OtherReplicas(c, self)
+	others := drive.OtherReplicas(c, self)
 	votes := func(id uint64) bool { return slices.Contains(c.GetVoters(), id) }
 	switch {
-	case !IsMember(c, self) && len(others) == 0:
+	case !drive.IsMember(c, self) && len(others) == 0:
 		return memberAbsent
-	case !IsMember(c, self):
+	case !drive.IsMember(c, self):
 		return joining
 	case len(c.GetVotersOutgoing()) > 0:
 		return promoting
@@ -51,11 +54,6 @@ func stateIn(c *pb.ConfState, self uint64) groupState {
 		return learning
 	}
 	return joined
-}
-
-// OtherReplicas returns the IDs in c that belong to the same member as self, excluding self.
-func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
-	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !replicaid.Same(id, self) })
 }
 
 // rejoinStatus is the result of the last report of a group's leader.
@@ -67,6 +65,29 @@ type rejoinStatus struct {
 	// addressConfirmed is true if this node runs at the member's registered address. The evidence is a dial from another member, or
 	// a group that already lists this replica.
 	addressConfirmed bool
+}
+
+// progressIn returns the leader's latest report on this replica during a rejoin, or nil.
+func (n *Node) progressIn(group uint64) *rejoinStatus {
+	if slot := (*n.progress.Load())[group]; slot != nil {
+		return slot.Load()
+	}
+	return nil
+}
+
+// swapProgress sets the result of progressIn, and returns the previous one. Only Rejoin.Step calls it.
+func (n *Node) swapProgress(group uint64, p *rejoinStatus) *rejoinStatus {
+	slots := *n.progress.Load()
+	if slot := slots[group]; slot != nil {
+		return slot.Swap(p)
+	}
+	if p != nil {
+		next := maps.Clone(slots)
+		next[group] = new(atomic.Pointer[rejoinStatus])
+		next[group].Store(p)
+		n.progress.Store(&next)
+	}
+	return nil
 }
 
 // groupRejoins is the per-group state of Rejoin.
@@ -87,7 +108,7 @@ func newGroupRejoins() groupRejoins {
 
 // appliedVersion returns the version of a group's membership on this node.
 func (n *Node) appliedVersion(group uint64) (version uint64) {
-	n.Process.Each(func(g *Group) {
+	n.Process.Each(func(g *drive.Group) {
 		if g.ID == group {
 			version = g.Applier.Membership().Version
 		}
@@ -102,66 +123,66 @@ const memberAbsentRounds = 10
 // stepGroup.
 func (r *Rejoin) inspectGroups() {
 	n := r.node
-	peers := slices.Sorted(slices.Values(n.Network.Peers()))
+	peers := slices.Sorted(slices.Values(r.peers()))
 	r.groups.isListedInAnyGroup = false
-	n.Process.Each(func(g *Group) {
+	n.Process.Each(func(g *drive.Group) {
 		if !g.Started.Load() || g.Failure() != nil || n.IsShard(g.ID) {
 			return
 		}
-		if !g.Removal.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
+		if !g.Removal.NodeRemoved() && drive.IsMember(g.Applier.Membership().ConfState, n.ID()) {
 			r.groups.isListedInAnyGroup = true
 		}
-		progress, leader := g.progress.Load(), g.Leader.Load()
+		progress, leader := n.progressIn(g.ID), g.Leader.Load()
 		switch {
 		case !r.needsReport(g):
-			g.progress.Store(nil)
+			n.swapProgress(g.ID, nil)
 			delete(r.groups.replaced, g.ID)
 		case r.groups.requestPending[g.ID]: // wait for the pending response
 		case progress != nil && progress.state == memberAbsent && r.round%memberAbsentRounds != 0: // poll less often
 		case leader != 0 && !g.Removal.NodeRemoved():
-			r.queryGroup(g, GroupRequest{Kind: InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
+			r.queryGroup(g, drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
-			r.queryGroup(g, GroupRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
+			r.queryGroup(g, drive.GroupRequest{Kind: drive.Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
 		}
 	})
 }
 
-func (r *Rejoin) needsReport(g *Group) bool {
+func (r *Rejoin) needsReport(g *drive.Group) bool {
 	self, members := r.node.ID(), g.Applier.Membership().ConfState
 	switch {
 	case len(r.dialsForOtherReplicas) > 0 && (g.Leader.Load() == 0 || g.Removal.NodeRemoved()):
 		return true // this replica may have been replaced
 	case g.Removal.NodeRemoved():
 		return false
-	case IsMember(members, self):
-		return len(OtherReplicas(members, self)) > 0
+	case drive.IsMember(members, self):
+		return len(drive.OtherReplicas(members, self)) > 0
 	}
 	return replicaid.JoinedAfterBootstrap(self)
 }
 
-func (r *Rejoin) queryGroup(g *Group, request GroupRequest) {
+func (r *Rejoin) queryGroup(g *drive.Group, request drive.GroupRequest) {
 	request.Group = g.ID
 	r.groups.requestPending[g.ID] = true
-	r.request(RejoinRequest{GroupRequest: request, group: g})
+	r.request(Request{GroupRequest: request, group: g})
 }
 
-func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
+func (r *Rejoin) handleGroupResponse(response *Response) {
 	g, report := response.group, &response.Report
 	delete(r.groups.requestPending, g.ID)
 	if response.Err != nil {
 		g.Logger.Debug("rejoin attempt failed", "error", response.Err)
 		return
 	}
-	if response.Kind == ChangeMembers {
+	if response.Kind == drive.ChangeMembers {
 		return
 	}
 	if len(predecessors(report.Membership, r.node.ID())) > 0 {
 		r.node.hasPredecessor.Store(true)
 	}
 	switch {
-	case response.Kind == Inspect && report.Leader != 0:
-		r.queryGroup(g, GroupRequest{Kind: InspectLeader, Peer: report.Leader, Joining: []uint64{r.node.ID()}})
-	case response.Kind == InspectLeader && report.IsLeader:
+	case response.Kind == drive.Inspect && report.Leader != 0:
+		r.queryGroup(g, drive.GroupRequest{Kind: drive.InspectLeader, Peer: report.Leader, Joining: []uint64{r.node.ID()}})
+	case response.Kind == drive.InspectLeader && report.IsLeader:
 		r.stepGroup(g, response.Peer, report)
 	}
 }
@@ -169,7 +190,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 // predecessors returns the other replicas of self's member, except for a placeholder. If an operator adds a node that is not
 // running yet, its replica ID is unknown, so its member ID is added as a placeholder learner.
 func predecessors(members *apply.Membership, self uint64) []uint64 {
-	return slices.DeleteFunc(OtherReplicas(members.ConfState, self), func(id uint64) bool {
+	return slices.DeleteFunc(drive.OtherReplicas(members.ConfState, self), func(id uint64) bool {
 		m, _ := members.Member(id)
 		return !replicaid.JoinedAfterBootstrap(id) && m.Incarnation == 0 && slices.Contains(members.ConfState.GetLearners(), id)
 	})
@@ -181,12 +202,12 @@ const (
 )
 
 // stepGroup handles the report of a group's leader, and requests the next configuration change if there is one.
-func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
+func (r *Rejoin) stepGroup(g *drive.Group, leader uint64, report *drive.GroupReport) {
 	n, self, members := r.node, r.node.ID(), report.Membership
 	applied := g.Applier.Membership()
 	p := rejoinStatus{state: stateIn(members.ConfState, self), version: members.Version}
-	isListed := IsMember(members.ConfState, self)
-	if !isListed && IsMember(applied.ConfState, self) && members.Version <= applied.Version {
+	isListed := drive.IsMember(members.ConfState, self)
+	if !isListed && drive.IsMember(applied.ConfState, self) && members.Version <= applied.Version {
 		return // a stale report from a deposed leader
 	}
 	wasDialed := r.wasDialedForOtherReplica(members)
@@ -203,13 +224,13 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	default:
 		p.waitReason = obstacle
 	}
-	before := g.progress.Swap(&p)
+	before := n.swapProgress(g.ID, &p)
 	if p.waitReason != "" && (before == nil || before.waitReason != p.waitReason) {
 		g.Logger.Info("rejoining with a new disk", "state", p.waitReason)
 	}
 
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
-	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.Removal.NodeRemoved() || IsMember(applied.ConfState, self)
+	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.Removal.NodeRemoved() || drive.IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
 	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
@@ -219,17 +240,17 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 		return
 	}
 	if step := n.rejoinStep(p.state, report); len(step.Changes) > 0 {
-		r.queryGroup(g, GroupRequest{Kind: ChangeMembers, Peer: leader, ConfStep: step})
+		r.queryGroup(g, drive.GroupRequest{Kind: drive.ChangeMembers, Peer: leader, ConfStep: step})
 	}
 }
 
 // rejoinStep returns the next step in a group, which is empty if the replica has to wait.
-func (n *Node) rejoinStep(state groupState, report *GroupReport) ConfStep {
+func (n *Node) rejoinStep(state groupState, report *drive.GroupReport) drive.ConfStep {
 	self, members := n.ID(), report.Membership
-	step, remove := ConfStep{Version: members.Version}, OtherReplicas(members.ConfState, self)
+	step, remove := drive.ConfStep{Version: members.Version}, drive.OtherReplicas(members.ConfState, self)
 	switch {
-	case IsJoint(members) || state == memberAbsent:
-		return ConfStep{}
+	case drive.IsJoint(members) || state == memberAbsent:
+		return drive.ConfStep{}
 	case state == joining:
 		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
@@ -238,7 +259,7 @@ func (n *Node) rejoinStep(state groupState, report *GroupReport) ConfStep {
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
 		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })
 	case state == learning && !report.ProgressOf(self).IsCaughtUp():
-		return ConfStep{}
+		return drive.ConfStep{}
 	case state == learning:
 		step.Add(pb.ConfChangeAddNode, self)
 	}
@@ -250,8 +271,8 @@ func (n *Node) rejoinStep(state groupState, report *GroupReport) ConfStep {
 func (r *Rejoin) wasDialedForOtherReplica(members *apply.Membership) bool {
 	for dial := range r.dialsForOtherReplicas {
 		peer, _ := members.Member(dial.peer)
-		isMember := IsMember(members.ConfState, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
-		if isMember && IsMember(members.ConfState, dial.target) {
+		isMember := drive.IsMember(members.ConfState, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
+		if isMember && drive.IsMember(members.ConfState, dial.target) {
 			return true
 		}
 	}
@@ -259,9 +280,9 @@ func (r *Rejoin) wasDialedForOtherReplica(members *apply.Membership) bool {
 }
 
 // replacementBlocker returns why the predecessors cannot be replaced yet, or "" if they can.
-func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) string {
-	n, now := r.node, r.node.Peers.Ticks()
-	others := OtherReplicas(report.Membership.ConfState, n.ID())
+func (r *Rejoin) replacementBlocker(report *drive.GroupReport, addressConfirmed bool) string {
+	n, now := r.node, r.node.ticks()
+	others := drive.OtherReplicas(report.Membership.ConfState, n.ID())
 	isConnected := func(id uint64) bool { return report.ProgressOf(id).Connected }
 	silence := n.ReplaceAfter // the shortest time since one of the other replicas was seen, capped at ReplaceAfter
 	for _, id := range others {
@@ -299,12 +320,12 @@ func (r *Rejoin) isReplaced() bool {
 		return false
 	}
 	n, isOut := r.node, map[uint64]bool{}
-	n.Process.Each(func(g *Group) {
+	n.Process.Each(func(g *drive.Group) {
 		if !g.Started.Load() {
 			return
 		}
 		applied := g.Applier.Membership()
-		if p := g.progress.Load(); p != nil && p.version >= applied.Version {
+		if p := n.progressIn(g.ID); p != nil && p.version >= applied.Version {
 			isOut[g.ID] = p.state == joining
 		} else {
 			isOut[g.ID] = stateIn(applied.ConfState, n.ID()) == joining
@@ -319,20 +340,20 @@ func (r *Rejoin) isReplaced() bool {
 	return !slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
 }
 
-// RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining,
+// RejoinError describes what a rejoining replica is waiting for in a group. It returns nil if the replica is not rejoining,
 // or if that is not known yet.
-func (g *Group) RejoinError() error {
+func (n *Node) RejoinError(g *drive.Group) error {
 	if g.Startup.IsRecoveringState() {
 		return nil
 	}
-	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
+	members, p := g.Applier.Membership().ConfState, n.progressIn(g.ID)
 	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.Removal.NodeRemoved() || n.IsShard(g.ID) {
 		return nil
 	}
 	// The rejoin is complete only after the joint configuration: until then the predecessor counts as an unreachable voter.
 	isOther := func(id uint64) bool { return id != n.ID() && replicaid.Same(id, n.ID()) }
 	otherVotes := slices.ContainsFunc(members.GetVoters(), isOther) || slices.ContainsFunc(members.GetVotersOutgoing(), isOther)
-	isListed := IsMember(members, n.ID())
+	isListed := drive.IsMember(members, n.ID())
 	waits := "looking for the leader"
 	switch {
 	case isListed && !otherVotes:
@@ -346,20 +367,20 @@ func (g *Group) RejoinError() error {
 	case p != nil || g.Leader.Load() != 0:
 		waits = catchingUp
 	}
-	return fmt.Errorf("%w: group %d: %s", ErrRejoining, g.ID, waits)
+	return fmt.Errorf("%w: group %d: %s", drive.ErrRejoining, g.ID, waits)
 }
 
-// notAdded returns the error for calls to a group that does not list this replica yet.
-func (g *Group) notAdded() error {
-	err, p := g.RejoinError(), g.progress.Load()
+// explainRejoin implements drive.Node.ExplainRejoin.
+func (n *Node) explainRejoin(g *drive.Group) error {
+	err, p := n.RejoinError(g), n.progressIn(g.ID)
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, g.Node.Member)
+		return nil
 	case p != nil && p.addressConfirmed:
 		// The node belongs to this cluster, but cannot serve yet. ErrRefused makes the server proxy its clients to another member.
-		return alsoError{err, ErrRefused}
+		return alsoError{err, drive.ErrRefused}
 	}
-	return alsoError{err, ErrNotAdded}
+	return alsoError{err, drive.ErrNotAdded}
 }
 
 // alsoError is an error that errors.Is also matches with class.

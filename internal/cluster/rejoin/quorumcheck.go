@@ -1,11 +1,13 @@
-package drive
+package rejoin
 
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
@@ -19,10 +21,10 @@ type quorumCheck struct {
 	// membershipHasOldIncarnation is true if the membership of groups[0] has this log's incarnation.
 	membershipHasOldIncarnation bool
 
-	pending   int                    // requests without a response
-	reports   map[uint64]GroupReport // by peer
-	isRemoved bool                   // a peer reports that the group was removed
-	isUnused  bool                   // a peer does not run the group
+	pending   int                          // requests without a response
+	reports   map[uint64]drive.GroupReport // by peer
+	isRemoved bool                         // a peer reports that the group was removed
+	isUnused  bool                         // a peer does not run the group
 }
 
 // quorumCheckAttempts is how often a group may fail before the results for the other groups count as out of date.
@@ -41,20 +43,20 @@ func (r *Rejoin) continueQuorumCheck() {
 	if s == nil || s.pending > 0 || s.isComplete() {
 		return
 	}
-	peers := slices.Sorted(slices.Values(r.node.Network.Peers()))
-	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]GroupReport{}, false, false
+	peers := slices.Sorted(slices.Values(r.peers()))
+	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]drive.GroupReport{}, false, false
 	for _, peer := range peers {
-		r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed]}, quorumCheck: s})
+		r.request(Request{GroupRequest: drive.GroupRequest{Kind: drive.Inspect, Peer: peer, Group: s.groups[s.confirmed]}, quorumCheck: s})
 	}
 	if len(peers) == 0 {
 		r.evaluateGroup()
 	}
 }
 
-func (r *Rejoin) handleQuorumCheckResponse(response *RejoinResponse) {
+func (r *Rejoin) handleQuorumCheckResponse(response *Response) {
 	s := response.quorumCheck
 	s.isRemoved = s.isRemoved || response.Report.IsRemoved
-	s.isUnused = s.isUnused || errors.Is(response.Err, ErrGroupNotRunning)
+	s.isUnused = s.isUnused || errors.Is(response.Err, drive.ErrGroupNotRunning)
 	if response.Err == nil {
 		s.reports[response.Peer] = response.Report
 	}
@@ -68,7 +70,7 @@ func (r *Rejoin) handleQuorumCheckResponse(response *RejoinResponse) {
 func (r *Rejoin) evaluateGroup() {
 	n, s := r.node, r.quorumCheck
 	group, newest := s.groups[s.confirmed], &apply.Membership{}
-	for _, peer := range sortedKeys(s.reports) {
+	for _, peer := range slices.Sorted(maps.Keys(s.reports)) {
 		if m := s.reports[peer].Membership; m.Version > newest.Version {
 			newest = m
 		}
@@ -77,10 +79,10 @@ func (r *Rejoin) evaluateGroup() {
 		leader := s.reports[id].Leader
 		return leader != 0 && !replicaid.Same(leader, n.Member)
 	}
-	canSpare := IsQuorum(newest.ConfState, followsAnother)
+	canSpare := drive.IsQuorum(newest.ConfState, followsAnother)
 	if n.Retirement() == nil {
 		// An intact log is needed for as long as the group lists it. A learner's promotion may be committed, and not applied yet.
-		canSpare = canSpare && !IsMember(newest.ConfState, n.ID()) && newest.Version >= n.appliedVersion(group)
+		canSpare = canSpare && !drive.IsMember(newest.ConfState, n.ID()) && newest.Version >= n.appliedVersion(group)
 	}
 	if canSpare || s.isRemoved {
 		if self, _ := newest.Member(n.ID()); s.confirmed == 0 {
@@ -96,7 +98,7 @@ func (r *Rejoin) evaluateGroup() {
 	}
 	reason := "no member responds"
 	if newest.ConfState != nil {
-		silent := slices.DeleteFunc(OtherVoters(newest.ConfState, n.ID()), followsAnother)
+		silent := slices.DeleteFunc(drive.OtherVoters(newest.ConfState, n.ID()), followsAnother)
 		reason = "no other leader is reported by nodes " + listMembers(silent)
 	} else if s.isUnused {
 		reason = "no reachable member runs the group; to discard this node's copy, start the node with an empty data directory"
