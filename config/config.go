@@ -139,6 +139,9 @@ type State struct {
 	// Storage is "memory" or "disk". With "disk", the state's Maps are stored in the data directory, and may be larger than memory.
 	// The empty string selects "memory", except for a service created with server.OnDisk.
 	Storage string
+	// EvictElements lets a write to a state on disk free the elements that it no longer references, if memory is short. It can lose
+	// changes if a command accesses elements from several goroutines.
+	EvictElements bool
 }
 
 // Snapshot configures snapshots and log compaction. A node takes a snapshot when the log has grown by Entries entries

@@ -57,7 +57,10 @@ func (c *Config) sections() []section {
 			{"segment", size{&c.Log.Segment, 64 * kib, 1 * gib}},
 			{"cache", size{&c.Log.Cache, 1 * mib, 64 * gib}},
 		}},
-		{stateTable, []setting{{"storage", choice[string]{&c.State.Storage, []string{"memory", "disk"}}}}},
+		{stateTable, []setting{
+			{"storage", choice[string]{&c.State.Storage, []string{"memory", "disk"}}},
+			{"evict_elements", optionalBoolean{boolean{&c.State.EvictElements}}},
+		}},
 		{"snapshot", []setting{
 			{"entries", number[uint64]{&c.Snapshot.Entries, 1, 1000 * million}},
 			{"bytes", size{&c.Snapshot.Bytes, 4 * kib, 1024 * gib}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"iter"
+	"reflect"
 
 	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/typed/footprint"
@@ -30,9 +31,9 @@ import (
 //
 // On a node with [state] storage = "disk", the Maps that are fields of the state, directly or through structs and arrays,
 // are stored on disk. Their elements behave as if they were restored from a snapshot after every command. In a read, each
-// access returns a new copy of the element, so compare keys instead of pointers. The changes of a write must fit in
-// memory. A write that reads a quarter of the memory limit, or less if memory is nearly full, frees the elements that it no
-// longer references. Such a write must not modify an element on one goroutine while it accesses a Map on another.
+// access returns a new copy of the element, so compare keys instead of pointers. A write keeps the elements that it
+// sets, and the elements with references that it accesses, in memory until it returns. That excludes those that only
+// [Map.DeleteFunc] visits, and with [state] evict_elements = true, most that the write no longer references.
 //
 // A Map has the same encoding as a Go map, so a field can be changed from one type to the other. Do not copy a Map,
 // because the copies share their contents; pass a pointer.
@@ -212,18 +213,27 @@ func optional(key any, isSet bool) any {
 // modify it after returning: a Map on disk would lose that change. Keep the key instead, and look it up again.
 func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 	var keys []K
+	var earlier backing.KeyFile // on disk, the keys may not fit in memory
+	defer earlier.Close()
 	walk(m, keyRange[K]{}, func(key K, elem V) bool {
 		disk := m.disk
 		if del(key, elem) {
 			keys = append(keys, key)
+			if disk != nil && len(keys) == backing.KeysPerBatch {
+				if isStored := earlier.Push(disk.Scope, keys); isStored {
+					keys = nil
+				}
+			}
 		}
 		if disk != nil && disk.Release(key) {
 			m.changes++
 		}
 		return true
 	})
-	for _, key := range keys {
-		m.Delete(key)
+	for more := true; more; keys, more = earlier.Pop(reflect.TypeOf(keys)).([]K) {
+		for _, key := range keys {
+			m.Delete(key)
+		}
 	}
 }
 

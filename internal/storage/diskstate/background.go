@@ -65,6 +65,7 @@ func (s *store) startCommit(contents commitContents) (write func()) {
 func (m *Machine) FinishCommit() (isDurable bool, err error) {
 	err = m.run(func(s *store) error {
 		isDurable, err = s.finishCommit()
+		isDurable, s.hasFinishedEarly = isDurable || s.hasFinishedEarly, false
 		return err
 	})
 	return isDurable, err

@@ -13,7 +13,7 @@
 //
 //	"\x00connect"   the records of statemachine.Durable, as in package bolt
 //	"root"          the key "root"; a file without it is incomplete, and is never used
-//	"map" u64       the entries of the table with that ID; may be absent if the table is empty
+//	"map" u64       the entries of the table with that ID; may be absent if the table is empty, and is ignored if the root omits it
 //	"journal"       one value, in chunks whose keys are their u64 offsets; see journal.go
 //	"digests"       the key "digests", which every transaction rewrites; absent in a file of release 0.5
 //

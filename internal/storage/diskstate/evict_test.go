@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
+	"weak"
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
 )
@@ -25,6 +26,10 @@ func newDocument(size int) *document {
 	return &document{Body: make([]byte, size), Counts: map[string]int{}, Parts: []*part{nil, {[]int{0, 0}}}, Empty: []int{}}
 }
 
+func evicting(t *testing.T, count int, elem *document) scripted[documents] {
+	return openScripted[documents](t, filledDir(t, count, elem), diskstate.Options{MayEvict: true})
+}
+
 // limitMemory sets a limit that the live heap almost reaches, so that writes evict elements.
 func limitMemory(t *testing.T) {
 	ballast := make([]byte, 64<<20)
@@ -38,7 +43,7 @@ func limitMemory(t *testing.T) {
 
 func TestWriteEvictsTheElementsThatItHasRead(t *testing.T) {
 	for count, size := range map[int]int{400: 32 << 10, 16_000: 3} {
-		m := filled(t, count, newDocument(size))
+		m := evicting(t, count, newDocument(size))
 		for name, read := range map[string]func(*documents){
 			"scan": func(s *documents) {
 				for range s.M.All() {
@@ -103,7 +108,7 @@ func TestEvictionKeepsChangesInPlace(t *testing.T) {
 		}
 	}
 	for seed := range uint64(4) {
-		memory, disk := inMemory[documents](), openScripted[documents](t, t.TempDir(), diskstate.Options{})
+		memory, disk := inMemory[documents](), openScripted[documents](t, t.TempDir(), diskstate.Options{MayEvict: true})
 		state := memory.(interface{ State() any }).State().(*documents)
 		fill(state)
 		check(t, disk.write(fill))
@@ -120,7 +125,7 @@ func TestEvictionKeepsChangesInPlace(t *testing.T) {
 }
 
 func TestEvictionKeepsPinsAndAliases(t *testing.T) {
-	m := filled(t, 200, newDocument(32<<10))
+	m := evicting(t, 200, newDocument(32<<10))
 	limitMemory(t)
 	check(t, m.write(func(s *documents) {
 		for key, d := range s.M.All() {
@@ -142,6 +147,24 @@ func TestEvictionKeepsPinsAndAliases(t *testing.T) {
 		for key, d := range s.M.Range(50, 53) {
 			if d.Body[0] != 1 {
 				t.Errorf("the change of element %d is lost", key)
+			}
+		}
+	}))
+}
+
+// An eviction can lose the change of another goroutine, which release 0.5 allowed. A weak pointer shows whether one has happened.
+func TestElementsAreNotEvictedByDefault(t *testing.T) {
+	m := filled(t, 200, newDocument(32<<10))
+	limitMemory(t)
+	check(t, m.write(func(s *documents) {
+		var visited []weak.Pointer[document]
+		for _, d := range s.M.All() {
+			visited = append(visited, weak.Make(d))
+		}
+		for key, d := range visited {
+			if d.Value() == nil {
+				t.Errorf("element %d was evicted", key)
+				return
 			}
 		}
 	}))

@@ -57,6 +57,7 @@ func (m *Machine) reset(dir string) (err error) {
 		return err
 	}
 	_ = os.Remove(filepath.Join(dir, copyFile)) // exists only after a crash during a compaction
+	s.scope.TempDir, s.scope.MayEvict = dir, m.options.MayEvict
 	s.tables = make([]*table, len(m.outline.Maps))
 	m.store.Store(s)
 	return nil
@@ -81,6 +82,7 @@ func (m *Machine) load(s *store, r *root) error {
 			s.dropped = append(s.dropped, ref.id)
 		}
 	}
+	s.read(func() { s.dropStaged(r) })
 	var snapshot bytes.Buffer
 	if err := s.guard(func() error { return r.write(s.tx, &snapshot, attached) }); err != nil {
 		return err

@@ -343,13 +343,17 @@ type single[V any] struct{ M sm.Map[int, V] }
 
 // filled returns a state with n committed elements.
 func filled[V any](t *testing.T, n int, elem V) scripted[single[V]] {
+	return openScripted[single[V]](t, filledDir(t, n, elem), diskstate.Options{})
+}
+
+func filledDir[V any](t *testing.T, n int, elem V) string {
 	dir := t.TempDir()
 	update(t, dir, func(s *single[V]) {
 		for i := range n {
 			s.M.Set(i, elem)
 		}
 	})
-	return openScripted[single[V]](t, dir, diskstate.Options{})
+	return dir
 }
 
 func TestDeleteFuncDoesNotRetainElements(t *testing.T) {

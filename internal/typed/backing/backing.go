@@ -71,6 +71,10 @@ type Scope struct {
 	IsSampling bool
 	// DetectsLostChanges makes Flush fail with [ErrLostChange]. It is for tests, because it keeps released elements in memory.
 	DetectsLostChanges bool
+	// MayEvict allows evictions, which are safe only if each command accesses its elements from one goroutine; see evict.go.
+	MayEvict bool
+	// TempDir is the directory of each [KeyFile].
+	TempDir string
 
 	failure atomic.Pointer[error]
 	// mu guards the fields below and Map.live, because a command may read from several goroutines.

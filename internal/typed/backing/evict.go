@@ -17,7 +17,7 @@ import (
 // A write may read more elements than fit in memory, and only the garbage collector can determine which of them it can still modify.
 // When memory is short, unmodified elements are therefore held only through weak pointers during one collection. The allocations that
 // survive stay live, and the next access links them into a newly decoded element. So an eviction does not affect the command, unless
-// another of its goroutines modifies an element at the same time. That is why it is a last resort.
+// another of its goroutines modifies an element at the same time. That is why it needs Scope.MayEvict.
 
 const (
 	// elementOverhead is the approximate memory that a live element needs beyond its data.

@@ -127,7 +127,7 @@ func (m *Map) load(entry Entry) (pair any) {
 	m.Scope.mu.Lock()
 	defer m.Scope.mu.Unlock()
 	mayChange := m.Field.HasReferences && !m.Scope.IsReadOnly
-	if mayChange && m.live[entry.Key].pair == nil {
+	if mayChange && m.Scope.MayEvict && m.live[entry.Key].pair == nil {
 		m.Scope.reserve(len(entry.Encoded) + int(m.Pair.Size()))
 	}
 	e, isLive := m.live[entry.Key]

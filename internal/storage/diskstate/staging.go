@@ -1,0 +1,108 @@
+package diskstate
+
+import (
+	"bytes"
+	"encoding/binary"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/typed/backing"
+)
+
+// A command may delete more keys than their tombstones fit in memory, but a crash must not leave a part of it in the committed state.
+// Such a table is therefore staged: it is copied to a bucket that the root does not refer to yet, where deletes can be written at any
+// time. The next commit switches to that bucket. Copying takes as long as a restore, so it is a last resort.
+
+// A tombstone needs tombstoneOverhead and keyCopies times its key by the end of its commit, including the journal.
+const (
+	tombstoneOverhead = 256
+	keyCopies         = 4
+)
+
+// limitTombstones accounts for a delete, and writes the tombstones to the file if they would need half of the memory limit. They stay
+// in memory if the disk has no space for that.
+func (t *table) limitTombstones(key string) {
+	before := t.tombstoneBytes
+	t.tombstoneBytes += int64(tombstoneOverhead + keyCopies*len(key))
+	if t.tombstoneBytes/stepBytes == before/stepBytes {
+		return
+	}
+	if !t.isStaged && t.tombstoneBytes < debug.SetMemoryLimit(-1)/2 {
+		return
+	}
+	t.tombstoneBytes = 0
+	if err := ignoreNoSpace(t.store.guard(t.writeTombstones)); err != nil {
+		t.store.scope.Abort(err)
+	}
+}
+
+func (t *table) writeTombstones() error {
+	s := t.store
+	isDurable, err := s.finishCommit()
+	if err != nil {
+		return err
+	}
+	s.hasFinishedEarly = s.hasFinishedEarly || isDurable
+	var tombstones []edit
+	t.changes.Scan(func(key string, c *change) bool {
+		if c.encoded == nil {
+			tombstones = append(tombstones, edit{c, t, key})
+		}
+		return true
+	})
+	t.gaps.Clear()
+	if t.isStaged {
+		return s.writeInSteps(tombstones)
+	}
+	// A journal refers to the current bucket. Release 0.5, which opens files without digests, would reuse the ID of an unfinished copy.
+	if s.hasJournal || !s.integrity.isStored.Load() || s.host.FreeBytes() < s.tx.Size()+ampleBytes {
+		return nil
+	}
+	staged := s.newTable()
+	if err := t.copyUndeleted(staged); err != nil {
+		s.dropped = append(s.dropped, staged.id)
+		return err
+	}
+	s.dropped = append(s.dropped, t.id)
+	t.id, t.raw, t.isStaged = staged.id, nil, true
+	for _, e := range tombstones {
+		t.forget(e.key, e.change)
+	}
+	return nil
+}
+
+// copyUndeleted copies the committed entries that have no tombstone to the bucket of target. The commit that drops the old bucket
+// verifies its digest.
+func (t *table) copyUndeleted(target *table) error {
+	s := t.store
+	for bound, more := backing.Start, true; more; {
+		var step []edit
+		c := seek(t.cursor(), bound, false)
+		for size := 0; c.isValid() && size < stepBytes; c.next() {
+			if changed := t.byKey[c.entry.Key]; changed == nil || changed.encoded != nil {
+				step = append(step, edit{&change{encoded: bytes.Clone(c.entry.Encoded)}, target, c.entry.Key})
+				size += len(c.entry.Key) + len(c.entry.Encoded) + changeOverhead
+			}
+		}
+		bound, more = c.entry.Key, c.isValid()
+		if err := s.update(addedBytes(step), func(tx *writeTx) error { return s.writeEdits(tx, step) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropStaged makes the next commit delete the buckets that were staged before a crash.
+func (s *store) dropStaged(r *root) {
+	for _, name := range newView(s.tx).Names {
+		suffix, isTable := strings.CutPrefix(name, tablePrefix)
+		if !isTable {
+			continue
+		}
+		id := binary.BigEndian.Uint64([]byte(suffix))
+		if !slices.ContainsFunc(r.tables, func(t tableRef) bool { return t.id == id }) {
+			s.dropped, s.lastID = append(s.dropped, id), max(s.lastID, id)
+		}
+	}
+}
