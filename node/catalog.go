@@ -67,7 +67,7 @@ type groupReconciler struct {
 }
 
 func newGroupReconciler(n *Node) *groupReconciler {
-	k := &groupReconciler{node: n, shards: newShardHost(n), forget: n.forget, wake: make(chan struct{}, 1),
+	k := &groupReconciler{node: n, shards: &shardHost{node: n, wake: make(chan struct{}, 1)}, forget: n.forget, wake: make(chan struct{}, 1),
 		ended: make(chan struct{}), turns: make(chan struct{}, reconciledAtOnce)}
 	k.mu.busy, k.mu.failures = map[uint64]bool{}, map[uint64]error{}
 	k.mu.changed = make(chan struct{})
@@ -111,7 +111,7 @@ func (k *groupReconciler) run() {
 // follow removes and starts groups until those that run match the catalog.
 func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	if count, _ := c.Sharding(); count > 0 {
-		signal(k.shards.wake) // all groups in the catalog are shards, which drive.ShardReplicas manages
+		signal(k.shards.wake) // all groups in the catalog are shards, which shards.Replicas manages
 		return
 	}
 	n := k.node

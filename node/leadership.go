@@ -33,7 +33,7 @@ func (n *Node) Drain(ctx context.Context) error {
 // AnnounceShutdown makes the other nodes stop transferring leadership to this node. It cannot be undone.
 func (n *privateNode) AnnounceShutdown() { n.drive.AnnounceStop() }
 
-// handOverShard implements drive.Node.HandOver.
+// handOverShard implements shards.Hooks.HandOver.
 func (n *Node) handOverShard(group uint64) {
 	n.background.Go(func() {
 		if before := n.options.BeforeTransfer; before != nil {

@@ -41,7 +41,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 		default: // the first result counts
 		}
 	}
-	if !g.drive.ProposeStep(step, finish) {
+	if !g.drive.Do(func(core *replica.Replica) { step.Propose(core, finish) }) {
 		return ErrClosed
 	}
 	return g.await(ctx, done)

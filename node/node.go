@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/cluster/rejoin"
+	"github.com/connectraft/connect/internal/cluster/shards"
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -27,6 +28,7 @@ type Node struct {
 	snaps       *snap.Store
 	transport   *transport.Transport
 	drive       *drive.Node
+	shards      *shards.Manager
 	rejoin      *rejoin.Node
 	control     *control
 	reconciler  *groupReconciler

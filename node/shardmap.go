@@ -3,7 +3,7 @@ package node
 import (
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/cluster/shards"
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
@@ -15,7 +15,7 @@ func (n *privateNode) ShardPlan() (voters []uint64, decision *placement.Decision
 	if first, err := n.public().firstGroup(); err == nil {
 		voters = idsOf(first.membership().Voters)
 	}
-	return voters, n.drive.ShardPlan()
+	return voters, n.shards.ShardPlan()
 }
 
 // isMoving returns the value of Status.Moving.
@@ -30,7 +30,7 @@ func (g *Group) isMoving() bool {
 	return isKnown && !slices.Contains(s.Voters, g.node.id())
 }
 
-var _ drive.SnapshotMeter = groupEnvironment{}
+var _ shards.SnapshotMeter = groupEnvironment{}
 
 func (s groupEnvironment) IncomingSnapshotBytes() uint64 {
 	if l := s.snapshots.loading.Load(); l != nil {

@@ -12,18 +12,11 @@ import (
 	"github.com/connectraft/connect/internal/storage/datadir"
 )
 
-// shardHost implements drive.ShardHost. Each operation has its own goroutine, because a state machine may block it.
+// shardHost implements shards.Host. Each operation has its own goroutine, because a state machine may block it.
 type shardHost struct {
-	node     *Node
-	replicas *drive.ShardReplicas
-	wake     chan struct{}
-	jobs     sync.WaitGroup
-}
-
-func newShardHost(n *Node) *shardHost {
-	h := &shardHost{node: n, wake: make(chan struct{}, 1)}
-	h.replicas = drive.NewShardReplicas(n.drive, h)
-	return h
+	node *Node
+	wake chan struct{}
+	jobs sync.WaitGroup
 }
 
 // run starts and evicts shard replicas until the node closes.
@@ -32,7 +25,7 @@ func (h *shardHost) run() {
 	defer ticker.Stop()
 	defer h.jobs.Wait()
 	for h.node.awaitWakeup(ticker.C, h.wake) {
-		if progressed := h.replicas.Step(); progressed {
+		if progressed := h.node.shards.Replicas.Step(); progressed {
 			signal(h.wake)
 		}
 	}
@@ -48,6 +41,7 @@ func (h *shardHost) do(group uint64, done func(error), work func() error) {
 	})
 }
 
+func (h *shardHost) Contents() drive.Contents     { return h.node.directory.Contents() }
 func (h *shardHost) Group(id uint64) *drive.Group { return h.node.driveGroup(id) }
 
 func (h *shardHost) StartShard(created apply.CreatedGroup, done func(error)) {

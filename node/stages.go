@@ -206,11 +206,11 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindProposal, drive.KindSnapshotRequest:
 		err = n.drive.HandleStartupFrame(n.driveGroup(group), group, from, kind, payload)
 	case drive.KindShardStep:
-		err = n.drive.HandleShardStep(from, group, payload)
+		err = n.shards.HandleShardStep(from, group, payload)
 	case drive.KindGossip:
-		err = n.drive.HandleGossip(from, payload)
+		err = n.shards.HandleGossip(from, payload)
 	case drive.KindMembershipRequest, drive.KindMembership:
-		err = n.reconciler.shards.replicas.HandleFrame(group, from, kind, payload)
+		err = n.shards.Replicas.HandleFrame(group, from, kind, payload)
 	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
 		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driveGroup)
 	default:

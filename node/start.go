@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/cluster/rejoin"
+	"github.com/connectraft/connect/internal/cluster/shards"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/divergence"
@@ -62,9 +63,9 @@ func open(o Options) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.directory = directory{dataDir: dataDir(o.Dir), node: n, peerReadSlots: make(chan struct{}, peerReadsMax)}
 	n.drive = &drive.Node{Options: n.options.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
-		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
+		Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
 		Memory: drive.Memory{Pressure: func() uint8 { return uint8(o.Memory.Pressure()) }, Frees: o.Frees, Allocates: o.Allocates,
-			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
+			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
 	n.drive.Tables.Limit = n.options.Memory.Limit() / 100 * tablePercent
 	n.drive.Disk.MayFree, n.drive.Disk.IsEssential = o.mayFree, o.isEssential
 	n.rejoin = rejoin.NewNode(n.drive, o.rejoinConfig(process{n}, &n.directory))
@@ -79,7 +80,9 @@ func open(o Options) (*Node, error) {
 	n.peerCommands, n.rejoiner, n.addressUpdater = newPeerCommands(n), newRejoiner(n), newAddressUpdater(n)
 	n.divergence = divergence.NewDetector(o.Commands)
 	o.Rollout.Node = rolloutNode{n}
-	n.drive.AwaitsServiceVersion = func() bool { return n.Group(apply.FirstGroup).isAwaitingServiceVersion() }
+	n.shards = shards.NewManager(n.drive, n.reconciler.shards, shards.Hooks{HandOver: n.handOverShard,
+		AwaitsServiceVersion: func() bool { return n.Group(apply.FirstGroup).isAwaitingServiceVersion() }})
+	n.drive.ShardManager = n.shards
 	n.eventLoops = newEventLoops(n)
 	n.dispatchers = newDispatchers(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)

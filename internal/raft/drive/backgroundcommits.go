@@ -39,7 +39,7 @@ func (a *Applier) startCommit() error {
 	}
 	g, c, index := a.group, &a.stateCommits, a.state.Index()
 	store, ok := g.DiskState.(BackgroundStore)
-	if !ok || index == c.index.Load() || g.Node.Disk.logIsFull() || g.StateLacksSpace() {
+	if !ok || index == c.index.Load() || g.Node.Disk.LogIsFull() || g.StateLacksSpace() {
 		return a.commit()
 	}
 	write, err := store.StartCommit()

@@ -331,7 +331,7 @@ func (s *SessionCall) finalError(err error) error {
 // resubmit proposes a command of a session again after it has failed with err, and reports whether it did. The session
 // table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
-	if c.batch != nil || c.Group.stopped() || c.Group.Rebuilder.IsActive() {
+	if c.batch != nil || c.Group.Stopped() || c.Group.Rebuilder.IsActive() {
 		return false // a forwarded command is resubmitted by the node that forwarded it
 	}
 	s := c.Session

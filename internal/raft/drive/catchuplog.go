@@ -14,8 +14,8 @@ func (a *Applier) retainForCatchUp(index uint64) uint64 {
 	g, log := a.group, a.group.RaftLog()
 	a.stateCommits.trimmedTo = index
 	store, ok := g.DiskState.(CatchUpStore)
-	lacksSpace := g.Node.Disk.Shortage() >= Tight || g.Node.Disk.logIsFull() || g.StateLacksSpace()
-	if !ok || lacksSpace || g.Node.Memory.isFull() {
+	lacksSpace := g.Node.Disk.Shortage() >= Tight || g.Node.Disk.LogIsFull() || g.StateLacksSpace()
+	if !ok || lacksSpace || g.Node.Memory.IsFull() {
 		return index
 	}
 	replicated := a.replicatedIndex()

@@ -61,7 +61,7 @@ func (s *Startup) votesWhileEmpty() bool {
 
 // decideEmptyLog reports whether a group that is new to the log can start.
 func (r *DeferredStart) decideEmptyLog() bool {
-	d, positions := r.driver, r.positions.get()
+	d, positions := r.driver, r.positions.Get()
 	for _, id := range sortedKeys(positions) {
 		if p := positions[id]; p.isNew() && len(p.Members.GetVoters()) > 0 {
 			d.Startup.proposedVoters.Store(p.Members) // that peer may need this replica's vote for the first election
@@ -144,7 +144,7 @@ func (r *DeferredStart) isProposalAccepted() bool {
 // objections returns the proposed voters and the voters of the cluster that have not responded, and those that propose other voters.
 // It omits replicas whose member has a new replica, because they will never respond.
 func (r *DeferredStart) objections() (silent, conflicting []uint64) {
-	n, own, proposals := r.driver.Node, r.driver.Startup.initialVoters().GetVoters(), r.proposals.get()
+	n, own, proposals := r.driver.Node, r.driver.Startup.initialVoters().GetVoters(), r.proposals.Get()
 	cluster, _ := n.clusterMembers()
 	for _, id := range OtherVoters(&pb.ConfState{Voters: own, VotersOutgoing: OtherVoters(cluster, n.ID())}, n.ID()) {
 		voters, hasResponded := proposals[id]
@@ -197,7 +197,7 @@ func (r *DeferredStart) handleProposal(from uint64, payload []byte) error {
 		return ErrFrame
 	}
 	if r != nil {
-		r.proposals.add(from, voters, func([]uint64) bool { return true })
+		r.proposals.Add(from, voters, func([]uint64) bool { return true })
 		r.driver.Observer.OnStartupResponse()
 	}
 	return nil

@@ -23,10 +23,10 @@ func (s *ConfStep) Add(kind pb.ConfChangeType, ids ...uint64) {
 	}
 }
 
-// ProposeStep proposes a step, and reports false if the group has stopped. done must not block. The event loop calls it if the step
+// Propose proposes the step, and must run on the group's event loop. done must not block. The event loop calls it if the step
 // fails, and the apply stage once the step is applied.
-func (g *Group) ProposeStep(s ConfStep, done func(error)) bool {
-	return g.Do(func(core *replica.Replica) { core.ChangeMembers(&stepCall{s, done}) })
+func (s *ConfStep) Propose(core *replica.Replica, done func(error)) {
+	core.ChangeMembers(&stepCall{*s, done})
 }
 
 // stepCall is the ConfCall of a ConfStep.

@@ -33,9 +33,9 @@ type DeferredStart struct {
 	wantedIndex       atomic.Uint64               // the minimum index of the snapshot to fetch, or 0
 	receiving         atomic.Bool                 // a snapshot is being received
 	senderTerm        atomic.Uint64               // the term of the peer that sent the snapshot
-	positions         peerResponses[PeerPosition] // the log positions of peers
-	proposals         peerResponses[[]uint64]     // the initial voters that peers propose; empty for none
-	entries           peerResponses[fetched]      // the entries that peers have sent for the repair
+	positions         PeerResponses[PeerPosition] // the log positions of peers
+	proposals         PeerResponses[[]uint64]     // the initial voters that peers propose; empty for none
+	entries           PeerResponses[fetched]      // the entries that peers have sent for the repair
 }
 
 // NewDeferredStart returns the DeferredStart of a group for which Start has returned mustWait.
@@ -115,7 +115,7 @@ func (r *DeferredStart) countTick() {
 
 // members returns the membership of the most up-to-date peer that has responded, or else the local one.
 func (r *DeferredStart) members() *pb.ConfState {
-	positions, newest := r.positions.get(), PeerPosition{Members: r.driver.Startup.knownMembers()}
+	positions, newest := r.positions.Get(), PeerPosition{Members: r.driver.Startup.knownMembers()}
 	for _, id := range sortedKeys(positions) {
 		p := positions[id]
 		isNewer := cmp.Or(cmp.Compare(p.Term, newest.Term), cmp.Compare(p.Last, newest.Last)) > 0
@@ -135,11 +135,11 @@ type Awaited struct {
 
 // Awaited returns the members that the group waits for.
 func (r *DeferredStart) Awaited() Awaited {
-	positions := r.positions.get()
+	positions := r.positions.Get()
 	w := Awaited{Answered: replicaid.Members(sortedKeys(positions))}
 	if r.driver.NeedsVoterConfirmation.Load() {
 		silent, conflicting := r.objections()
-		w.Answered = replicaid.Members(sortedKeys(r.proposals.get()))
+		w.Answered = replicaid.Members(sortedKeys(r.proposals.Get()))
 		w.Missing, w.Conflicting = replicaid.Members(silent), replicaid.Members(conflicting)
 		return w
 	}

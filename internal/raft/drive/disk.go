@@ -34,9 +34,10 @@ type Disk struct {
 }
 
 // RejectsWrites reports whether the leaders on this node reject commands, or the large ones, for lack of space.
-func (d *Disk) RejectsWrites() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
+func (d *Disk) RejectsWrites() bool { return d.LogIsFull() || d.Shortage() >= OnlySmall }
 
-func (d *Disk) logIsFull() bool { return d.full.Load() || d.waitingForSpace.Load() }
+// LogIsFull reports whether the WAL has no space for appends.
+func (d *Disk) LogIsFull() bool { return d.full.Load() || d.waitingForSpace.Load() }
 
 // Full reports whether the log has no space for its next segment, as of the last tick.
 func (d *Disk) Full() bool { return d.full.Load() }

@@ -57,7 +57,7 @@ func (g *Group) IsDispatcher() bool { return g.dispatcher != nil }
 // voter is not current, so it stops taking reads before the leader stops replicating to it. The shard map reveals a removal that the
 // replica has missed. The result affects only latency, because the replica still enforces the level of each read.
 func (g *Group) IsCurrent() bool {
-	if g.stopped() || g.Removal.NodeRemoved() || g.Rebuilder.IsActive() {
+	if g.Stopped() || g.Removal.NodeRemoved() || g.Rebuilder.IsActive() {
 		return false
 	}
 	// A replica with a stalled disk cannot publish a new term. A healthy one learns the term from the election, before the gossip.
@@ -133,7 +133,7 @@ func (g *Group) checkDispatched(c *Call) error {
 // returns it to the dispatcher and reports true. Otherwise it returns the call's error.
 func (c *Call) redispatch(err error) (bool, error) {
 	c.replica = nil
-	if !isNotLeaderReply(replyOf(err)) || c.Group.stopped() || c.Withdrawn() {
+	if !isNotLeaderReply(replyOf(err)) || c.Group.Stopped() || c.Withdrawn() {
 		return false, err
 	}
 	if c.isOrdered() {

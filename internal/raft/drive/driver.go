@@ -383,7 +383,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 			d.proposeRetries()
 		}
 		if s.Leader == d.Node.ID() && d.Node.IsShard(d.ID) {
-			d.Node.gossipSoon()
+			d.Node.GossipSoon()
 		}
 	}
 	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {

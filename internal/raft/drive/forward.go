@@ -403,7 +403,7 @@ func (n *Node) expireForwards() {
 		// published leader change may have gone to a newer leader.
 		sentAfterChange := now-f.sentAt < leaderAge
 		if leader == raft.None || leader == f.to || sentAfterChange {
-			return n.Peers.ticksSinceHeartbeat(f.to) >= 2*electionTimeout
+			return n.Peers.TicksSinceHeartbeat(f.to) >= 2*electionTimeout
 		}
 		return n.MissedHeartbeats(f.to) || leaderAge >= forwardTimeout
 	}, "timed out waiting for the leader's reply")

@@ -58,7 +58,6 @@ type Group struct {
 	Lifecycle
 	replicatedClock  clocks.Replicated
 	blockingSnapshot blockingSnapshot
-	handOver         shardHandOver
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
 }
@@ -204,8 +203,8 @@ func (g *Group) Do(do func(*replica.Replica)) bool {
 	return g.Events.Post(Event{Kind: EventDo, Do: do})
 }
 
-// stopped reports whether the group has failed or was halted, or the node is closing.
-func (g *Group) stopped() bool {
+// Stopped reports whether the group has failed or was halted, or the node is closing.
+func (g *Group) Stopped() bool {
 	return g.failed.Load() != nil || g.Node.Closing.Load() || g.Halted.Load()
 }
 

@@ -49,8 +49,8 @@ type LoopEnvironment interface {
 // also call Node.OnTick.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 	l := &Loop{node: n, env: env, queuedAppendsMax: int64(quota)}
-	if n.gossip.loop == nil {
-		n.gossip.loop = l
+	if n.shardView.loop == nil {
+		n.shardView.loop = l
 	}
 	return l
 }
@@ -77,9 +77,9 @@ func (l *Loop) Finish() {
 		l.rounds.starting = false
 	}
 	l.advanceRound()
-	if gossip := &l.node.gossip; gossip.loop == l && gossip.isUrgent.Load() {
-		gossip.isUrgent.Store(false)
-		l.node.updateGossip()
+	if view := &l.node.shardView; view.loop == l && view.isUrgent.Load() {
+		view.isUrgent.Store(false)
+		l.node.ShardManager.UpdateGossip()
 	}
 	l.sendQuiesceBatches()
 }

@@ -59,7 +59,8 @@ func (m *Memory) pressure() uint8 {
 	return m.Pressure()
 }
 
-func (m *Memory) isFull() bool { return m.pressure() > 0 }
+// IsFull reports whether this node is under memory pressure.
+func (m *Memory) IsFull() bool { return m.pressure() > 0 }
 
 // MemoryPressure returns the highest pressure of a live member, which may be this node.
 func (n *Node) MemoryPressure() uint8 {
@@ -68,7 +69,7 @@ func (n *Node) MemoryPressure() uint8 {
 
 // MemoryFullAt returns a member that is short of memory, which may be this node; 0 if there is none.
 func (n *Node) MemoryFullAt() uint64 {
-	if n.Memory.isFull() {
+	if n.Memory.IsFull() {
 		return n.ID()
 	}
 	return n.Memory.fullPeer.Load()

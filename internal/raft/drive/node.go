@@ -96,43 +96,37 @@ type Process interface {
 // Node is the state that all groups in a process share.
 type Node struct {
 	Options
-	Logger    *slog.Logger
-	Clock     *clocks.Clock
-	Network   Network
-	Process   Process
-	Directory Directory
-	Peers     *Peers
-	Disk      Disk
-	Memory    Memory
-	Tables    Tables
-	Formats   rollout.Gate
-	Forwards  Forwards
-	Closing   atomic.Bool
-	Failed    atomic.Bool
+	Logger   *slog.Logger
+	Clock    *clocks.Clock
+	Network  Network
+	Process  Process
+	Peers    *Peers
+	Disk     Disk
+	Memory   Memory
+	Tables   Tables
+	Formats  rollout.Gate
+	Forwards Forwards
+	Closing  atomic.Bool
+	Failed   atomic.Bool
 	// Responses limits the memory of responses that have not been delivered yet. If it is nil, there is no limit.
 	Responses *inflight.Responses
 	// Report holds the latency statistics that are sent with each node heartbeat, or nil.
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
-	// HandOver starts to transfer the leadership of a shard whose replica is moving away, and must not block. It lets the program
-	// finish the leader's work first. If it is nil, the transfer starts immediately.
-	HandOver func(group uint64)
-	// AwaitsServiceVersion reports whether group 1 must activate a service version before the first write. It may be nil.
-	AwaitsServiceVersion func() bool
+	// ShardManager is set before the event loops run. If it is nil, the shard map and the catalog stay empty.
+	ShardManager ShardManager
 	// ExplainRejoin returns the error for calls to a group that this replica is rejoining, and nil for other groups. It may be nil.
 	ExplainRejoin func(*Group) error
 
-	catalog  catalogState
-	ownLog   atomic.Pointer[nodeLog] // see SetLog
-	identity atomic.Pointer[Identity]
-	conflict atomic.Pointer[Conflict] // see SetConflict
+	shardView shardView
+	ownLog    atomic.Pointer[nodeLog] // see SetLog
+	identity  atomic.Pointer[Identity]
+	conflict  atomic.Pointer[Conflict] // see SetConflict
 	// stopAnnouncements counts the calls of AnnounceStop that have not been withdrawn.
 	stopAnnouncements atomic.Int32
 	// dispatchers maps each shard to its dispatcher. It does not change once the event loops are running.
 	dispatchers map[uint64]*Group
-	gossip      gossip
-	planner     planner
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is
@@ -142,9 +136,9 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.tickHeartbeats()
 	n.watchPeerMemory()
 	n.tickTables()
-	n.tickCatalog()
-	n.updateGossip()
-	n.tickPlanner()
+	if n.ShardManager != nil {
+		n.ShardManager.Tick()
+	}
 	n.expireForwards()
 }
 
@@ -161,6 +155,3 @@ type Contents struct {
 	Snapshots, States []uint64 // the groups that have some; a state may be empty
 	HasRetiredLog     bool
 }
-
-// Directory lists the data directory of a node.
-type Directory interface{ Contents() Contents }

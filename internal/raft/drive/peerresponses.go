@@ -5,20 +5,21 @@ import (
 	"sync/atomic"
 )
 
-// peerResponses has the newest answer of each peer. Any goroutine may add one.
-type peerResponses[T any] struct {
+// PeerResponses has the newest answer of each peer. Any goroutine may add one.
+type PeerResponses[T any] struct {
 	all atomic.Pointer[map[uint64]T] // replaced as a whole
 }
 
-func (a *peerResponses[T]) get() map[uint64]T {
+// Get returns the responses by peer. The caller must not modify the map.
+func (a *PeerResponses[T]) Get() map[uint64]T {
 	if all := a.all.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-// add stores the answer of a peer. It replaces an earlier one only if better says so.
-func (a *peerResponses[T]) add(peer uint64, answer T, better func(before T) bool) {
+// Add stores the answer of a peer. It replaces an earlier one only if better says so.
+func (a *PeerResponses[T]) Add(peer uint64, answer T, better func(before T) bool) {
 	for {
 		all := a.all.Load()
 		next := map[uint64]T{}
@@ -35,4 +36,4 @@ func (a *peerResponses[T]) add(peer uint64, answer T, better func(before T) bool
 	}
 }
 
-func (a *peerResponses[T]) clear() { a.all.Store(nil) }
+func (a *PeerResponses[T]) clear() { a.all.Store(nil) }

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/internal/system/codec"
 )
@@ -39,8 +38,6 @@ type peer struct {
 	isDiskExhausted atomic.Bool
 	// memoryPressure is the Memory.Pressure in its last node heartbeat.
 	memoryPressure atomic.Uint32
-	// shardReport is its latest gossip. It is cleared when the peer falls silent.
-	shardReport atomic.Pointer[placement.Report]
 }
 
 // NewPeers returns the Peers of one run of a node. run must differ from that of the node's other runs.
@@ -52,6 +49,9 @@ func NewPeers(run uint64) *Peers {
 
 // Ticks returns the number of ticks since this run started.
 func (p *Peers) Ticks() int64 { return p.now.Load() }
+
+// WasHeard reports whether this run of the node has received a node heartbeat from a peer.
+func (p *Peers) WasHeard(id uint64) bool { return (*p.known.Load())[id] != nil }
 
 // Alive reports whether a peer was heard within the last election timeout.
 func (p *Peers) Alive(id uint64) bool {
@@ -96,8 +96,8 @@ func (p *Peers) AvoidsLeading(id uint64) bool {
 	return r != nil && r.Avoids
 }
 
-// ticksSinceHeartbeat returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
-func (p *Peers) ticksSinceHeartbeat(id uint64) int64 {
+// TicksSinceHeartbeat returns for how many ticks a peer has not been heard; 0 for a peer that was never heard.
+func (p *Peers) TicksSinceHeartbeat(id uint64) int64 {
 	known := (*p.known.Load())[id]
 	if known == nil {
 		return 0
@@ -161,7 +161,7 @@ func (p *Peers) markSilent(limit int64) (silent []uint64) {
 // to such a peer, so that they can still be sent to the next leader if the peer is dead or partitioned.
 func (n *Node) MissedHeartbeats(peer uint64) bool {
 	// The limit must exceed the jitter of two tickers and the network.
-	return n.Peers.ticksSinceHeartbeat(peer) >= max(3, int64(n.ElectionTicks)/3)
+	return n.Peers.TicksSinceHeartbeat(peer) >= max(3, int64(n.ElectionTicks)/3)
 }
 
 // tickHeartbeats sends the node heartbeats, and wakes groups whose leader, or one of whose followers, has fallen silent.
@@ -227,7 +227,9 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)
-		n.gossip.hasNewPeer.Store(true)
+		if n.ShardManager != nil {
+			n.ShardManager.OnPeerUp()
+		}
 	}
 	return nil
 }

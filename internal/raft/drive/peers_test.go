@@ -17,7 +17,7 @@ func TestPeerHeardForTheFirstTimeIsNotSilent(t *testing.T) {
 		looks.Go(func() {
 			close(begun)
 			for !p.Alive(2) {
-				silent = max(silent, p.ticksSinceHeartbeat(2))
+				silent = max(silent, p.TicksSinceHeartbeat(2))
 			}
 		})
 		<-begun

@@ -157,7 +157,7 @@ func (d *Driver) wakeOnActivity(in *Input) {
 		d.loop.queueWake(leader, d.ID)
 	}
 	if leader != raft.None && !d.Node.Disk.Stalled.Load() {
-		d.runMissedTicks(d.Node.Peers.ticksSinceHeartbeat(leader))
+		d.runMissedTicks(d.Node.Peers.TicksSinceHeartbeat(leader))
 	}
 }
 

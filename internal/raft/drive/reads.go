@@ -130,12 +130,19 @@ func (a *Applier) serveReads(t *Task) error {
 	return nil
 }
 
+// PeerRead is a linearizable read that does not query the state machine, and sends its own response.
+type PeerRead interface {
+	replica.Read
+	// Respond runs in the apply stage, once the read index is applied. It is not called if the read fails.
+	Respond()
+}
+
 // serveRead answers a read that must see all entries up to index.
 func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	call, ok := r.(*Call)
 	if !ok {
-		if read, ok := r.(*membershipRead); ok {
-			read.respond()
+		if read, ok := r.(PeerRead); ok {
+			read.Respond()
 		}
 		a.markCaughtUp()
 		return nil

@@ -75,7 +75,7 @@ func (b *Rebuilder) isCorruption(err error) bool {
 // start reports whether a rebuild can repair err, and if so starts one unless it is in progress. Any goroutine may call it.
 func (b *Rebuilder) start(err error) bool {
 	g := b.group
-	if !b.isCorruption(err) || !g.Started.Load() || g.stopped() || len(b.otherMembers()) == 0 {
+	if !b.isCorruption(err) || !g.Started.Load() || g.Stopped() || len(b.otherMembers()) == 0 {
 		return false
 	}
 	if b.current.CompareAndSwap(nil, &rebuild{cause: err}) {
@@ -108,7 +108,7 @@ func (d *Driver) tickRebuild() {
 		if n.Peers.Ticks() < d.backoffs.rebuild.until {
 			return
 		}
-		d.backoffs.rebuild.start(n.Peers.Ticks(), int64(n.ElectionTicks))
+		d.backoffs.rebuild.Start(n.Peers.Ticks(), int64(n.ElectionTicks))
 	}
 	if r.ticks%retryTicks == 0 {
 		request := binary.LittleEndian.AppendUint64(nil, r.wanted.Load())

@@ -33,8 +33,8 @@ func (r *DeferredStart) fillHole() (bool, error) {
 		r.askNow()
 		r.entries.clear()
 	}
-	for _, peer := range sortedKeys(r.entries.get()) {
-		answer := r.entries.get()[peer]
+	for _, peer := range sortedKeys(r.entries.Get()) {
+		answer := r.entries.Get()[peer]
 		if answer.first != r.corruption.FirstIndex || r.lacking[peer] {
 			continue // a late answer about another hole, or one that was looked at
 		}

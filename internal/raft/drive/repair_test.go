@@ -28,14 +28,14 @@ func TestLateEntriesAreDropped(t *testing.T) {
 		}
 	}
 	hear(2)
-	if len(r.entries.get()) != 1 {
+	if len(r.entries.Get()) != 1 {
 		t.Fatal("the answer of node 2 is not there")
 	}
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	hear(3)
-	if n := len(r.entries.get()); n != 0 {
+	if n := len(r.entries.Get()); n != 0 {
 		t.Errorf("%d answers stay (%v)", n, f.told())
 	}
 }

@@ -18,7 +18,7 @@ func TestDeposedLeaderIsNotCurrent(t *testing.T) {
 		term, leader uint64
 		want         bool
 	}{{4, 2, true}, {5, 1, true}, {6, raft.None, true}, {6, 2, false}} {
-		d.Node.gossip.shardMap.Store(&placement.Map{Shards: map[uint64]placement.Shard{d.ID: {Term: c.term, Leader: c.leader}}})
+		d.Node.SetShardMap(&placement.Map{Shards: map[uint64]placement.Shard{d.ID: {Term: c.term, Leader: c.leader}}})
 		if got := d.IsCurrent(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

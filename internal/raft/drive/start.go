@@ -103,7 +103,7 @@ func (d *Driver) startCore() error {
 	if err := d.Startup.recoverState(); err != nil {
 		return err
 	}
-	if err := d.clearTombstone(); err != nil {
+	if err := d.Node.clearTombstone(d.ID); err != nil {
 		return err
 	}
 	state, applied := d.RaftLog().State(), d.Applier.Applied()

@@ -64,7 +64,7 @@ func (n *Node) HandleStartupFrame(g *Group, group, from uint64, kind transport.K
 func (r *DeferredStart) hearEntries(from uint64, payload []byte) error {
 	first, entries, err := decodeEntries(payload)
 	if err == nil && r != nil {
-		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
+		r.entries.Add(from, fetched{first, entries}, func(fetched) bool { return true })
 		r.forgetEntries()
 		r.driver.Observer.OnStartupResponse()
 	}
@@ -88,7 +88,7 @@ func (r *DeferredStart) hearTerm(from uint64, payload []byte) error {
 	if r == nil {
 		return nil
 	}
-	r.positions.add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
+	r.positions.Add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
 	r.driver.Observer.OnStartupResponse()
 	return nil
 }

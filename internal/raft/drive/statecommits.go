@@ -88,7 +88,7 @@ func (a *Applier) commit() error {
 	if err := a.finishCommit(); err != nil {
 		return err
 	}
-	if a.group.Node.Disk.logIsFull() {
+	if a.group.Node.Disk.LogIsFull() {
 		if c := &a.stateCommits; c.tail < c.index.Load() {
 			c.tail = c.index.Load()
 			a.trimTo(c.tail)

@@ -84,7 +84,7 @@ func (g *Group) reclaimTables() {
 		return
 	}
 	c := &Call{Group: g, Payload: apply.CloseSession(0), System: true, Waiter: noWaiter{}} // no session has this ID
-	if !g.Node.Disk.logIsFull() && g.Limiter.Reserve(c) == nil {
+	if !g.Node.Disk.LogIsFull() && g.Limiter.Reserve(c) == nil {
 		g.Propose(c)
 	}
 }

@@ -12,10 +12,10 @@ import (
 
 // transferBackoffs limits how often a leader transfers the leadership because its disk is full, or because its state
 // machine hangs, and how often a corrupt replica requests the transfer of a snapshot.
-type transferBackoffs struct{ full, hung, rebuild transferBackoff }
+type transferBackoffs struct{ full, hung, rebuild TransferBackoff }
 
-// transferBackoff allows the next transfer at tick until. pause is the backoff after that one, in ticks.
-type transferBackoff struct{ until, pause int64 }
+// TransferBackoff allows the next transfer at tick until. pause is the backoff after that one, in ticks.
+type TransferBackoff struct{ until, pause int64 }
 
 // The backoff, in election timeouts, starts at retryTimeouts and doubles up to backoffMaxTimeouts. The leadership may
 // come back because the next leader is no better off: earlier releases do not say that their disks are full, and a
@@ -27,8 +27,11 @@ const (
 	retryTimeouts      = 5
 )
 
-// start starts the backoff for a transfer at tick now.
-func (s *transferBackoff) start(now, timeout int64) {
+// Allows reports whether a transfer may start at tick now.
+func (s *TransferBackoff) Allows(now int64) bool { return now >= s.until }
+
+// Start starts the backoff for a transfer at tick now.
+func (s *TransferBackoff) Start(now, timeout int64) {
 	if s.pause == 0 || now-s.until > backoffMaxTimeouts*timeout {
 		s.pause = retryTimeouts * timeout
 	}
@@ -42,7 +45,7 @@ func (s *transferBackoff) start(now, timeout int64) {
 // Package slow does not make the check for a stalled disk redundant: it needs several seconds of samples, and reports from peers
 // that releases 0.1 and 0.2 do not send.
 func (d *Driver) transferIfUnhealthy(diskHangs bool) {
-	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*transferBackoff)(nil)
+	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*TransferBackoff)(nil)
 	handOver := func() uint64 { return d.transferToAvailable(d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)) }
 	switch {
 	case diskHangs:
@@ -59,7 +62,7 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 		return
 	}
 	if again != nil {
-		again.start(now, int64(d.Node.ElectionTicks))
+		again.Start(now, int64(d.Node.ElectionTicks))
 	}
 	d.Logger.Warn(why+": transferring leadership", "to", to)
 }

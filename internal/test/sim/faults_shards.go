@@ -103,7 +103,7 @@ func (w *world) runRivalPlanner(o *groupOracle, target uint64, lasts time.Durati
 			step.Remove = choose(r, now.state.GetVoters()...)
 		}
 		o.noteStep(step)
-		sender.node.SendShardStep(leader.p.id, step)
+		sender.shards.SendShardStep(leader.p.id, step)
 	}
 	tick := w.plan.config.tick
 	w.after(tick, func() { w.runRivalPlanner(o, target, lasts-tick, r) })

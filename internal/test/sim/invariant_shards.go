@@ -30,7 +30,7 @@ func (w *world) noteShardBootstrap() {
 
 // notePlan records the steps that the planner of a process has just sent.
 func (p *process) notePlan() {
-	plan := p.node.ShardPlan()
+	plan := p.shards.ShardPlan()
 	if plan == nil {
 		return
 	}

@@ -104,13 +104,13 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 		err = p.node.HandleLivenessFrame(from, kind, payload, p.Group)
 	case drive.KindGossip:
 		if p.w.healed || p.w.now >= p.h.dropsGossipUntil {
-			err = p.node.HandleGossip(from, payload)
+			err = p.shards.HandleGossip(from, payload)
 		}
 	case drive.KindShardStep:
 		p.group(group).countStaleStep(payload)
-		err = p.node.HandleShardStep(from, group, payload)
+		err = p.shards.HandleShardStep(from, group, payload)
 	case drive.KindMembershipRequest, drive.KindMembership:
-		err = p.shards.HandleFrame(group, from, kind, payload)
+		err = p.shards.Replicas.HandleFrame(group, from, kind, payload)
 	default:
 		err = p.node.HandleStartupFrame(p.Group(group), group, from, kind, payload)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/cluster/peerfilter"
 	"github.com/connectraft/connect/internal/cluster/rejoin"
+	"github.com/connectraft/connect/internal/cluster/shards"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -42,7 +43,7 @@ type process struct {
 	writer      *writer
 	groups      []*group // by id, from 1
 	dispatchers []*group // one per shard
-	shards      *drive.ShardReplicas
+	shards      *shards.Manager
 
 	runnable []*group
 	ran      []*group // the slice of the last pass, for reuse
@@ -167,7 +168,7 @@ func (p *process) receive(deliver func(*process)) {
 func (p *process) open() bool {
 	c := &p.w.plan.config
 	p.node = &drive.Node{Options: p.options(), Logger: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
-		Network: p, Process: p, Directory: dataDirectory{p}, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
+		Network: p, Process: p, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
 	p.rejoinNode = rejoin.NewNode(p.node, p.rejoinConfig())
 	if err := p.rejoinNode.OpenLog(p.h.hasPeers()); err != nil {
 		p.h.checkOpenError(err)

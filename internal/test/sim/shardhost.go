@@ -4,19 +4,21 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/shards"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/shard"
 )
 
-// This file executes the requests of drive.ShardReplicas, as node/shardreplicas.go does. While a process does not run a shard, its
+// This file executes the requests of shards.Replicas, as node/shardreplicas.go does. While a process does not run a shard, its
 // element of process.groups is a placeholder that never starts, and that package drive cannot see.
 
-var _ drive.ShardHost = (*process)(nil)
+var _ shards.Host = (*process)(nil)
 
-// openShards creates the dispatchers and the ShardReplicas of a process.
+// openShards creates the dispatchers and the shard manager of a process.
 func (p *process) openShards() {
-	p.shards = drive.NewShardReplicas(p.node, p)
+	p.shards = shards.NewManager(p.node, p, shards.Hooks{})
+	p.node.ShardManager = p.shards
 	for _, id := range shard.Groups(p.node.Shards.Count) {
 		g := &group{p: p, w: p.w, id: id}
 		shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id), Events: g, Limiter: g}
@@ -33,8 +35,10 @@ func (p *process) clientGroup(id uint64) *group {
 	return p.group(id)
 }
 
+func (p *process) Contents() drive.Contents { return dataDirectory{p}.Contents() }
+
 func (p *process) stepShards() {
-	if progressed := p.shards.Step(); progressed {
+	if progressed := p.shards.Replicas.Step(); progressed {
 		p.afterDiskDelay(p.stepShards)
 	}
 }

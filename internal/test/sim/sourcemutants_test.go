@@ -350,35 +350,35 @@ var sourceMutants = []sourceMutant{
 		{"internal/operate/overview/advice.go", "conflictAdvice(rows)", "conflictAdvice(nil)"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"shards: eviction trusts the shard map", []mutanttest.Edit{
-		{"internal/raft/drive/eviction.go", "if !isJoint && IsQuorum(newest.conf, hasApplied) {",
-			"if true || !isJoint && IsQuorum(newest.conf, hasApplied) {"}},
+		{"internal/cluster/shards/eviction.go", "if !isJoint && drive.IsQuorum(newest.conf, hasApplied) {",
+			"if true || !isJoint && drive.IsQuorum(newest.conf, hasApplied) {"}},
 		sharded},
 	{"shards: eviction needs no quorum", []mutanttest.Edit{
-		{"internal/raft/drive/eviction.go", "IsQuorum(newest.conf, hasApplied)", "slices.ContainsFunc(newest.conf.GetVoters(), hasApplied)"}},
+		{"internal/cluster/shards/eviction.go", "drive.IsQuorum(newest.conf, hasApplied)", "slices.ContainsFunc(newest.conf.GetVoters(), hasApplied)"}},
 		sharded},
 	{"shards: eviction is not confirmed after the stop", []mutanttest.Edit{
-		{"internal/raft/drive/shardreplicas.go", "r.check.Store(n.newRemovalCheck()) // responses", "// responses"}},
+		{"internal/cluster/shards/replicas.go", "r.check.Store(newRemovalCheck(n)) // responses", "// responses"}},
 		sharded},
 	{"shards: eviction forgets term and vote", []mutanttest.Edit{
-		{"internal/raft/drive/eviction.go", "return n.WAL().Compact(group, index)", "_ = index; return n.WAL().RemoveGroup(group)"}},
+		{"internal/raft/drive/tombstones.go", "return n.WAL().Compact(group, index)", "_ = index; return n.WAL().RemoveGroup(group)"}},
 		sharded},
 	{"shards: eviction discards uncommitted entries", []mutanttest.Edit{
-		{"internal/raft/drive/eviction.go", "min(max(applied, log.State().Commit), log.LastIndex())", "log.LastIndex()"}},
+		{"internal/raft/drive/tombstones.go", "min(max(applied, log.State().Commit), log.LastIndex())", "log.LastIndex()"}},
 		sharded},
 	{"shards: eviction is not resumed after a crash", []mutanttest.Edit{
-		{"internal/raft/drive/shardreplicas.go", "r.state = shardTombstoned", "r.state = shardAbsent"}},
+		{"internal/cluster/shards/replicas.go", "r.state = shardTombstoned", "r.state = shardAbsent"}},
 		sharded},
 	{"shards: a tombstone is not cleared", []mutanttest.Edit{
-		{"internal/raft/drive/eviction.go", "{ delete(tombstones, g.ID) }", "{}"}},
+		{"internal/raft/drive/tombstones.go", "{ delete(tombstones, group) }", "{}"}},
 		sharded},
 	{"shards: a step ignores its version", []mutanttest.Edit{
-		{"internal/raft/drive/shardstep.go", "switch err := g.checkStep(", "step.Version = core.Status().Version; switch err := g.checkStep("}},
+		{"internal/cluster/shards/step.go", "switch err := s.checkStep(", "step.Version = core.Status().Version; switch err := s.checkStep("}},
 		sharded},
 	{"shards: a queued step ignores its version", []mutanttest.Edit{
-		{"internal/raft/drive/shardstep.go", "ConfStep{Version: step.Version}", "ConfStep{}"}},
+		{"internal/cluster/shards/step.go", "ConfStep{Version: step.Version}", "ConfStep{}"}},
 		sharded},
 	{"shards: a step is not validated", []mutanttest.Edit{
-		{"internal/raft/drive/shardstep.go", "g.Node.Shards.Replicas); err != nil {", "g.Node.Shards.Replicas); false {"}},
+		{"internal/cluster/shards/step.go", "s.node.Shards.Replicas); err != nil {", "s.node.Shards.Replicas); false {"}},
 		sharded},
 }
 

@@ -1,4 +1,4 @@
-package drive
+package shards
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/codec"
@@ -25,14 +26,13 @@ import (
 
 const gossipInterval = time.Second
 
-// gossip is a node's state for the shard map. Only the first event loop uses the non-atomic fields.
+// gossip builds a node's shard map. Only the first event loop uses report, sentAt and sentStates.
 type gossip struct {
-	shardMap atomic.Pointer[placement.Map]
+	node *drive.Node
+	// received holds the latest report of each peer, or nil once the peer has fallen silent.
+	received drive.PeerResponses[*placement.Report]
 	// hasNewPeer is set when a peer comes up, so that it gets a report at the next tick.
 	hasNewPeer atomic.Bool
-	// loop is the first event loop. isUrgent is set if it must update the gossip without waiting for a tick.
-	loop     *Loop
-	isUrgent atomic.Bool
 	// report is the last report that was sent, sentAt is its tick, and sentStates is what it was built from.
 	report     *placement.Report
 	sentAt     int64
@@ -41,94 +41,79 @@ type gossip struct {
 
 // replicaState is the part of a replica's state whose changes are gossiped without waiting for gossipInterval.
 type replicaState struct {
-	group        *Group
+	group        *drive.Group
 	membership   *apply.Membership
 	term, leader uint64
 	caughtUp     bool
 }
 
-// ShardMap returns this node's view of where the shards are. Any goroutine may call it.
-func (n *Node) ShardMap() *placement.Map {
-	if m := n.gossip.shardMap.Load(); m != nil {
-		return m
-	}
-	return &placement.Map{}
-}
-
-// Silence returns how long this run of the node has not heard from a replica. It is 0 for a live peer and for the node itself.
-func (n *Node) Silence(id uint64) time.Duration {
+// silenceOf returns how long this run of the node has not heard from a replica. It is 0 for a live peer and for the node itself.
+func silenceOf(n *drive.Node, id uint64) time.Duration {
 	if id == n.ID() || n.Peers.Alive(id) {
 		return 0
 	}
 	// For a peer that was never heard, the silence began with this run.
-	return time.Duration(cmp.Or(n.Peers.ticksSinceHeartbeat(id), n.Peers.Ticks())) * n.Tick
+	return time.Duration(cmp.Or(n.Peers.TicksSinceHeartbeat(id), n.Peers.Ticks())) * n.Tick
 }
 
-// gossipSoon makes the first event loop call updateGossip in its next iteration, so that dispatchers find a new leader without delay.
-// Any goroutine may call it.
-func (n *Node) gossipSoon() {
-	if !n.gossip.isUrgent.Swap(true) {
-		n.gossip.loop.env.Kick()
-	}
-}
+// OnPeerUp implements drive.ShardManager.
+func (s *gossip) OnPeerUp() { s.hasNewPeer.Store(true) }
 
-// updateGossip sends this node's report if it is due, and updates the shard map.
-func (n *Node) updateGossip() {
+// UpdateGossip sends this node's report if it is due, and updates the shard map.
+func (s *gossip) UpdateGossip() {
+	n := s.node
 	if n.Shards.Count == 0 || n.Failed.Load() {
 		return
 	}
-	s, states, now := &n.gossip, n.replicaStates(), n.Peers.Ticks()
-	isFull := n.Disk.RejectsWrites() || n.Memory.isFull()
+	states, now := s.replicaStates(), n.Peers.Ticks()
+	isFull := n.Disk.RejectsWrites() || n.Memory.IsFull()
 	hasChanged := s.report == nil || s.report.DiskFull != isFull || !slices.Equal(states, s.sentStates)
 	if s.hasNewPeer.Swap(false) || hasChanged || time.Duration(now-s.sentAt)*n.Tick >= gossipInterval {
-		s.report, s.sentAt, s.sentStates = n.newReport(states, isFull), now, states
+		s.report, s.sentAt, s.sentStates = newReport(n, states, isFull), now, states
 		payload := encodeGossip(s.report)
 		for _, peer := range n.Network.Peers() {
-			_ = n.Network.SendUrgent(peer, 0, KindGossip, payload)
+			_ = n.Network.SendUrgent(peer, 0, drive.KindGossip, payload)
 		}
 	}
 
 	reports := map[uint64]*placement.Report{n.ID(): s.report}
-	for id, known := range *n.Peers.known.Load() {
-		if !known.alive.Load() {
-			known.shardReport.Store(nil)
-		} else if r := known.shardReport.Load(); r != nil {
+	for id, r := range s.received.Get() {
+		switch {
+		case r == nil:
+		case n.Peers.Alive(id):
 			reports[id] = r
+		default:
+			s.setReport(id, nil)
 		}
 	}
 	if m := n.ShardMap(); !maps.Equal(reports, m.Nodes) {
-		next := m.Next(maps.Clone(reports)) // the clone keeps reports off the heap in all other ticks
-		s.shardMap.Store(next)
-		for _, id := range shard.Groups(n.Shards.Count) {
-			if dispatcher := n.dispatchers[id]; dispatcher != nil && next.Shards[id].Leader != m.Shards[id].Leader {
-				dispatcher.Events.Post(Event{Kind: EventStep})
-			}
-		}
+		n.SetShardMap(m.Next(maps.Clone(reports))) // the clone keeps reports off the heap in all other ticks
 	}
 }
 
 // replicaStates returns the states of the local shard replicas, sorted by group.
-func (n *Node) replicaStates() []replicaState {
-	states := make([]replicaState, 0, len(n.gossip.sentStates))
-	n.Process.Each(func(g *Group) {
+func (s *gossip) replicaStates() []replicaState {
+	n := s.node
+	states := make([]replicaState, 0, len(s.sentStates))
+	n.Process.Each(func(g *drive.Group) {
 		if !n.IsShard(g.ID) {
 			return
 		}
-		s := replicaState{group: g, membership: g.Applier.Membership(), caughtUp: g.CaughtUp.Load() && !g.Rebuilder.IsActive()}
+		state := replicaState{group: g, membership: g.Applier.Membership(), caughtUp: g.CaughtUp.Load() && !g.Rebuilder.IsActive()}
 		// The term of a stopped or removed replica may be higher than the leader's, and would never be corrected.
-		if g.Failure() == nil && IsMember(s.membership.ConfState, n.ID()) {
-			s.term, s.leader = g.Term.Load(), g.Leader.Load()
+		if g.Failure() == nil && drive.IsMember(state.membership.ConfState, n.ID()) {
+			state.term, state.leader = g.Term.Load(), g.Leader.Load()
 		}
-		states = append(states, s)
+		states = append(states, state)
 	})
 	slices.SortFunc(states, func(a, b replicaState) int { return cmp.Compare(a.group.ID, b.group.ID) })
 	return states
 }
 
-func (n *Node) newReport(states []replicaState, isFull bool) *placement.Report {
+func newReport(n *drive.Node, states []replicaState, isFull bool) *placement.Report {
 	report := &placement.Report{DiskFull: isFull, Silence: map[uint64]time.Duration{}}
 	for _, s := range states {
-		r := placement.Replica{Shard: ShardOf(s.group.ID, s.membership), Applied: s.group.Applier.Applied()}
+		r := placement.Replica{Shard: shardOf(s.group.ID, s.membership), Applied: s.group.Applier.Applied()}
 		r.Term, r.Leader, r.CaughtUp = s.term, s.leader, s.caughtUp
 		if meter, ok := s.group.SnapshotSender.(SnapshotMeter); ok {
 			r.SnapshotBytes = meter.IncomingSnapshotBytes()
@@ -136,15 +121,15 @@ func (n *Node) newReport(states []replicaState, isFull bool) *placement.Report {
 		report.Replicas = append(report.Replicas, r)
 	}
 	for _, id := range n.Process.Members() {
-		if silence := n.Silence(id); silence > 0 {
+		if silence := silenceOf(n, id); silence > 0 {
 			report.Silence[id] = silence
 		}
 	}
 	return report
 }
 
-// ShardOf converts a shard's membership. The result has no term and no leader.
-func ShardOf(group uint64, m *apply.Membership) placement.Shard {
+// shardOf converts a shard's membership. The result has no term and no leader.
+func shardOf(group uint64, m *apply.Membership) placement.Shard {
 	c := m.ConfState // raft sorts each list
 	return placement.Shard{Group: group, Version: m.Version, Voters: c.GetVoters(), Learners: c.GetLearners(), Outgoing: c.GetVotersOutgoing()}
 }
@@ -156,21 +141,26 @@ type SnapshotMeter interface {
 }
 
 // HandleGossip stores a peer's report. The next tick adds it to the shard map, unless the peer is a new leader.
-func (n *Node) HandleGossip(from uint64, payload []byte) error {
+func (s *gossip) HandleGossip(from uint64, payload []byte) error {
+	n := s.node
 	report, err := decodeGossip(payload)
 	if err != nil {
 		return err
 	}
 	// A misconfigured peer may report other groups. Dropping them limits the map to Shards.Count shards.
 	report.Replicas = slices.DeleteFunc(report.Replicas, func(r placement.Replica) bool { return !n.IsShard(r.Group) })
-	if known := (*n.Peers.known.Load())[from]; known != nil {
-		known.shardReport.Store(report)
+	if n.Peers.WasHeard(from) {
+		s.setReport(from, report)
 	}
 	shards := n.ShardMap().Shards
 	if slices.ContainsFunc(report.Replicas, func(r placement.Replica) bool { return r.Leader == from && shards[r.Group].Leader != from }) {
-		n.gossipSoon()
+		n.GossipSoon()
 	}
 	return nil
+}
+
+func (s *gossip) setReport(peer uint64, r *placement.Report) {
+	s.received.Add(peer, r, func(*placement.Report) bool { return true })
 }
 
 func encodeGossip(report *placement.Report) []byte {
@@ -196,7 +186,7 @@ func encodeGossip(report *placement.Report) []byte {
 		}
 	}
 	put(uint64(len(report.Silence)))
-	for _, id := range sortedKeys(report.Silence) {
+	for _, id := range slices.Sorted(maps.Keys(report.Silence)) {
 		put(id, uint64(report.Silence[id]))
 	}
 	return b
@@ -232,7 +222,7 @@ func decodeGossip(payload []byte) (*placement.Report, error) {
 		report.Silence[id] = time.Duration(d.Uvarint())
 	}
 	if d.Failed() {
-		return nil, ErrFrame
+		return nil, drive.ErrFrame
 	}
 	return report, nil
 }

@@ -1,4 +1,4 @@
-package drive
+package shards
 
 import (
 	"maps"
@@ -6,16 +6,19 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
 )
 
-// planner runs placement.Plan on the leader of group 1, and sends the steps to the shards' leaders (shardstep.go). It repeats a step
+// planner runs placement.Plan on the leader of group 1, and sends the steps to the shards' leaders (step.go). It repeats a step
 // until the shard map shows the result. Its state consists of timers and preferences, so a new leader starts without it.
 //
 // Only the first event loop uses the non-atomic fields.
 type planner struct {
+	node     *drive.Node
+	steps    *stepper
 	decision atomic.Pointer[placement.Decision]
 	// shards has one element per shard. It is nil unless this node is the planner.
 	shards []trackedShard
@@ -38,30 +41,20 @@ type trackedShard struct {
 const settleTimeouts = 3
 
 // ShardPlan returns the planner's latest decision, or nil if this node is not the planner. Any goroutine may call it.
-func (n *Node) ShardPlan() *placement.Decision { return n.planner.decision.Load() }
+func (p *planner) ShardPlan() *placement.Decision { return p.decision.Load() }
 
-// findGroup returns the local replica of a group, or nil.
-func (n *Node) findGroup(id uint64) (found *Group) {
-	n.Process.Each(func(g *Group) {
-		if g.ID == id {
-			found = g
-		}
-	})
-	return found
-}
-
-// tickPlanner plans at every tick while there are steps to send, and otherwise once per election timeout.
-func (n *Node) tickPlanner() {
+// tickPlanner plans at every tick while there are steps to send, and otherwise once per election timeout. first is group 1, or nil.
+func (p *planner) tickPlanner(first *drive.Group) {
+	n := p.node
 	if n.Shards.Count == 0 {
 		return
 	}
-	p, now := &n.planner, n.Peers.Ticks()
-	isBusy := n.ShardPlan() != nil && len(n.ShardPlan().Steps) > 0
+	now := n.Peers.Ticks()
+	isBusy := p.ShardPlan() != nil && len(p.ShardPlan().Steps) > 0
 	if !isBusy && now%int64(n.ElectionTicks) != 0 {
 		return
 	}
-	first := n.catalog.first.Load()
-	if !n.isPlanner(first) {
+	if !p.isPlanner(first) {
 		p.shards = nil
 		p.decision.Store(nil)
 		return
@@ -70,7 +63,7 @@ func (n *Node) tickPlanner() {
 		p.shards, p.filledAt = make([]trackedShard, n.Shards.Count), map[uint64]int64{}
 	}
 
-	decision := placement.Plan(n.observeCluster(first))
+	decision := placement.Plan(p.observeCluster(first))
 	p.decision.Store(&decision)
 	for i := range p.shards {
 		s := &p.shards[i]
@@ -82,13 +75,14 @@ func (n *Node) tickPlanner() {
 	}
 	for _, step := range decision.Steps {
 		if leader := p.shards[step.Group-shard.FirstGroup].Leader; leader != 0 {
-			n.SendShardStep(leader, step)
+			p.steps.SendShardStep(leader, step)
 		}
 	}
 }
 
 // isPlanner reports whether this node leads group 1, and has had time to apply its log and to receive gossip.
-func (n *Node) isPlanner(first *Group) bool {
+func (p *planner) isPlanner(first *drive.Group) bool {
+	n := p.node
 	if first == nil || !first.IsLeader() || !first.CaughtUp.Load() || n.Failed.Load() {
 		return false
 	}
@@ -96,26 +90,27 @@ func (n *Node) isPlanner(first *Group) bool {
 }
 
 // observeCluster builds the input of the next plan from group 1 and the shard map.
-func (n *Node) observeCluster(first *Group) placement.Cluster {
+func (p *planner) observeCluster(first *drive.Group) placement.Cluster {
+	n := p.node
 	shardMap, catalog := n.ShardMap(), n.Catalog()
 	c := placement.Cluster{Zones: map[uint64]string{}}
 	for i, group := range shard.Groups(n.Shards.Count) {
-		s := &n.planner.shards[i]
+		s := &p.shards[i]
 		if latest, ok := shardMap.Shard(group); ok {
-			n.observeShard(s, latest, shardMap.Nodes[latest.Leader])
-			n.observeMove(s, shardMap.Nodes[s.Move.To])
+			p.observeShard(s, latest, shardMap.Nodes[latest.Leader])
+			p.observeMove(s, shardMap.Nodes[s.Move.To])
 		}
 		c.Shards = append(c.Shards, s.ShardState)
 	}
-	maps.DeleteFunc(n.planner.filledAt, func(_ uint64, tick int64) bool { return n.isPastDeadAfter(tick) })
+	maps.DeleteFunc(p.filledAt, func(_ uint64, tick int64) bool { return p.isPastDeadAfter(tick) })
 	for _, id := range first.Applier.Membership().ConfState.GetVoters() {
 		member, report := replicaid.Member(id), shardMap.Nodes[id]
-		_, wasFilled := n.planner.filledAt[id]
+		_, wasFilled := p.filledAt[id]
 		c.Zones[member] = catalog.Zone(member)
 		c.Members = append(c.Members, placement.Member{
 			ID:              id,
 			Silent:          report == nil || !catalog.HasNode(member), // no moves to a node of unknown zone
-			Dead:            n.Silence(id) >= n.Shards.DeadAfter,
+			Dead:            silenceOf(n, id) >= n.Shards.DeadAfter,
 			Decommissioning: catalog.IsDecommissioning(member),
 			DiskFull:        wasFilled || (report != nil && report.DiskFull),
 			Returned:        returnedReplica(shardMap, id),
@@ -138,7 +133,8 @@ func returnedReplica(shardMap *placement.Map, voter uint64) (returned uint64) {
 }
 
 // observeShard records the latest state of a shard. leader is the report of its leader's node, or nil.
-func (n *Node) observeShard(s *trackedShard, latest placement.Shard, leader *placement.Report) {
+func (p *planner) observeShard(s *trackedShard, latest placement.Shard, leader *placement.Report) {
+	n := p.node
 	if latest.Version != s.Version {
 		s.Stalled = false
 	}
@@ -155,7 +151,8 @@ func (n *Node) observeShard(s *trackedShard, latest placement.Shard, leader *pla
 }
 
 // observeMove abandons a move whose target is full, or has made no progress for DeadAfter. target is that node's report, or nil.
-func (n *Node) observeMove(s *trackedShard, target *placement.Report) {
+func (p *planner) observeMove(s *trackedShard, target *placement.Report) {
+	n := p.node
 	to, now := s.Move.To, n.Peers.Ticks()
 	// Only a new maximum counts, because a transfer that keeps restarting makes no progress.
 	if r, _ := target.Replica(s.Group); r.Applied > s.progress.applied || r.SnapshotBytes > s.progress.snapshotBytes {
@@ -164,8 +161,8 @@ func (n *Node) observeMove(s *trackedShard, target *placement.Report) {
 	switch {
 	case target != nil && target.DiskFull:
 		n.Logger.Warn("abandoning a shard move because the target's disk or memory is full", "group", s.Group, "to", to)
-		n.planner.filledAt[to] = now
-	case to != 0 && n.isPastDeadAfter(s.progressAt):
+		p.filledAt[to] = now
+	case to != 0 && p.isPastDeadAfter(s.progressAt):
 		n.Logger.Warn("abandoning a shard move that makes no progress", "group", s.Group, "to", to)
 	default:
 		return
@@ -176,6 +173,7 @@ func (n *Node) observeMove(s *trackedShard, target *placement.Report) {
 }
 
 // isPastDeadAfter reports whether DeadAfter has elapsed since a tick.
-func (n *Node) isPastDeadAfter(since int64) bool {
+func (p *planner) isPastDeadAfter(since int64) bool {
+	n := p.node
 	return time.Duration(n.Peers.Ticks()-since)*n.Tick >= n.Shards.DeadAfter
 }

@@ -1,4 +1,4 @@
-package drive
+package shards
 
 import (
 	"encoding/binary"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
@@ -23,7 +24,7 @@ func TestGossipEncoding(t *testing.T) {
 		malformed = append(malformed, payload[:n])
 	}
 	for _, b := range malformed {
-		if _, err := decodeGossip(b); !errors.Is(err, ErrFrame) {
+		if _, err := decodeGossip(b); !errors.Is(err, drive.ErrFrame) {
 			t.Errorf("decoding %x: %v, want ErrFrame", b, err)
 		}
 	}
@@ -31,16 +32,14 @@ func TestGossipEncoding(t *testing.T) {
 
 func TestGossipIsSentEverySecondAndAfterChanges(t *testing.T) {
 	f, d := newFake(t, 1)
-	d.ID, d.Node.Shards.Count, f.peers = 2, 1, []uint64{2}
-	if _, err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	turns := f.turns
-	expect := func(ticks int64, frames int) {
+	f.peers = []uint64{2}
+	f.startAsShard(d)
+	g, turns := gossip{node: d.Node}, f.turns
+	expect := func(ticks, frames int) {
 		t.Helper()
+		f.tick(ticks)
 		f.sent = nil
-		d.Node.Peers.now.Add(ticks)
-		d.Node.updateGossip()
+		g.UpdateGossip()
 		if len(f.sent) != frames || f.turns != turns {
 			t.Errorf("sent %d frames and woke the group %d times, want %d and 0", len(f.sent), f.turns-turns, frames)
 		}
@@ -54,18 +53,18 @@ func TestGossipIsSentEverySecondAndAfterChanges(t *testing.T) {
 }
 
 func TestShardMapPrefersVersionThenTerm(t *testing.T) {
-	_, d := newFake(t, 1)
-	n := d.Node
+	f, d := newFake(t, 1)
+	n, g := d.Node, gossip{node: d.Node}
 	n.Shards.Count = 1
 	receive := func(from uint64, s placement.Shard) {
-		n.Peers.recordHeartbeat(from, 1)
-		if err := n.HandleGossip(from, encodeGossip(&placement.Report{Replicas: []placement.Replica{{Shard: s}}})); err != nil {
+		f.must(n.HandleLivenessFrame(from, drive.KindHeartbeat, binary.LittleEndian.AppendUint64(nil, 1), nil))
+		if err := g.HandleGossip(from, encodeGossip(&placement.Report{Replicas: []placement.Replica{{Shard: s}}})); err != nil {
 			t.Fatal(err)
 		}
 	}
 	expect := func(want placement.Shard) {
 		t.Helper()
-		n.updateGossip()
+		g.UpdateGossip()
 		if got := n.ShardMap().Shards; len(got) != 1 || !reflect.DeepEqual(got[2], want) {
 			t.Errorf("the map has %+v, want only %+v", got, want)
 		}
@@ -78,7 +77,7 @@ func TestShardMapPrefersVersionThenTerm(t *testing.T) {
 	receive(3, candidate)
 	expect(candidate)
 
-	n.Peers.markSilent(0)
+	f.tick(n.ElectionTicks) // all peers fall silent
 	expect(placement.Shard{Group: 2, Version: 5})
 	receive(2, leader) // the silent candidate's term no longer counts
 	expect(leader)

@@ -1,4 +1,4 @@
-package drive
+package shards
 
 import (
 	"encoding/binary"
@@ -12,17 +12,16 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/wal"
 )
 
-// evictionHost is replica 1, an initial voter of shard 2. It records the operations of its ShardReplicas.
+// evictionHost is replica 1, an initial voter of shard 2. It records the operations of its Replicas.
 type evictionHost struct {
 	*fake
-	Directory
-	node       *Node
-	shards     *ShardReplicas
-	driver     *Driver
+	shards     *Replicas
+	driver     *drive.Driver
 	operations []string
 	err        error // the result of StartShard and DeleteShard
 	random     uint64
@@ -31,27 +30,20 @@ type evictionHost struct {
 func newEvictionHost(t *testing.T) *evictionHost {
 	f, first := newFake(t, 1, 2, 3)
 	first.CaughtUp.Store(true)
-	h := &evictionHost{fake: f, node: first.Node}
+	h := &evictionHost{fake: f}
 	catalog, err := new(apply.Catalog).After(apply.BootstrapShards([][]uint64{{1, 2, 3}}, map[uint64]string{1: "", 2: "", 3: ""}))
 	h.must(err)
-	h.node.catalog.applied.Store(catalog)
-	h.node.Shards.Count, h.node.Process, h.node.Directory = 1, h, h
-	h.shards = NewShardReplicas(h.node, h)
+	h.node.SetCatalog(catalog)
+	h.node.Shards.Count, h.node.Process = 1, h
+	h.shards = newReplicas(h.node, h)
 	h.setMap(5, 2, 3, 4)
 	return h
 }
 
-func (h *evictionHost) must(err error) {
-	h.t.Helper()
-	if err != nil {
-		h.t.Fatal(err)
-	}
-}
+func (h *evictionHost) Contents() drive.Contents { return drive.Contents{} }
+func (h *evictionHost) Random() uint64           { h.random++; return h.random }
 
-func (h *evictionHost) Contents() Contents { return Contents{} }
-func (h *evictionHost) Random() uint64     { h.random++; return h.random }
-
-func (h *evictionHost) Group(id uint64) *Group {
+func (h *evictionHost) Group(id uint64) *drive.Group {
 	if id == apply.FirstGroup {
 		return h.group
 	}
@@ -60,7 +52,7 @@ func (h *evictionHost) Group(id uint64) *Group {
 
 func (h *evictionHost) StartShard(created apply.CreatedGroup, done func(error)) {
 	h.operations = append(h.operations, "start")
-	h.driver = (&fake{t: h.t}).start(h.node, 1, 2, 3)
+	h.driver = h.newDriver(1, 2, 3)
 	h.driver.ID, h.driver.CreatedAtRuntime = created.ID, true
 	if h.err == nil {
 		_, err := h.driver.Start()
@@ -81,7 +73,7 @@ func (h *evictionHost) DeleteShard(_ uint64, done func(error)) {
 }
 
 func (h *evictionHost) setMap(version uint64, voters ...uint64) {
-	h.node.gossip.shardMap.Store(&placement.Map{Shards: map[uint64]placement.Shard{2: {Group: 2, Version: version, Voters: voters}}})
+	h.node.SetShardMap(&placement.Map{Shards: map[uint64]placement.Shard{2: {Group: 2, Version: version, Voters: voters}}})
 }
 
 func (h *evictionHost) checkID() uint64 { return h.shards.replicas[0].check.Load().id }
@@ -91,7 +83,7 @@ func (h *evictionHost) respond(id, version uint64, conf *pb.ConfState, peers ...
 	payload, err := proto.MarshalOptions{}.MarshalAppend(header, conf)
 	h.must(err)
 	for _, peer := range peers {
-		h.must(h.shards.HandleFrame(2, peer, KindMembership, payload))
+		h.must(h.shards.HandleFrame(2, peer, drive.KindMembership, payload))
 	}
 }
 
@@ -118,7 +110,7 @@ func (h *evictionHost) crash() {
 	record, err := clusterid.Decode(metadata, "")
 	h.must(err)
 	h.node.SetLog(log, clusterid.Derive("test", ""), record)
-	h.shards, h.operations = NewShardReplicas(h.node, h), nil
+	h.shards, h.operations = newReplicas(h.node, h), nil
 }
 
 // expectSnapshotRequest adds the replica again, and checks that it waits for a snapshot that includes this change.
@@ -126,7 +118,7 @@ func (h *evictionHost) expectSnapshotRequest() {
 	h.t.Helper()
 	h.setMap(9, 1, 2, 3)
 	h.expect("start")
-	deferred := NewDeferredStart(h.driver)
+	deferred := drive.NewDeferredStart(h.driver)
 	_, err := deferred.Step()
 	if err != nil || h.driver.Started.Load() || deferred.WantedIndex() != 9 || !h.node.HasTombstone(2) {
 		h.t.Fatalf("started: %t, wanted index: %d, error: %v", h.driver.Started.Load(), deferred.WantedIndex(), err)
@@ -153,12 +145,12 @@ func TestUnconfirmedEvictionRestartsReplica(t *testing.T) {
 			h.expect("start")
 			h.confirm()
 			h.expect("stop")
-			if err := h.driver.Check(&Call{}, true); !errors.Is(err, ErrRemoved) {
+			if err := h.driver.Check(&drive.Call{}, true); !errors.Is(err, drive.ErrRemoved) {
 				t.Errorf("got %v from a stopped replica, want ErrRemoved", err)
 			}
 			respond(h, h.checkID())
 			h.shards.Step()
-			h.node.Peers.now.Store(h.node.removalCheckDeadline())
+			h.tick(removalCheckTimeouts * h.node.ElectionTicks)
 			h.expect("start")
 			respond(h, h.checkID()) // the first check has the same conditions
 			h.expect()
@@ -200,7 +192,7 @@ func TestEvictionOfReplicaThatNeverStarted(t *testing.T) {
 	h.confirm()
 	h.expect("delete")
 	h.err = nil
-	h.node.Peers.now.Add(retryTicks)
+	h.tick(retryTicks)
 	h.expect("delete")
 	h.expectSnapshotRequest()
 	if !h.driver.HasEmptyLog() {
@@ -216,7 +208,7 @@ func TestOnlyReplicaThatNeverStartedIsRetried(t *testing.T) {
 		h.driver.Started.Store(hasStarted)
 		h.driver.Fail(errors.New("injected"))
 		h.expect()
-		h.node.Peers.now.Add(retryTicks)
+		h.tick(retryTicks)
 		h.expect(want...)
 	}
 }

@@ -1,19 +1,22 @@
-package drive
+package shards
 
 import (
 	"slices"
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/shard"
 )
 
-// ShardHost runs the shard replicas of a node. Package node and the simulation implement it.
+// Host runs the shard replicas of a node. Package node and the simulation implement it.
 //
-// No method blocks. The host calls done exactly once, from any goroutine. A shard has at most one operation in progress.
-type ShardHost interface {
+// Only Contents blocks. The host calls done exactly once, from any goroutine. A shard has at most one operation in progress.
+type Host interface {
 	// Group returns the group with this ID, or nil if it is not running.
-	Group(id uint64) *Group
+	Group(id uint64) *drive.Group
+	// Contents lists the data directory.
+	Contents() drive.Contents
 	// StartShard creates a new Group and state machine, and calls Driver.Start. It does not wait for a DeferredStart.
 	StartShard(created apply.CreatedGroup, done func(error))
 	// StopShard calls Group.HaltForEviction, and calls done when the group can no longer send a Raft message or write to disk.
@@ -41,15 +44,15 @@ const (
 	shardCompacting                     // the files are deleted, and the log must be compacted
 )
 
-// ShardReplicas starts and evicts the shard replicas of a node. A node runs a shard if it stores the shard, if it is an initial
+// Replicas starts and evicts the shard replicas of a node. A node runs a shard if it stores the shard, if it is an initial
 // voter that has never started the shard, or if the shard map lists it.
 //
 // Invariant: a replica ID bootstraps a shard at most once. Only an initial voter bootstraps, and only if its WAL has neither a
 // hard state nor a tombstone for the shard. Eviction keeps the hard state, and a new WAL has a new replica ID. An initial voter
 // that was replaced before its first start is equivalent to a slow one: it bootstraps, and is then evicted.
-type ShardReplicas struct {
-	node *Node
-	host ShardHost
+type Replicas struct {
+	node *drive.Node
+	host Host
 	// replicas has one element for each shard, in order.
 	replicas []shardReplica
 	// isLoaded is true once the initial states have been derived from the data directory.
@@ -67,15 +70,15 @@ type shardReplica struct {
 	// check is the latest removalCheck, or nil.
 	check atomic.Pointer[removalCheck]
 	// stopping is the group in state shardStopping, and applied is its applied index after it has stopped.
-	stopping *Group
+	stopping *drive.Group
 	applied  uint64
 }
 
 func (r *shardReplica) done(err error) { r.result.Store(&err) }
 
-// NewShardReplicas returns the ShardReplicas of a node.
-func NewShardReplicas(n *Node, host ShardHost) *ShardReplicas {
-	s := &ShardReplicas{node: n, host: host, replicas: make([]shardReplica, n.Shards.Count)}
+// newReplicas returns the Replicas of a node.
+func newReplicas(n *drive.Node, host Host) *Replicas {
+	s := &Replicas{node: n, host: host, replicas: make([]shardReplica, n.Shards.Count)}
 	for i, id := range shard.Groups(n.Shards.Count) {
 		s.replicas[i].id = id
 	}
@@ -84,7 +87,7 @@ func NewShardReplicas(n *Node, host ShardHost) *ShardReplicas {
 
 // Step makes at most one transition for each shard, and reports whether it made any. One goroutine must call it at least once
 // per tick. Step may wait for the log writer.
-func (s *ShardReplicas) Step() (progressed bool) {
+func (s *Replicas) Step() (progressed bool) {
 	// Group 1 publishes the catalog only after it has started. From then on, this process does not replace the WAL.
 	catalog := s.node.Catalog()
 	if count, _ := catalog.Sharding(); count == 0 || s.node.Failed.Load() {
@@ -108,8 +111,8 @@ func (s *ShardReplicas) Step() (progressed bool) {
 
 // load sets the initial states. Deletion is idempotent, so it is repeated for every tombstone in case a crash interrupted it.
 // Files without a log remain from before a WAL reset; they are started and evicted like any other replica.
-func (s *ShardReplicas) load() {
-	contents := s.node.Directory.Contents()
+func (s *Replicas) load() {
+	contents := s.host.Contents()
 	stored := slices.Concat(s.node.WAL().Groups(), contents.Snapshots, contents.States)
 	for i := range s.replicas {
 		switch r := &s.replicas[i]; {
@@ -123,7 +126,7 @@ func (s *ShardReplicas) load() {
 }
 
 // transition acts in the current state of a replica, and returns the next state.
-func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) shardState {
+func (s *Replicas) transition(r *shardReplica, created apply.CreatedGroup) shardState {
 	n := s.node
 	mapped, isMapped := n.ShardMap().Shard(r.id)
 	isListed := mapped.Lists(n.ID())
@@ -144,14 +147,14 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 		case *result == nil:
 			return shardRunning
 		case isExcluded: // a replica that cannot start must not keep its data forever
-			r.check.Store(n.newRemovalCheck())
+			r.check.Store(newRemovalCheck(n))
 			return shardReconfirming
 		default:
 			return s.retryLater(r, shardStored)
 		}
 	case shardRunning:
 		if isExcluded {
-			r.check.Store(n.newRemovalCheck())
+			r.check.Store(newRemovalCheck(n))
 			return shardConfirming
 		}
 		// A replica that fails after its start is not retried, because it would apply the same command again.
@@ -180,13 +183,13 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 				r.applied = r.stopping.Applier.Applied()
 			}
 			r.stopping = nil
-			r.check.Store(n.newRemovalCheck()) // responses from before the stop must not count
+			r.check.Store(newRemovalCheck(n)) // responses from before the stop must not count
 			return shardReconfirming
 		}
 	case shardReconfirming:
 		switch r.check.Load().poll(n, mapped) {
 		case removalConfirmed:
-			if err := n.writeTombstone(r.id, r.applied); err != nil {
+			if err := n.WriteTombstone(r.id, r.applied); err != nil {
 				n.Logger.Warn("failed to write tombstone", "group", r.id, "error", err)
 				return s.retryLater(r, shardReconfirming)
 			}
@@ -208,7 +211,7 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 			return s.retryLater(r, shardTombstoned)
 		}
 	case shardCompacting: // last, because compaction writes to the WAL and may need the space of the files
-		if err := n.compactEvictedLog(r.id); err != nil {
+		if err := n.CompactEvictedLog(r.id); err != nil {
 			n.Logger.Warn("failed to compact the log of an evicted replica", "group", r.id, "error", err)
 			return s.retryLater(r, shardCompacting)
 		}
@@ -220,7 +223,7 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 // shouldCreate reports whether to start a shard of which the node has no data. It waits until group 1 has caught up, which
 // gives group 1 the chance to detect that the WAL is an outdated copy. That works only if the copy lacks entries of group 1.
 // Writes to shards append nothing to group 1, so an outdated copy often passes this check.
-func (s *ShardReplicas) shouldCreate(created apply.CreatedGroup, isListed bool) bool {
+func (s *Replicas) shouldCreate(created apply.CreatedGroup, isListed bool) bool {
 	if first := s.host.Group(apply.FirstGroup); first == nil || !first.CaughtUp.Load() {
 		return false
 	}
@@ -229,8 +232,11 @@ func (s *ShardReplicas) shouldCreate(created apply.CreatedGroup, isListed bool) 
 	return isListed || mustBootstrap
 }
 
+// retryTicks is the retry interval of failed transitions, and of the requests of a removalCheck.
+const retryTicks = 10
+
 // retryLater delays the next transition of a replica, and returns next.
-func (s *ShardReplicas) retryLater(r *shardReplica, next shardState) shardState {
+func (s *Replicas) retryLater(r *shardReplica, next shardState) shardState {
 	r.retryAt = s.node.Peers.Ticks() + retryTicks
 	return next
 }

@@ -1,15 +1,14 @@
-package drive
+package shards
 
 import (
 	"encoding/binary"
-	"fmt"
 	"maps"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/shard"
@@ -17,14 +16,14 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Eviction deletes the data of a replica that was removed from its shard. The shard map only triggers it. ShardReplicas then:
+// Eviction deletes the data of a replica that was removed from its shard. The shard map only triggers it. Replicas then:
 //
 //  1. confirms the removal with the shard's voters (removalCheck);
 //  2. stops the replica;
 //  3. confirms the removal again, and restarts the replica if that fails;
 //  4. fsyncs a tombstone, deletes the snapshots and the on-disk state, and compacts the committed part of the log.
 //
-// If the map lists the replica again, it fetches a snapshot (repair.go), clears the tombstone, and only then starts Raft.
+// If the map lists the replica again, it fetches a snapshot (drive/repair.go), clears the tombstone, and only then starts Raft.
 //
 // Safety. All groups share one replica ID, so a replica returns under the ID that it had, and messages from before the eviction
 // may still arrive. To Raft, an eviction must therefore look like a crash, a log compaction and a restart:
@@ -63,7 +62,7 @@ type removalCheck struct {
 	// askAt is the tick of the next request, and deadline the tick at which the check fails.
 	askAt, deadline int64
 	// responses holds the newest membership from each peer.
-	responses peerResponses[appliedMembership]
+	responses drive.PeerResponses[appliedMembership]
 }
 
 type appliedMembership struct {
@@ -79,24 +78,24 @@ const (
 	removalFailed
 )
 
-func (n *Node) newRemovalCheck() *removalCheck {
-	return &removalCheck{id: n.Process.Random(), deadline: n.removalCheckDeadline()}
+func newRemovalCheck(n *drive.Node) *removalCheck {
+	return &removalCheck{id: n.Process.Random(), deadline: removalCheckDeadline(n)}
 }
 
-func (n *Node) removalCheckDeadline() int64 {
+func removalCheckDeadline(n *drive.Node) int64 {
 	return n.Peers.Ticks() + int64(removalCheckTimeouts*n.ElectionTicks)
 }
 
 // poll evaluates the responses, and sends or repeats the request when that is due. mapped is the shard's entry in the shard map.
-func (c *removalCheck) poll(n *Node, mapped placement.Shard) removalResult {
-	now, responses := n.Peers.Ticks(), c.responses.get()
+func (c *removalCheck) poll(n *drive.Node, mapped placement.Shard) removalResult {
+	now, responses := n.Peers.Ticks(), c.responses.Get()
 	var newest appliedMembership
-	for _, peer := range sortedKeys(responses) {
+	for _, peer := range slices.Sorted(maps.Keys(responses)) {
 		if m := responses[peer]; m.version >= newest.version {
 			newest = m
 		}
 	}
-	isMember := IsMember(newest.conf, n.ID())
+	isMember := drive.IsMember(newest.conf, n.ID())
 	if isMember || mapped.Lists(n.ID()) || now >= c.deadline {
 		return removalFailed
 	}
@@ -105,38 +104,38 @@ func (c *removalCheck) poll(n *Node, mapped placement.Shard) removalResult {
 		m, hasResponded := responses[voter]
 		return hasResponded && m.version == newest.version
 	}
-	if !isJoint && IsQuorum(newest.conf, hasApplied) {
+	if !isJoint && drive.IsQuorum(newest.conf, hasApplied) {
 		return removalConfirmed
 	}
 	if now >= c.askAt {
 		c.askAt = now + retryTicks
 		for _, voter := range mapped.Voters {
-			_ = n.Network.Send(voter, mapped.Group, KindMembershipRequest, binary.LittleEndian.AppendUint64(nil, c.id))
+			_ = n.Network.Send(voter, mapped.Group, drive.KindMembershipRequest, binary.LittleEndian.AppendUint64(nil, c.id))
 		}
 	}
 	return removalPending
 }
 
 // HandleFrame handles the request of a removalCheck, or the response to one. Any goroutine may call it.
-func (s *ShardReplicas) HandleFrame(group, from uint64, kind transport.Kind, payload []byte) error {
+func (s *Replicas) HandleFrame(group, from uint64, kind transport.Kind, payload []byte) error {
 	d := codec.NewReader(payload)
 	id := d.U64()
 	if d.Failed() || !s.node.IsShard(group) {
-		return ErrFrame
+		return drive.ErrFrame
 	}
-	if kind == KindMembershipRequest {
+	if kind == drive.KindMembershipRequest {
 		if g := s.host.Group(group); g != nil && g.Started.Load() {
-			read := &membershipRead{group: g, from: from, checkID: id, deadline: s.node.removalCheckDeadline()}
+			read := &membershipRead{group: g, from: from, checkID: id, deadline: removalCheckDeadline(s.node)}
 			g.Do(func(r *replica.Replica) { r.Read([]replica.Read{read}) })
 		}
 		return nil
 	}
 	m := appliedMembership{version: d.U64(), conf: &pb.ConfState{}}
 	if err := proto.Unmarshal(d.Rest(), m.conf); err != nil || d.Failed() {
-		return ErrFrame
+		return drive.ErrFrame
 	}
 	if c := s.replicas[group-shard.FirstGroup].check.Load(); c != nil && c.id == id {
-		c.responses.add(from, m, func(before appliedMembership) bool { return m.version > before.version })
+		c.responses.Add(from, m, func(before appliedMembership) bool { return m.version > before.version })
 	}
 	return nil
 }
@@ -144,7 +143,7 @@ func (s *ShardReplicas) HandleFrame(group, from uint64, kind transport.Kind, pay
 // membershipRead is a linearizable read for a peer's removalCheck. A peer requests one every retryTicks, so the deadline limits
 // how many are queued. A read that fails gets no response.
 type membershipRead struct {
-	group         *Group
+	group         *drive.Group
 	from, checkID uint64
 	deadline      int64
 }
@@ -152,89 +151,13 @@ type membershipRead struct {
 func (r *membershipRead) Withdrawn() bool              { return r.group.Node.Peers.Ticks() >= r.deadline }
 func (r *membershipRead) Freshness() replica.Freshness { return replica.Freshness{} }
 
-// respond runs in the apply stage, once the read index is applied.
-func (r *membershipRead) respond() {
+var _ drive.PeerRead = (*membershipRead)(nil)
+
+func (r *membershipRead) Respond() {
 	g, m := r.group, r.group.Applier.Membership()
 	payload := binary.LittleEndian.AppendUint64(nil, r.checkID)
 	payload = binary.LittleEndian.AppendUint64(payload, m.Version)
 	if conf, err := proto.Marshal(m.ConfState); err == nil {
-		_ = g.Node.Network.Send(r.from, g.ID, KindMembership, append(payload, conf...)) // the peer retries
+		_ = g.Node.Network.Send(r.from, g.ID, drive.KindMembership, append(payload, conf...)) // the peer retries
 	}
-}
-
-// errEvicted is the error for calls to a replica that was stopped for eviction.
-var errEvicted = fmt.Errorf("%w: the shard has moved to another node", ErrRemoved)
-
-// HaltForEviction stops a replica. Proposals in its log end with ErrUnknown, and all other calls with ErrRemoved.
-func (g *Group) HaltForEviction() {
-	isLeader := g.IsLeader() // possible if it was added again after step 1
-	g.halt("the replica is being evicted")
-	if isLeader {
-		g.wakeFollowers()
-	}
-}
-
-// HasTombstone reports whether this node has evicted its replica of a group, and has not restored a snapshot of it since.
-func (n *Node) HasTombstone(group uint64) bool {
-	_, ok := n.tombstones()[group]
-	return ok
-}
-
-func (n *Node) tombstones() map[uint64]uint64 { return *n.ownLog.Load().tombstones.Load() }
-
-// writeTombstone durably marks a stopped replica as evicted. The tombstone holds the highest index that is known to be
-// committed. The entries after it are kept. They are few, so the WAL moves them forward when it frees their segment.
-func (n *Node) writeTombstone(group, applied uint64) error {
-	log := n.WAL().Group(group)
-	committed := min(max(applied, log.State().Commit), log.LastIndex())
-	return n.updateTombstones(func(tombstones map[uint64]uint64) { tombstones[group] = committed })
-}
-
-// compactEvictedLog discards the entries up to the index in a group's tombstone. Corruption may have shortened the log since.
-func (n *Node) compactEvictedLog(group uint64) error {
-	index := min(n.tombstones()[group], n.WAL().Group(group).LastIndex())
-	return n.Process.RunOnLogWriter(func() error { return n.WAL().Compact(group, index) })
-}
-
-// clearTombstone durably removes the group's tombstone, if it has one. It must succeed before Raft starts. Otherwise a restart
-// would delete the data of a member.
-func (g *Group) clearTombstone() error {
-	if !g.Node.HasTombstone(g.ID) {
-		return nil
-	}
-	return g.Node.updateTombstones(func(tombstones map[uint64]uint64) { delete(tombstones, g.ID) })
-}
-
-// updateTombstones changes the tombstones on the log writer, which serializes the changes. They are stored in the WAL's metadata,
-// so they last exactly as long as the replica ID, and need no space in a segment.
-func (n *Node) updateTombstones(change func(map[uint64]uint64)) error {
-	return n.Process.RunOnLogWriter(func() error {
-		metadata, _ := n.WAL().Metadata()
-		record, err := clusterid.Decode(metadata, n.AdvertisedIdentity().Cluster.Generation)
-		if err != nil {
-			return err
-		}
-		record.Tombstones = map[uint64]uint64{}
-		maps.Copy(record.Tombstones, n.tombstones())
-		change(record.Tombstones)
-		if err := n.WAL().SetMetadata(record.Encode()); err != nil {
-			return err
-		}
-		n.ownLog.Load().tombstones.Store(&record.Tombstones)
-		return nil
-	})
-}
-
-// snapshotSources returns the peers to ask for a snapshot, in turn. Most nodes do not store a given shard, so for a shard these
-// are its members. An evicted replica asks only the leader, because every member that it asks has to take a new snapshot.
-func (r *DeferredStart) snapshotSources() []uint64 {
-	n := r.driver.Node
-	mapped, isMapped := n.ShardMap().Shard(r.driver.ID)
-	switch {
-	case !isMapped:
-		return r.peers()
-	case n.HasTombstone(mapped.Group) && n.Peers.Alive(mapped.Leader):
-		return []uint64{mapped.Leader}
-	}
-	return slices.DeleteFunc(r.peers(), func(peer uint64) bool { return !mapped.Lists(peer) })
 }
