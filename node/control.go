@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
@@ -106,7 +107,7 @@ type controlResponse struct {
 	// responder's options.
 	WithoutAddress []uint64 `json:"unplaced,omitempty"`
 	// Progress is set only by the leader.
-	Progress []drive.Progress `json:"members,omitempty"`
+	Progress []membership.Progress `json:"members,omitempty"`
 	// Applied is the responder's applied index. Earlier releases leave it 0.
 	Applied uint64 `json:"applied,omitempty"`
 	// Restoring is set while the responder restores a snapshot.
@@ -154,15 +155,17 @@ func newControl(n *Node) *control {
 }
 
 // timeout returns the time limit of the slowest kind of request.
-func (c *control) timeout() time.Duration { return c.node.drive.RequestTimeout(drive.ChangeMembers) }
+func (c *control) timeout() time.Duration {
+	return membership.ChangeMembers.Timeout(&c.node.drive.Options)
+}
 
 // execute performs a request of package drive as a control request.
-func (c *control) execute(ctx context.Context, request drive.GroupRequest) (drive.GroupReport, error) {
+func (c *control) execute(ctx context.Context, request membership.GroupRequest) (membership.GroupReport, error) {
 	r := controlRequest{Op: opInspect, Joining: request.Joining, Confirm: request.Confirm}
 	switch request.Kind {
-	case drive.TransferLeader:
+	case membership.TransferLeader:
 		r = controlRequest{Op: opTransfer, To: request.Transferee}
-	case drive.ChangeMembers:
+	case membership.ChangeMembers:
 		r = controlRequest{Op: opChange, Version: request.Version}
 		for _, s := range request.Changes {
 			r.Steps = append(r.Steps, confChangeSingle{s.GetNodeId(), changeTypeNames()[s.GetType()]})
@@ -171,10 +174,10 @@ func (c *control) execute(ctx context.Context, request drive.GroupRequest) (driv
 			r.Members = append(r.Members, Member(m))
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.node.drive.RequestTimeout(request.Kind))
+	ctx, cancel := context.WithTimeout(ctx, request.Kind.Timeout(&c.node.drive.Options))
 	defer cancel()
 	resp, err := c.call(ctx, request.Group, request.Peer, r)
-	report := drive.GroupReport{Leader: resp.Leader, IsLeader: resp.IsLeader, IsRemoved: resp.GroupRemoved, Progress: resp.Progress,
+	report := membership.GroupReport{Leader: resp.Leader, IsLeader: resp.IsLeader, IsRemoved: resp.GroupRemoved, Progress: resp.Progress,
 		EquivalentVersion: resp.EquivalentVersion, WithoutAddress: resp.WithoutAddress}
 	if resp.Membership != nil {
 		report.Membership = resp.Membership.stored()
@@ -197,7 +200,7 @@ func (c *control) call(ctx context.Context, group, to uint64, r controlRequest) 
 
 // query sends a request to a peer with a timeout of a few ticks. The group need not be running on this node.
 func (c *control) query(group, to uint64, r controlRequest) (controlResponse, error) {
-	ctx, cancel := context.WithTimeout(c.node.ctx, c.node.drive.RequestTimeout(drive.Inspect))
+	ctx, cancel := context.WithTimeout(c.node.ctx, membership.Inspect.Timeout(&c.node.drive.Options))
 	defer cancel()
 	return c.callPeer(ctx, group, to, r, nil)
 }

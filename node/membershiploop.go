@@ -70,7 +70,7 @@ func (s *membershipLoop) register() {
 		own := s.node.options.configuredMember(m.ID)
 		step.Members[i].Client, step.Members[i].Admin = cmp.Or(m.Client, own.Client), cmp.Or(m.Admin, own.Admin)
 	}
-	r := drive.GroupRequest{Kind: drive.ChangeMembers, Peer: s.node.id(), Group: g.id, ConfStep: step}
+	r := membership.GroupRequest{Kind: membership.ChangeMembers, Peer: s.node.id(), Group: g.id, ConfStep: step}
 	if _, err := s.node.control.execute(s.node.ctx, r); err != nil {
 		g.log.Debug("failed to register member data directories; will retry", "error", err)
 		return

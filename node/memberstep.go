@@ -23,7 +23,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if err := g.checkShardedChange(idsOf(r.Members)); err != nil {
 		return err
 	}
-	step := drive.ConfStep{Version: r.Version, Members: storedMembers(r.Members)}
+	step := membership.ConfStep{Version: r.Version, Members: storedMembers(r.Members)}
 	for _, s := range r.Steps {
 		kind := slices.Index(changeTypeNames(), s.Becomes)
 		if kind < 0 {
@@ -120,11 +120,11 @@ func (n *Node) connected() map[uint64]uint64 {
 }
 
 // exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
-const exactEntriesMax = drive.PromotionLagEntriesMax
+const exactEntriesMax = membership.PromotionLagEntriesMax
 
 func (g *Group) progressOf(p replica.Progress, last uint64,
-	connected map[uint64]uint64) drive.Progress {
-	progress := drive.Progress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
+	connected map[uint64]uint64) membership.Progress {
+	progress := membership.Progress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
 		Connected: connected[p.ID] != 0, Replicating: p.State == tracker.StateReplicate}
 	progress.Entries = last - min(p.Match, last)
 	progress.Bytes = g.bytesAfter(p.Match, last)
@@ -134,7 +134,7 @@ func (g *Group) progressOf(p replica.Progress, last uint64,
 // queryApplied adds the apply lag of joining members to their progress. The match index is not sufficient, because a member
 // acknowledges entries while it is still restoring a snapshot. During the restore it would fail the liveness check that
 // precedes a promotion (internal/raft/replica/poll.go).
-func (g *Group) queryApplied(ctx context.Context, members []drive.Progress, joining []uint64, commit uint64) {
+func (g *Group) queryApplied(ctx context.Context, members []membership.Progress, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()
 	var wg sync.WaitGroup

@@ -12,7 +12,6 @@ import (
 
 	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/private"
 )
@@ -71,7 +70,7 @@ func (o *operation) Decommission(member uint64) error {
 	return private.Of(o.group.node).Decommission(o.ctx, member, true)
 }
 
-func (o *operation) Call(r drive.GroupRequest) (drive.GroupReport, error) {
+func (o *operation) Call(r membership.GroupRequest) (membership.GroupReport, error) {
 	return o.group.node.control.execute(o.ctx, r)
 }
 
@@ -101,7 +100,7 @@ func (o *operation) PollVersions(replicas []uint64) iter.Seq2[uint64, bool] {
 	}
 }
 
-func (o *operation) OnProgress(phase membership.Phase, waitingFor []drive.Progress) {
+func (o *operation) OnProgress(phase membership.Phase, waitingFor []membership.Progress) {
 	phases := [...]Phase{
 		membership.PhaseAdding: PhaseAdding, membership.PhaseReaddressing: PhaseReaddressing,
 		membership.PhaseCatchingUp: PhaseCatchingUp, membership.PhaseTransferring: PhaseTransferring,

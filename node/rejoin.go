@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -118,16 +118,16 @@ func (h handler) CheckHandshake(received transport.Handshake) error {
 }
 
 // call executes a request, and replaces the reported addresses with those that this node may store.
-func (r *rejoiner) call(ctx context.Context, request drive.GroupRequest) (drive.GroupReport, error) {
+func (r *rejoiner) call(ctx context.Context, request membership.GroupRequest) (membership.GroupReport, error) {
 	n := r.node
-	if request.Kind != drive.Inspect && n.Group(request.Group) == nil {
-		return drive.GroupReport{}, ErrGroupRemoved
+	if request.Kind != membership.Inspect && n.Group(request.Group) == nil {
+		return membership.GroupReport{}, ErrGroupRemoved
 	}
 	report, err := n.control.execute(ctx, request)
 	if report.Membership == nil {
 		return report, err
 	}
-	if request.Kind == drive.Inspect {
+	if request.Kind == membership.Inspect {
 		n.dialMembers(report.Membership.Members)
 	}
 	for i := range report.Membership.Members {

@@ -38,14 +38,14 @@ const (
 // action is the next move of a change: to transfer leadership in PhaseTransferring, to propose a non-empty ConfStep, or else to wait.
 type action struct {
 	phase Phase
-	drive.ConfStep
-	waitingFor []drive.Progress
+	ConfStep
+	waitingFor []Progress
 	isComplete bool
 }
 
 // plan returns the next action. It does not depend on earlier actions, so a change resumes wherever an earlier attempt or another
 // change has left the membership. seen holds the replicas that were members at some time during this change.
-func (c *Change) plan(report *drive.GroupReport, seen map[uint64]bool, isCaughtUp func(uint64) bool) (action, error) {
+func (c *Change) plan(report *GroupReport, seen map[uint64]bool, isCaughtUp func(uint64) bool) (action, error) {
 	now := report.Membership
 	if err := c.checkAgainst(now, seen); err != nil {
 		return action{}, err
@@ -59,7 +59,7 @@ func (c *Change) plan(report *drive.GroupReport, seen map[uint64]bool, isCaughtU
 	if s := c.planLearners(now); len(s.Changes) > 0 {
 		return action{phase: PhaseAdding, ConfStep: s}, nil
 	}
-	var lagging []drive.Progress
+	var lagging []Progress
 	for _, id := range c.joining() {
 		if !isVoter(now, id) && !isCaughtUp(id) {
 			lagging = append(lagging, report.ProgressOf(id))
@@ -118,8 +118,8 @@ func (c *Change) checkAgainst(now *apply.Membership, seen map[uint64]bool) error
 
 // planAddresses stores the new addresses that the membership lacks. An address that comes only from the leader's options is stored
 // too, because the other members do not have these options.
-func (c *Change) planAddresses(report *drive.GroupReport) drive.ConfStep {
-	s := drive.ConfStep{Version: report.Membership.Version}
+func (c *Change) planAddresses(report *GroupReport) ConfStep {
+	s := ConfStep{Version: report.Membership.Version}
 	for _, m := range c.Readdress {
 		old, _ := report.Membership.Member(m.ID)
 		updated := apply.Member{ID: m.ID, Incarnation: old.Incarnation,
@@ -137,8 +137,8 @@ func (c *Change) planAddresses(report *drive.GroupReport) drive.ConfStep {
 }
 
 // planLearners adds all replicas that are not members yet as learners.
-func (c *Change) planLearners(now *apply.Membership) drive.ConfStep {
-	s := drive.ConfStep{Version: now.Version}
+func (c *Change) planLearners(now *apply.Membership) ConfStep {
+	s := ConfStep{Version: now.Version}
 	for _, m := range slices.Concat(c.Add, c.Learn) {
 		if !drive.IsMember(now.ConfState, m.ID) {
 			m.Incarnation = 0 // the leader registers the incarnation that is connected
@@ -151,14 +151,14 @@ func (c *Change) planLearners(now *apply.Membership) drive.ConfStep {
 
 // planSwitch promotes and removes members in one step. A leader that is to be removed first transfers leadership to a remaining
 // voter. If no voter remains, the new voters are promoted first.
-func planSwitch(report *drive.GroupReport, promote, remove []uint64) action {
+func planSwitch(report *GroupReport, promote, remove []uint64) action {
 	if slices.Contains(remove, report.Leader) {
 		if keepsVoter(report.Membership, remove) {
 			return action{phase: PhaseTransferring}
 		}
 		remove = nil
 	}
-	s := drive.ConfStep{Version: report.Membership.Version}
+	s := ConfStep{Version: report.Membership.Version}
 	s.Add(pb.ConfChangeAddNode, promote...)
 	s.Add(pb.ConfChangeRemoveNode, remove...)
 	return action{phase: PhaseSwitching, ConfStep: s, isComplete: len(s.Changes) == 0}

@@ -25,8 +25,8 @@ func membersAt(ids ...uint64) (list []apply.Member) {
 	return list
 }
 
-func reportAt(version uint64, c *pb.ConfState, removed ...uint64) drive.GroupReport {
-	return drive.GroupReport{Membership: &apply.Membership{Version: version, ConfState: c, Members: membersAt(drive.AllIDs(c)...), Removed: removed}}
+func reportAt(version uint64, c *pb.ConfState, removed ...uint64) GroupReport {
+	return GroupReport{Membership: &apply.Membership{Version: version, ConfState: c, Members: membersAt(drive.AllIDs(c)...), Removed: removed}}
 }
 
 // show writes a step in one line: "1=voter 2=nothing @7" is a change decided on version 7.
@@ -58,7 +58,7 @@ func (s action) show() string {
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	three := reportAt(7, voters(1, 2, 3))
-	with := func(learners ...uint64) drive.GroupReport {
+	with := func(learners ...uint64) GroupReport {
 		return reportAt(7, withLearners([]uint64{1, 2, 3}, learners...))
 	}
 	joint := reportAt(8, &pb.ConfState{Voters: []uint64{2, 3, 4}, VotersOutgoing: []uint64{1, 2, 3}})
@@ -71,7 +71,7 @@ func TestPlan(t *testing.T) {
 	unnamed.Membership.Members, unnamed.WithoutAddress = []apply.Member{{ID: 2, Client: "client:1"}}, []uint64{2}
 	for name, test := range map[string]struct {
 		change Change
-		now    drive.GroupReport
+		now    GroupReport
 		leader uint64
 		near   []uint64
 		want   string

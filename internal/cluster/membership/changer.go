@@ -18,7 +18,7 @@ import (
 // the simulation in a coroutine.
 type Environment interface {
 	// Call sends a request and waits for the response.
-	Call(drive.GroupRequest) (drive.GroupReport, error)
+	Call(GroupRequest) (GroupReport, error)
 	// PollVersions queries replicas. For each it yields the applied membership version, or 0 after a failure, and whether the replica
 	// rejects this node as removed.
 	PollVersions(replicas []uint64) iter.Seq2[uint64, bool]
@@ -33,7 +33,7 @@ type Environment interface {
 	// Decommission marks a member as decommissioning in the catalog.
 	Decommission(member uint64) error
 	// OnProgress is called before each action.
-	OnProgress(phase Phase, waitingFor []drive.Progress)
+	OnProgress(phase Phase, waitingFor []Progress)
 }
 
 // Changer drives a Change to completion from any node. It requests a report from the leader, plans one action, has the leader
@@ -42,7 +42,7 @@ type Changer struct {
 	// Replicas maps each member to add to its most recently connected replica. The caller may add entries before Run.
 	Replicas map[uint64]uint64
 	// Report is the leader's latest report. Its Leader is 0 until a leader has responded.
-	Report drive.GroupReport
+	Report GroupReport
 	// Begun is set once a step may have been applied. From then on the version may differ from Change.Version.
 	Begun bool
 
@@ -65,7 +65,7 @@ type Changer struct {
 
 // NewChanger prepares a change, which names members by their member IDs.
 func NewChanger(g *drive.Group, change Change, env Environment) *Changer {
-	return &Changer{Replicas: map[uint64]uint64{}, Report: drive.GroupReport{Membership: &apply.Membership{}},
+	return &Changer{Replicas: map[uint64]uint64{}, Report: GroupReport{Membership: &apply.Membership{}},
 		group: g, env: env, requested: change, seen: map[uint64]bool{}, caughtUpAt: map[uint64]int64{}}
 }
 
@@ -124,10 +124,10 @@ func (c *Changer) Run() error {
 // inspect updates Report. It waits for a leader if there is none.
 func (c *Changer) inspect(confirm bool) error {
 	for {
-		report, err := drive.GroupReport{}, drive.ErrNoLeader
+		report, err := GroupReport{}, drive.ErrNoLeader
 		leader := c.group.Leader.Load()
 		if leader != 0 {
-			report, err = c.env.Call(drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Group: c.group.ID,
+			report, err = c.env.Call(GroupRequest{Kind: InspectLeader, Peer: leader, Group: c.group.ID,
 				Joining: c.change.joining(), Confirm: confirm})
 		}
 		if err == nil && report.IsLeader {
@@ -147,7 +147,7 @@ func (c *Changer) inspect(confirm bool) error {
 
 // record stores a leader's report. Replicas that were removed during the change count as seen, because another change may remove a new
 // member before any report has listed it.
-func (c *Changer) record(report drive.GroupReport) {
+func (c *Changer) record(report GroupReport) {
 	c.Report = report
 	for _, id := range drive.AllIDs(report.Membership.ConfState) {
 		c.seen[id] = true
@@ -264,8 +264,8 @@ func (c *Changer) decide() (action, error) {
 // errReplan means that the group is no longer in the state that the action was planned for.
 var errReplan = errors.New("node: membership changed concurrently")
 
-func (c *Changer) propose(step drive.ConfStep) error {
-	_, err := c.env.Call(drive.GroupRequest{Kind: drive.ChangeMembers, Peer: c.Report.Leader, Group: c.group.ID, ConfStep: step})
+func (c *Changer) propose(step ConfStep) error {
+	_, err := c.env.Call(GroupRequest{Kind: ChangeMembers, Peer: c.Report.Leader, Group: c.group.ID, ConfStep: step})
 	if drive.IsAny(err, drive.ErrConflict, drive.ErrTransferFirst) {
 		return errReplan
 	}
@@ -285,7 +285,7 @@ const transferAttemptsMax = 8
 // longest log, and each further attempt the next one.
 func (c *Changer) transfer() error {
 	leader := c.Report.Leader
-	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p drive.Progress) bool {
+	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p Progress) bool {
 		return !p.Connected || !isVoter(c.Report.Membership, p.ID) || slices.Contains(c.change.Remove, p.ID)
 	})
 	if len(targets) == 0 {
@@ -303,10 +303,10 @@ func (c *Changer) transfer() error {
 		return fmt.Errorf("%w: cannot remove node %d while it is the leader: remove the other nodes first, or transfer "+
 			"leadership manually: connect transfer", drive.ErrTransferFailed, replicaid.Member(leader))
 	}
-	slices.SortFunc(targets, func(a, b drive.Progress) int { return cmp.Compare(b.Match, a.Match) })
+	slices.SortFunc(targets, func(a, b Progress) int { return cmp.Compare(b.Match, a.Match) })
 	target := targets[c.transfers%len(targets)].ID
 	c.transfers++
-	_, err := c.env.Call(drive.GroupRequest{Kind: drive.TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target})
+	_, err := c.env.Call(GroupRequest{Kind: TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target})
 	if err == nil || drive.IsAny(err, drive.ErrTransferFailed, drive.ErrInvalidChange) {
 		return errReplan // the next report shows who leads
 	}

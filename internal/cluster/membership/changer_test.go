@@ -34,7 +34,7 @@ func TestChangeWaitsForNewVotersOnly(t *testing.T) {
 func TestChangeDoesNotAddAgainWhatAnotherHasRemoved(t *testing.T) {
 	t.Parallel()
 	o := changerAtSeven(t, Change{Add: membersAt(4, 5)})
-	look := func(now drive.GroupReport) (string, error) {
+	look := func(now GroupReport) (string, error) {
 		o.record(now)
 		s, err := o.decide()
 		return s.show(), err

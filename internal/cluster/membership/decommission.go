@@ -113,16 +113,16 @@ func hasShardWithoutQuorum(m *placement.Map, count int) bool {
 }
 
 // replicasLeft returns the members that shards still list, and the running members that still store replicas.
-func replicasLeft(m *placement.Map, members []uint64) (listed, stored []drive.Progress) {
+func replicasLeft(m *placement.Map, members []uint64) (listed, stored []Progress) {
 	for _, member := range members {
-		p := drive.Progress{ID: member}
+		p := Progress{ID: member}
 		for id, report := range m.Nodes {
 			if replicaid.Member(id) != member {
 				continue
 			}
 			p.Connected = true
 			if len(report.Replicas) > 0 {
-				stored = append(stored, drive.Progress{ID: member, Connected: true, Shards: len(report.Replicas)})
+				stored = append(stored, Progress{ID: member, Connected: true, Shards: len(report.Replicas)})
 			}
 		}
 		for _, s := range m.Shards {
@@ -145,7 +145,7 @@ func (c *Changer) confirmUnlisted(group uint64, members []uint64) bool {
 	if leader == 0 {
 		return false
 	}
-	resp, err := c.env.Call(drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Group: group, Confirm: true})
+	resp, err := c.env.Call(GroupRequest{Kind: InspectLeader, Peer: leader, Group: group, Confirm: true})
 	if err != nil || !resp.IsLeader {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 
 // RegistrationStep returns the step that stores the missing incarnations of d: see peerfilter.Filter.Incarnation. The step is empty if none
 // can be stored now. incarnationOf returns 0 for a replica that is not running the group; isPartial reports that there is one.
-func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64) (s drive.ConfStep, isPartial bool) {
+func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64) (s ConfStep, isPartial bool) {
 	all := drive.AllIDs(d.ConfState)
 	for _, id := range all {
 		m, _ := d.Member(id)
@@ -28,7 +28,7 @@ func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64)
 		}
 	}
 	if len(s.Members) == 0 || len(all) == 1 || drive.IsJoint(d) {
-		return drive.ConfStep{}, isPartial
+		return ConfStep{}, isPartial
 	}
 	s.Version = d.Version
 	s.Add(pb.ConfChangeUpdateNode, s.Members[0].ID)
@@ -37,7 +37,7 @@ func RegistrationStep(d *apply.Membership, incarnationOf func(id uint64) uint64)
 
 // AddIncarnations adds the incarnations of the new voters to a step. A promotion and its incarnation are committed in the same entry,
 // so a different data directory can never vote under that replica ID. connected maps replica IDs to incarnations.
-func AddIncarnations(s *drive.ConfStep, now *apply.Membership, connected map[uint64]uint64) error {
+func AddIncarnations(s *ConfStep, now *apply.Membership, connected map[uint64]uint64) error {
 	for _, change := range s.Changes {
 		if change.GetType() != pb.ConfChangeAddNode {
 			continue

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -125,7 +126,7 @@ func (r *Rejoin) probeDueNodes() {
 			continue
 		}
 		c.isProbing = true
-		r.request(Request{GroupRequest: drive.GroupRequest{Kind: Probe, Peer: c.member}, probed: c, proposalNumber: r.proposalNumber})
+		r.request(Request{GroupRequest: membership.GroupRequest{Kind: Probe, Peer: c.member}, probed: c, proposalNumber: r.proposalNumber})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -140,9 +141,9 @@ func (r *Rejoin) inspectGroups() {
 		case r.groups.requestPending[g.ID]: // wait for the pending response
 		case progress != nil && progress.state == memberAbsent && r.round%memberAbsentRounds != 0: // poll less often
 		case leader != 0 && !g.Removal.NodeRemoved():
-			r.queryGroup(g, drive.GroupRequest{Kind: drive.InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
+			r.queryGroup(g, membership.GroupRequest{Kind: membership.InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
-			r.queryGroup(g, drive.GroupRequest{Kind: drive.Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
+			r.queryGroup(g, membership.GroupRequest{Kind: membership.Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
 		}
 	})
 }
@@ -160,7 +161,7 @@ func (r *Rejoin) needsReport(g *drive.Group) bool {
 	return replicaid.JoinedAfterBootstrap(self)
 }
 
-func (r *Rejoin) queryGroup(g *drive.Group, request drive.GroupRequest) {
+func (r *Rejoin) queryGroup(g *drive.Group, request membership.GroupRequest) {
 	request.Group = g.ID
 	r.groups.requestPending[g.ID] = true
 	r.request(Request{GroupRequest: request, group: g})
@@ -173,16 +174,16 @@ func (r *Rejoin) handleGroupResponse(response *Response) {
 		g.Logger.Debug("rejoin attempt failed", "error", response.Err)
 		return
 	}
-	if response.Kind == drive.ChangeMembers {
+	if response.Kind == membership.ChangeMembers {
 		return
 	}
 	if len(predecessors(report.Membership, r.node.ID())) > 0 {
 		r.node.hasPredecessor.Store(true)
 	}
 	switch {
-	case response.Kind == drive.Inspect && report.Leader != 0:
-		r.queryGroup(g, drive.GroupRequest{Kind: drive.InspectLeader, Peer: report.Leader, Joining: []uint64{r.node.ID()}})
-	case response.Kind == drive.InspectLeader && report.IsLeader:
+	case response.Kind == membership.Inspect && report.Leader != 0:
+		r.queryGroup(g, membership.GroupRequest{Kind: membership.InspectLeader, Peer: report.Leader, Joining: []uint64{r.node.ID()}})
+	case response.Kind == membership.InspectLeader && report.IsLeader:
 		r.stepGroup(g, response.Peer, report)
 	}
 }
@@ -202,7 +203,7 @@ const (
 )
 
 // stepGroup handles the report of a group's leader, and requests the next configuration change if there is one.
-func (r *Rejoin) stepGroup(g *drive.Group, leader uint64, report *drive.GroupReport) {
+func (r *Rejoin) stepGroup(g *drive.Group, leader uint64, report *membership.GroupReport) {
 	n, self, members := r.node, r.node.ID(), report.Membership
 	applied := g.Applier.Membership()
 	p := rejoinStatus{state: stateIn(members.ConfState, self), version: members.Version}
@@ -240,17 +241,17 @@ func (r *Rejoin) stepGroup(g *drive.Group, leader uint64, report *drive.GroupRep
 		return
 	}
 	if step := n.rejoinStep(p.state, report); len(step.Changes) > 0 {
-		r.queryGroup(g, drive.GroupRequest{Kind: drive.ChangeMembers, Peer: leader, ConfStep: step})
+		r.queryGroup(g, membership.GroupRequest{Kind: membership.ChangeMembers, Peer: leader, ConfStep: step})
 	}
 }
 
 // rejoinStep returns the next step in a group, which is empty if the replica has to wait.
-func (n *Node) rejoinStep(state groupState, report *drive.GroupReport) drive.ConfStep {
+func (n *Node) rejoinStep(state groupState, report *membership.GroupReport) membership.ConfStep {
 	self, members := n.ID(), report.Membership
-	step, remove := drive.ConfStep{Version: members.Version}, drive.OtherReplicas(members.ConfState, self)
+	step, remove := membership.ConfStep{Version: members.Version}, drive.OtherReplicas(members.ConfState, self)
 	switch {
 	case drive.IsJoint(members) || state == memberAbsent:
-		return drive.ConfStep{}
+		return membership.ConfStep{}
 	case state == joining:
 		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
@@ -259,7 +260,7 @@ func (n *Node) rejoinStep(state groupState, report *drive.GroupReport) drive.Con
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
 		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })
 	case state == learning && !report.ProgressOf(self).IsCaughtUp():
-		return drive.ConfStep{}
+		return membership.ConfStep{}
 	case state == learning:
 		step.Add(pb.ConfChangeAddNode, self)
 	}
@@ -280,7 +281,7 @@ func (r *Rejoin) wasDialedForOtherReplica(members *apply.Membership) bool {
 }
 
 // replacementBlocker returns why the predecessors cannot be replaced yet, or "" if they can.
-func (r *Rejoin) replacementBlocker(report *drive.GroupReport, addressConfirmed bool) string {
+func (r *Rejoin) replacementBlocker(report *membership.GroupReport, addressConfirmed bool) string {
 	n, now := r.node, r.node.ticks()
 	others := drive.OtherReplicas(report.Membership.ConfState, n.ID())
 	isConnected := func(id uint64) bool { return report.ProgressOf(id).Connected }

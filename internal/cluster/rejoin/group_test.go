@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 )
@@ -20,9 +21,9 @@ const replaceTicks = 100
 func (k *rejoiner) after(ticks int64, l leaderView) string {
 	k.now += ticks
 	r := k.rejoin
-	report := &drive.GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
+	report := &membership.GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
 	for _, id := range drive.AllIDs(l.Members) {
-		report.Progress = append(report.Progress, drive.Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
+		report.Progress = append(report.Progress, membership.Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
 		if l.Dialled(id) {
 			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.now
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -21,10 +22,10 @@ type quorumCheck struct {
 	// membershipHasOldIncarnation is true if the membership of groups[0] has this log's incarnation.
 	membershipHasOldIncarnation bool
 
-	pending   int                          // requests without a response
-	reports   map[uint64]drive.GroupReport // by peer
-	isRemoved bool                         // a peer reports that the group was removed
-	isUnused  bool                         // a peer does not run the group
+	pending   int                               // requests without a response
+	reports   map[uint64]membership.GroupReport // by peer
+	isRemoved bool                              // a peer reports that the group was removed
+	isUnused  bool                              // a peer does not run the group
 }
 
 // quorumCheckAttempts is how often a group may fail before the results for the other groups count as out of date.
@@ -44,9 +45,9 @@ func (r *Rejoin) continueQuorumCheck() {
 		return
 	}
 	peers := slices.Sorted(slices.Values(r.peers()))
-	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]drive.GroupReport{}, false, false
+	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]membership.GroupReport{}, false, false
 	for _, peer := range peers {
-		r.request(Request{GroupRequest: drive.GroupRequest{Kind: drive.Inspect, Peer: peer, Group: s.groups[s.confirmed]}, quorumCheck: s})
+		r.request(Request{GroupRequest: membership.GroupRequest{Kind: membership.Inspect, Peer: peer, Group: s.groups[s.confirmed]}, quorumCheck: s})
 	}
 	if len(peers) == 0 {
 		r.evaluateGroup()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -85,7 +86,7 @@ type Input struct {
 // A Request has one of these kinds, or one of package drive. Those are not negative.
 const (
 	// Probe requests the Status of the configured member Peer.
-	Probe drive.RequestKind = -1 - iota
+	Probe membership.RequestKind = -1 - iota
 	// WriteDisk makes the caller of Rejoin.Step run Write with exclusive access to the log, and then wake the waiting groups. They
 	// start as soon as the log has a UUID and is not retired.
 	WriteDisk
@@ -93,7 +94,7 @@ const (
 
 // Request is work that Step asks for. Requests may run concurrently, and each needs exactly one Response.
 type Request struct {
-	drive.GroupRequest
+	membership.GroupRequest
 	Write func() error
 
 	// The remaining fields tell Step what the response is for.
@@ -108,7 +109,7 @@ type Response struct {
 	Request
 	Err    error
 	Status NodeStatus
-	Report drive.GroupReport
+	Report membership.GroupReport
 }
 
 // Condition is the status of Rejoin: the reasons why the node cannot serve yet. Other goroutines read it.
@@ -451,7 +452,7 @@ func (r *Rejoin) request(request Request) { r.requests = append(r.requests, requ
 // writeDisk requests a write. No transition runs until it has finished, so write may modify fields that only transitions use.
 func (r *Rejoin) writeDisk(write func() error) {
 	r.isWriting = true
-	r.request(Request{GroupRequest: drive.GroupRequest{Kind: WriteDisk}, Write: write})
+	r.request(Request{GroupRequest: membership.GroupRequest{Kind: WriteDisk}, Write: write})
 }
 
 func (r *Rejoin) handleResponse(response *Response) {

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -65,7 +66,7 @@ func TestQuorumThatCanSpareALog(t *testing.T) {
 		for _, request := range r.requests {
 			p := c.told[request.Peer]
 			r.handleResponse(&Response{Request: request,
-				Report: drive.GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
+				Report: membership.GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
 		}
 		if r.quorumCheck.isComplete() != c.canSpare {
 			t.Errorf("%s: the log can be spared: %t, want %t", name, r.quorumCheck.isComplete(), c.canSpare)

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
@@ -136,7 +137,7 @@ func (s *stepper) handOverShard(core *replica.Replica, group uint64) {
 }
 
 func proposeShardStep(g *drive.Group, core *replica.Replica, step placement.Step, nodes *apply.Membership) {
-	s := drive.ConfStep{Version: step.Version}
+	s := membership.ConfStep{Version: step.Version}
 	if step.Add != 0 {
 		kind := pb.ConfChangeAddLearnerNode
 		if step.IsSwap() {

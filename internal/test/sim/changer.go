@@ -111,9 +111,9 @@ func (c *changeRun) await(start func(done func(error))) (err error) {
 	return err
 }
 
-func (c *changeRun) Call(r drive.GroupRequest) (report drive.GroupReport, err error) {
+func (c *changeRun) Call(r membership.GroupRequest) (report membership.GroupReport, err error) {
 	err = c.await(func(done func(error)) {
-		c.g.p.callGroup(r, (*group).proposeForOperator, func(response drive.GroupReport, err error) {
+		c.g.p.callGroup(r, (*group).proposeForOperator, func(response membership.GroupReport, err error) {
 			report = response
 			done(err)
 		})
@@ -122,7 +122,7 @@ func (c *changeRun) Call(r drive.GroupRequest) (report drive.GroupReport, err er
 }
 
 // proposeForOperator proposes a step of a Changer, unless it would leave the group without a quorum of intact disks.
-func (g *group) proposeForOperator(step drive.ConfStep, done func(error)) {
+func (g *group) proposeForOperator(step membership.ConfStep, done func(error)) {
 	if err := membership.AddIncarnations(&step, g.drive.Applier.Membership(), g.p.connected()); err != nil {
 		done(err)
 		return
@@ -146,7 +146,7 @@ func (c *changeRun) PollVersions(replicas []uint64) iter.Seq2[uint64, bool] {
 	return func(yield func(uint64, bool) bool) {
 		for _, id := range replicas {
 			version := uint64(0)
-			if report, err := c.Call(drive.GroupRequest{Kind: drive.Inspect, Peer: id, Group: c.g.id}); err == nil {
+			if report, err := c.Call(membership.GroupRequest{Kind: membership.Inspect, Peer: id, Group: c.g.id}); err == nil {
 				version = report.Membership.Version
 			}
 			peer := c.g.p.listenerAt(id)
@@ -171,6 +171,6 @@ func (c *changeRun) Decommission(member uint64) error {
 
 func (c *changeRun) Connected() map[uint64]uint64  { return c.g.p.connected() }
 func (c *changeRun) Membership() *apply.Membership { return c.g.drive.Applier.Membership() }
-func (c *changeRun) OnProgress(phase membership.Phase, _ []drive.Progress) {
+func (c *changeRun) OnProgress(phase membership.Phase, _ []membership.Progress) {
 	c.g.note("change phase", uint64(phase))
 }

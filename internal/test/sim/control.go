@@ -3,14 +3,15 @@ package sim
 import (
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// This file carries each drive.GroupRequest over the simulated network, in place of node/control.go.
+// This file carries each membership.GroupRequest over the simulated network, in place of node/control.go.
 
-type responder func(drive.GroupReport, error)
+type responder func(membership.GroupReport, error)
 
 type pendingRequest struct {
 	to      uint64
@@ -20,31 +21,31 @@ type pendingRequest struct {
 var errNoResponse = drive.UnknownOutcome("no response")
 
 // callGroup sends a request to a replica on a peer or on this process, and calls done exactly once. propose runs on the receiver
-// and serves a request of the kind drive.ChangeMembers.
-func (p *process) callGroup(r drive.GroupRequest, propose func(*group, drive.ConfStep, func(error)), done responder) {
+// and serves a request of the kind membership.ChangeMembers.
+func (p *process) callGroup(r membership.GroupRequest, propose func(*group, membership.ConfStep, func(error)), done responder) {
 	id, from := p.requests.Add(pendingRequest{r.Peer, done}), p.id
-	finish := func(report drive.GroupReport, err error) {
+	finish := func(report membership.GroupReport, err error) {
 		if _, ok := p.requests.Take(id, func(pendingRequest) bool { return true }); ok {
 			done(report, err)
 		}
 	}
-	fail := func() { finish(drive.GroupReport{}, errNoResponse) }
-	p.after(p.node.RequestTimeout(r.Kind), fail)
+	fail := func() { finish(membership.GroupReport{}, errNoResponse) }
+	p.after(r.Kind.Timeout(&p.node.Options), fail)
 	deliver := func(q *process) {
-		respond := func(report drive.GroupReport, err error) {
+		respond := func(report membership.GroupReport, err error) {
 			if q == p {
 				p.after(0, func() { finish(report, err) })
 				return
 			}
 			q.w.net.carry(q, from, laneBulk, func(*process) { p.perform(func() { finish(report, err) }) })
 		}
-		respondWithError := func(err error) { respond(drive.GroupReport{}, err) }
+		respondWithError := func(err error) { respond(membership.GroupReport{}, err) }
 		switch g := q.group(r.Group); {
 		case !g.drive.Started.Load() || g.drive.Failure() != nil:
 			respondWithError(drive.ErrNotLeader)
-		case r.Kind == drive.ChangeMembers:
+		case r.Kind == membership.ChangeMembers:
 			propose(g, r.ConfStep, respondWithError)
-		case r.Kind == drive.TransferLeader:
+		case r.Kind == membership.TransferLeader:
 			g.drive.Transfer(r.Transferee, respondWithError)
 		case r.Confirm && !g.drive.IsOnlyVoter():
 			g.submitSystem(nil, func(err error) {
@@ -68,18 +69,18 @@ func (p *process) callGroup(r drive.GroupRequest, propose func(*group, drive.Con
 // failRequests fails the pending requests to a disconnected peer.
 func (p *process) failRequests(peer uint64) {
 	for _, r := range p.requests.TakeAll(func(r pendingRequest) bool { return r.to == peer }) {
-		r.respond(drive.GroupReport{}, errNoResponse)
+		r.respond(membership.GroupReport{}, errNoResponse)
 	}
 }
 
 func (g *group) inspect(respond responder) {
 	g.drive.Do(func(core *replica.Replica) {
 		s, applier := core.Status(), g.drive.Applier
-		r := drive.GroupReport{Membership: applier.Membership(), EquivalentVersion: applier.EquivalentVersion(),
+		r := membership.GroupReport{Membership: applier.Membership(), EquivalentVersion: applier.EquivalentVersion(),
 			Leader: s.Leader, IsLeader: s.HasAppliedOwnTerm}
 		g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
 		for _, at := range core.Progress() {
-			p := drive.Progress{ID: at.ID, Match: at.Match, Connected: g.p.isConnected(at.ID)}
+			p := membership.Progress{ID: at.ID, Match: at.Match, Connected: g.p.isConnected(at.ID)}
 			if p.Connected {
 				p.Replicating = at.State == tracker.StateReplicate
 				p.Restoring = g.w.running(at.ID).group(g.id).drive.Snapshots.Restoring()

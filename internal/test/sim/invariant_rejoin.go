@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/wal"
@@ -104,11 +105,11 @@ func (p *process) checkRemoval(isKept bool) {
 // checkReplaceAfter checks that a rejoin requests no change until the member's other replicas have been unreachable for
 // replaceAfter. A placeholder that the operator has added only has to be disconnected.
 func (p *process) checkReplaceAfter(response *rejoin.Response, requests []rejoin.Request) {
-	if response == nil || response.Kind != drive.InspectLeader || !response.Report.IsLeader {
+	if response == nil || response.Kind != membership.InspectLeader || !response.Report.IsLeader {
 		return
 	}
 	c, d, now := &p.w.plan.config, response.Report.Membership, p.node.Peers.Ticks()
-	requestsChange := slices.ContainsFunc(requests, func(r rejoin.Request) bool { return r.Kind == drive.ChangeMembers })
+	requestsChange := slices.ContainsFunc(requests, func(r rejoin.Request) bool { return r.Kind == membership.ChangeMembers })
 	for _, id := range drive.OtherReplicas(d.ConfState, p.id) {
 		if response.Report.ProgressOf(id).Connected {
 			p.heardAt[id] = now

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/cluster/rejoin"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -52,7 +53,7 @@ func (c *change) End(err error, isUnknown bool) {
 		c.applied()
 		return
 	}
-	c.err, c.refused = drive.StepError(err, isUnknown), !isUnknown
+	c.err, c.refused = membership.StepError(err, isUnknown), !isUnknown
 	c.w.trace.say("change %d: %v", c.id, err)
 	c.w.trace.note("change refused", c.at.p.h.id, c.group.id, c.id, boolWord(isUnknown))
 	if c.refused && c.effective {

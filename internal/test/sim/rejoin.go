@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/connectraft/connect/internal/cluster/membership"
 	"github.com/connectraft/connect/internal/cluster/rejoin"
-	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // This file executes the requests of rejoin.Rejoin, as node/rejoin.go does.
@@ -46,13 +46,13 @@ func (p *process) execute(request rejoin.Request) {
 		p.after(p.w.between(c.diskMin, c.diskMax), func() { p.writeDisk(request.Write, respond) })
 	default:
 		from := p.id
-		propose := func(g *group, step drive.ConfStep, done func(error)) {
+		propose := func(g *group, step membership.ConfStep, done func(error)) {
 			c := g.w.newChange(g.w.oracle.group(g.id), step.Changes, step.Version, step.Members...)
 			c.rejoiner, c.done = from, done
 			c.submit(g)
 			p.h.onRejoinStep(requestedStep(step.Changes), g.id)
 		}
-		p.callGroup(request.GroupRequest, propose, func(r drive.GroupReport, err error) {
+		p.callGroup(request.GroupRequest, propose, func(r membership.GroupReport, err error) {
 			response.Report = r
 			respond(err)
 		})

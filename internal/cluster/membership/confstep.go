@@ -1,9 +1,10 @@
-package drive
+package membership
 
 import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
@@ -29,11 +30,13 @@ func (s *ConfStep) Propose(core *replica.Replica, done func(error)) {
 	core.ChangeMembers(&stepCall{*s, done})
 }
 
-// stepCall is the ConfCall of a ConfStep.
+// stepCall is the drive.ConfCall of a ConfStep.
 type stepCall struct {
 	step ConfStep
 	done func(error)
 }
+
+var _ drive.ConfCall = (*stepCall)(nil)
 
 func (c *stepCall) Version() uint64               { return c.step.Version }
 func (c *stepCall) End(err error, isUnknown bool) { c.done(StepError(err, isUnknown)) }
@@ -46,13 +49,13 @@ func (c *stepCall) ConfChange() *pb.ConfChangeV2 {
 	return change
 }
 
-// StepError converts the arguments of ConfCall.End to an error of this package, or to nil.
+// StepError converts the arguments of drive.ConfCall.End to an error of package drive, or to nil.
 func StepError(err error, isUnknown bool) error {
 	switch {
 	case !isUnknown:
-		return FromCore(err)
+		return drive.FromCore(err)
 	case err == nil:
-		return UnknownOutcome("the replica stopped")
+		return drive.UnknownOutcome("the replica stopped")
 	}
-	return UnknownOutcome(err.Error())
+	return drive.UnknownOutcome(err.Error())
 }

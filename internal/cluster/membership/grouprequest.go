@@ -1,10 +1,11 @@
-package drive
+package membership
 
 import (
 	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // RequestKind is the operation of a GroupRequest.
@@ -21,9 +22,9 @@ const (
 	TransferLeader
 )
 
-// RequestTimeout returns the time limit of a GroupRequest. A step may wait one election timeout before it is proposed, and a
+// Timeout returns the time limit of a GroupRequest. A step may wait one election timeout before it is proposed, and a
 // leadership transfer may take two.
-func (o *Options) RequestTimeout(kind RequestKind) time.Duration {
+func (kind RequestKind) Timeout(o *drive.Options) time.Duration {
 	if kind == Inspect {
 		return 5 * o.Tick
 	}
@@ -44,7 +45,7 @@ type GroupRequest struct {
 // GroupReport is a replica's view of its group, and the response to a GroupRequest.
 type GroupReport struct {
 	Membership *apply.Membership // as applied by the replica; nil if the request failed
-	// EquivalentVersion is explained at Applier.EquivalentVersion.
+	// EquivalentVersion is explained at drive.Applier.EquivalentVersion.
 	EquivalentVersion uint64
 	// WithoutAddress lists the members whose addresses in Membership are not replicated, but come from the responder's options.
 	WithoutAddress []uint64
