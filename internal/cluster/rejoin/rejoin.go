@@ -83,7 +83,7 @@ type Input struct {
 	Response *Response
 }
 
-// A Request has one of these kinds, or one of package drive. Those are not negative.
+// A Request has one of these kinds, or one of package membership. Those are not negative.
 const (
 	// Probe requests the Status of the configured member Peer.
 	Probe membership.RequestKind = -1 - iota
