@@ -200,3 +200,27 @@ func TestRebuildOfAShardIsInvisibleToReads(t *testing.T) {
 		c.wantRebuilt(i)
 	})
 }
+
+// Only the rebuilding member has a complete log, and it cannot apply the membership change in that log.
+func TestRebuildWithAnUnappliedMembershipChangeElectsALeader(t *testing.T) {
+	onMeteredCluster(t, 3, func(t *testing.T, c diskCluster) {
+		leader := c.leader()
+		i, lagging := (leader+1)%3, (leader+2)%3
+		c.Kill(lagging)
+		c.corrupt(i)
+		sent(meterUse, "customer")(t, c.Servers[leader])
+		change := node.Change{Readdress: []node.Member{{ID: uint64(leader + 1), Admin: nettest.Address(t)}}}
+		if _, err := c.replica(leader).ChangeMembership(t.Context(), change, nil); err != nil {
+			t.Fatal(err)
+		}
+		sent(meterUse, "customer")(t, c.Servers[leader]) // also replicates the commit index of the change
+		c.Kill(leader)
+		time.Sleep(5 * time.Second)
+		c.wantCorrupt(i)
+
+		c.RestartWith(lagging, meteringService(nil), withStorage("disk"))
+		c.wantRebuilt(i)
+		sent(meterUse, "customer")(t, c.Servers[i])
+		hasUsage("customer", 4)(t, c.Servers[i])
+	})
+}

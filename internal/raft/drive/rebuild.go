@@ -38,7 +38,7 @@ type Rebuilder struct {
 // rebuild is the state of one such replacement.
 type rebuild struct {
 	cause error
-	// wanted is the lowest acceptable snapshot index. It is 0 until the apply stage has paused.
+	// wanted is the lowest acceptable snapshot index. It is 0 until the apply stage has paused; then only unblockElection raises it.
 	wanted atomic.Uint64
 	// isAccepted is set once a snapshot is being received, and stored is its index once it is durable.
 	isAccepted atomic.Bool
@@ -47,6 +47,8 @@ type rebuild struct {
 	failures, pausedUntil atomic.Int64
 	// deferred holds the tasks that need a state. Their senders limit their number. Only the apply stage uses it.
 	deferred []Task
+	// reached is the highest committed index that continueRebuild has seen. Only the apply stage uses it.
+	reached uint64
 	// ticks counts the ticks since the first request. Only the event loop uses it.
 	ticks int
 }
@@ -100,6 +102,7 @@ func (d *Driver) tickRebuild() {
 	if d.IsLeader() {
 		d.transferToAvailable(func(uint64) uint64 { return 1 }) // equal ranks, so that a member that declines is not chosen again
 	}
+	d.unblockElection(r)
 	peers := slices.DeleteFunc(d.Rebuilder.otherMembers(), func(id uint64) bool { return !n.Peers.Alive(id) })
 	if len(peers) == 0 || r.wanted.Load() == 0 || r.isAccepted.Load() || n.Peers.Ticks() < r.pausedUntil.Load() {
 		return
@@ -115,6 +118,19 @@ func (d *Driver) tickRebuild() {
 		_ = n.Network.Send(peers[r.ticks/retryTicks%len(peers)], d.ID, KindSnapshotRequest, request) // it is repeated
 	}
 	r.ticks++
+}
+
+// unblockElection lets this replica campaign, because it may have the only complete log. Raft does not campaign until all committed
+// membership changes are acknowledged as applied. So the replica skips the committed entries, and needs a snapshot that includes them.
+func (d *Driver) unblockElection(r *rebuild) {
+	wanted, commit := r.wanted.Load(), d.Commit.Load()
+	if wanted == 0 || wanted >= commit || !d.LeaderIsOverdue() {
+		return
+	}
+	if d.RaftLog().NextConfChange(d.core.AppliedUpTo()+1, commit+1) <= commit {
+		r.wanted.Store(commit)
+		d.ApplyStage.Enqueue(Task{})
+	}
 }
 
 // ReceiveReplacement calls save to store a peer's snapshot, if a rebuild is waiting for one with that index.
@@ -139,20 +155,24 @@ func (b *Rebuilder) ReceiveReplacement(index uint64, save func() error) error {
 // continueRebuild handles a task in place of the state machine, and installs the replacement once the log has reached it.
 func (a *Applier) continueRebuild(r *rebuild, t *Task) error {
 	a.hold(r, t)
-	index := r.stored.Load()
-	if index == 0 {
-		return nil
+	index, wanted := r.stored.Load(), r.wanted.Load()
+	if index != 0 && index < wanted { // wanted was raised during the transfer
+		r.stored.Store(0)
+		r.isAccepted.Store(false)
 	}
-	for a.Applied() < index {
-		if len(a.unapplied) == 0 {
-			return nil
-		}
+	for len(a.unapplied) > 0 {
 		next := a.unapplied[0]
-		if n := len(next.Entries); n > 0 && next.Entries[n-1].GetIndex() >= index {
+		if n := len(next.Entries); n > 0 {
+			r.reached = next.Entries[n-1].GetIndex()
+		}
+		if r.reached > max(index, wanted) {
 			break
 		}
 		a.group.Events.Post(Event{Kind: EventUrgentAck, Messages: next.Done})
 		a.unapplied = slices.Delete(a.unapplied, 0, 1)
+	}
+	if index < wanted || index > max(a.Applied(), r.reached) {
+		return nil
 	}
 	return a.replaceState(index)
 }

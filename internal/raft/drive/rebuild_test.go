@@ -1,0 +1,53 @@
+package drive
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Raft delivers at most 16 MiB of unacknowledged entries, so the membership change here does not even reach the apply stage.
+func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
+	c := newTestMember(t)
+	c.DiskState = &fullStage{}
+	c.Driver.Fail(statemachine.ErrCorrupt)
+	c.work()
+	last, lastTerm := uint64(1), uint64(1)
+	commit := func(e *pb.Entry) {
+		e.Index, e.Term = new(last+1), new(uint64(5))
+		c.hear(2, &pb.Message{Type: pb.MsgApp.Enum(), Term: e.Term, Index: new(last), LogTerm: new(lastTerm),
+			Entries: []*pb.Entry{e}, Commit: e.Index})
+		last, lastTerm = e.GetIndex(), e.GetTerm()
+	}
+	for range 70 {
+		commit(&pb.Entry{Data: make([]byte, 256<<10)})
+	}
+	learner := &pb.ConfChangeSingle{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(4))}
+	commit(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: encode(t, &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{learner}})})
+	if c.Commit.Load() != last || IsMember(c.core.Members(), 4) {
+		t.Fatalf("the change should be committed and not delivered: commit %d, members %v", c.Commit.Load(), c.core.Members())
+	}
+
+	// The leader falls silent while an older snapshot is being received.
+	err := c.Rebuilder.ReceiveReplacement(last-1, func() error {
+		for range 6 * c.Node.ElectionTicks {
+			c.tick(1)
+			c.persist()
+		}
+		return nil
+	})
+	if role := c.core.Status().Role; err != nil || role != raft.StatePreCandidate {
+		t.Fatalf("the replica does not campaign: %v, %v", role, err)
+	}
+	c.work()
+	save := func() error { return nil }
+	if c.Failure() != nil || c.Rebuilder.ReceiveReplacement(last-1, save) == nil {
+		t.Fatal("a snapshot without the skipped entries was accepted")
+	}
+	if err := c.Rebuilder.ReceiveReplacement(last, save); err != nil {
+		t.Fatal(err)
+	}
+}
