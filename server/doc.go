@@ -50,7 +50,7 @@
 // The first word of a RESP error states the outcome of the command:
 //
 //	ERR          invalid command, or an error of the service
-//	CLUSTERDOWN  not applied: no leader within the request timeout
+//	CLUSTERDOWN  not applied: no leader within the request timeout, or this node is rebuilding its state
 //	NOTLEADER    not applied: this node is not the leader; the error names the leader
 //	OVERLOADED   not applied: too many commands in flight, or too many large ones arriving; retry later
 //	QUEUETIMEOUT not applied: timed out behind earlier commands, such as one slow command; retry later

@@ -224,3 +224,14 @@ func TestRebuildWithAnUnappliedMembershipChangeElectsALeader(t *testing.T) {
 		hasUsage("customer", 4)(t, c.Servers[i])
 	})
 }
+
+func TestRebuildIsReportedToClients(t *testing.T) {
+	onMeteredCluster(t, 3, func(t *testing.T, c diskCluster) {
+		i := (c.leader() + 1) % 3
+		c.corrupt(i)
+		client := dialAt(t, c.Members[i].Client)
+		for _, command := range []string{"usage customer\r\n", "use customer\r\n"} {
+			client.expect(command, "-CLUSTERDOWN this node is rebuilding its corrupt on-disk state; not applied, try another node")
+		}
+	})
+}

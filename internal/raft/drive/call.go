@@ -116,7 +116,7 @@ func (g *Group) Check(c *Call, command bool) error {
 		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
 	}
 	if g.Rebuilder.IsActive() {
-		return errRebuilding
+		return ErrRebuilding
 	}
 	if err := g.Node.checkCatalog(c, command); err != nil {
 		return err

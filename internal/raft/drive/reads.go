@@ -182,7 +182,7 @@ func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err err
 	}
 	if err != nil {
 		if started := a.group.Rebuilder.start(err); started {
-			call.Finish(Result{}, errRebuilding)
+			call.Finish(Result{}, ErrRebuilding)
 			return err
 		}
 		callErr := fmt.Errorf("%w: %w", ErrGroupFailed, err)

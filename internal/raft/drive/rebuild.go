@@ -61,8 +61,8 @@ func (b *Rebuilder) Err() error {
 	return nil
 }
 
-// errRebuilding is the error of calls during a rebuild. Clients and peers of all releases retry after ErrNoLeader.
-var errRebuilding = fmt.Errorf("%w: this replica is rebuilding its corrupt on-disk state", ErrNoLeader)
+// ErrRebuilding is the error of calls during a rebuild. Clients and peers of all releases retry after ErrNoLeader.
+var ErrRebuilding = fmt.Errorf("%w: this replica is rebuilding its corrupt on-disk state", ErrNoLeader)
 
 // IsActive reports whether a rebuild is in progress.
 func (b *Rebuilder) IsActive() bool { return b.current.Load() != nil }
@@ -183,20 +183,20 @@ func (a *Applier) hold(r *rebuild, t *Task) {
 	a.stateCommits.isPaused.Store(false)
 	a.queueEntries(t)
 	for _, entries := range a.unapplied {
-		rejectEntries(entries.Apply, errRebuilding)
+		rejectEntries(entries.Apply, ErrRebuilding)
 		entries.Batches = nil
 		for i := range entries.Members {
 			entries.Members[i].Change = nil
 		}
 	}
 	for _, round := range append(t.Reads, a.pendingReads.take()...) {
-		failReads(round.Reads, errRebuilding)
+		failReads(round.Reads, ErrRebuilding)
 		if slices.Contains(round.Reads, replica.Read(probe{})) {
 			r.deferred = append(r.deferred, Task{Reads: []replica.ReadRound{{Index: round.Index, Reads: []replica.Read{probe{}}}}})
 		}
 	}
 	if t.snapshotWaiter != nil {
-		t.snapshotWaiter(0, errRebuilding)
+		t.snapshotWaiter(0, ErrRebuilding)
 	}
 	if t.snapshotDone != nil {
 		a.finishSnapshot(t.snapshotDone)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
@@ -33,6 +34,8 @@ var notAppliedFailures = [...]struct {
 		"SESSIONFULL the session has too many unacknowledged responses; not applied, try again later"}},
 	{node.ErrBehind, Failure{wire.Behind,
 		"BEHIND timed out waiting for this node to catch up; not applied, try another node"}},
+	{drive.ErrRebuilding, Failure{wire.NoLeader, // before ErrNoLeader, which it wraps
+		"CLUSTERDOWN this node is rebuilding its corrupt on-disk state; not applied, try another node"}},
 	{node.ErrNoLeader, Failure{wire.NoLeader,
 		"CLUSTERDOWN timed out waiting for a leader; not applied, try again"}},
 	{node.ErrOverloaded, Failure{wire.Overloaded,
