@@ -186,6 +186,9 @@ integrations() {
 	prove_by "Helm chart on a Kubernetes control plane" helm_chart
 }
 
+# .ci/run explains -cpu 1.
+race_in_server() { prove "race detector, server" -race -cpu 1 ./server; }
+
 race_and_adapter() {
 	prove "race detector, slow packages" -race "${slow_under_race[@]}"
 	lower_priority 10
@@ -201,11 +204,13 @@ kubestore() {
 archives() {
 	lower_priority 19
 	prove_by "release archives" release_archives
+	prove "type checks for other platforms" ./internal/lint -run TestOtherPlatforms \
+		-lint.platforms=linux/arm64,linux/386,darwin/arm64,windows/amd64
 }
 
 step "prepare" prepare
 concurrently simulations mutants real_processes
-concurrently race_and_adapter integrations
+concurrently race_in_server race_and_adapter integrations
 concurrently kubestore archives
 (($(wc -l <"$results") > 1)) || fail "no step matches '$pattern'"
 summary

@@ -135,7 +135,9 @@ tests() {
 		printf '\nIn short:\n'
 		# With -v, what a test says stands after a line with its name, before the line that it has failed.
 		awk '/^=== (RUN|NAME|CONT) / { name = $3 }
-			/^ +[^ ]+\.go:[0-9]+: / { said[name] = said[name] $0 "\n" }
+			/^ +[^ ]+\.go:[0-9]+: / { lines = 20 } # of each message
+			/^[^ ]|^ *(===|---) / { lines = 0 }
+			lines-- > 0 { said[name] = said[name] $0 "\n" }
 			/^ *--- FAIL: / { printf "%s\n%s", $0, said[$3] }
 			/^FAIL[[:space:]]|^panic: |^[^ ]+\.go:[0-9]+:[0-9]+: /' "$log" | cut -c 1-500
 	fi

@@ -21,7 +21,7 @@ var platforms = flag.String("lint.platforms", "", "comma-separated OS/ARCH pairs
 // Type checking finds missing system calls and constants that overflow on 32 bits, in a small part of the time of a cross build.
 func TestOtherPlatforms(t *testing.T) {
 	if *platforms == "" {
-		t.Skip("needs -lint.platforms: see .ci/run")
+		t.Skip("needs -lint.platforms: see scripts/prove.sh")
 	}
 	for platform := range strings.SplitSeq(*platforms, ",") {
 		goos, goarch, _ := strings.Cut(platform, "/")
