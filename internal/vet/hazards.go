@@ -59,6 +59,21 @@ var hazards = []*hazard{
 		"os.Exit log.Fatal* log.Logger.Fatal* runtime.Goexit"},
 }
 
+// suspectNames has the patterns of imported names by cause. Unlike hazards, it includes names that are often harmless.
+var suspectNames = map[Cause]string{
+	ByClock:       "time.Now time.Since time.Until",
+	ByTimer:       "time.AfterFunc time.NewTimer time.NewTicker time.Tick",
+	ByRandom:      "rand.* uuid.* ulid.* maphash.MakeSeed",
+	ByMapOrder:    "maps.Keys maps.Values maps.All",
+	ByAddress:     "unsafe.Pointer",
+	ByZone:        "time.Local time.Unix time.UnixMilli time.UnixMicro time.Parse",
+	ByProcess:     "os.Getpid os.Getppid os.Hostname os.Args os.Executable runtime.GOMAXPROCS runtime.NumCPU runtime.NumGoroutine",
+	ByEnvironment: "os.Getenv os.LookupEnv os.Environ",
+	ByOutside: "os.ReadFile os.WriteFile os.Open os.OpenFile os.Create os.Stat os.ReadDir os.Remove net.Dial net.DialTimeout " +
+		"net.LookupHost net.LookupIP http.Get http.Post http.PostForm http.Head http.NewRequest http.NewRequestWithContext " +
+		"smtp.SendMail exec.Command exec.CommandContext sql.Open",
+}
+
 // logging are the patterns of functions for logs and metrics. What goes into them does not come back to the command.
 const logging = `log.* log/slog.* fmt.Print* print println expvar.* github.com/prometheus/* go.opentelemetry.io/* go.uber.org/zap*
 	github.com/rs/zerolog* github.com/sirupsen/logrus*`

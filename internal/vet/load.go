@@ -86,6 +86,8 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 	if len(own) == 0 {
 		return nil, fmt.Errorf("%w: %s matches no package of the module in %s", ErrNoSource, strings.Join(patterns, " "), dir)
 	}
+	p.index()
+	p.findRoots()
 	return p, nil
 }
 

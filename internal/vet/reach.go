@@ -14,17 +14,30 @@ type step struct {
 	chain []string
 }
 
-// reach returns the code that runs from entry on, nearest first. Naming a function counts as calling it.
+// reach returns the code that certainly runs from entry on, nearest first. Naming a function counts as calling it.
 func (p *program) reach(entry ast.Node, title string) []step {
-	steps, seen := []step{{entry, []string{title}}}, map[ast.Node]bool{entry: true}
+	first := step{entry, []string{title}}
 	if d, ok := entry.(*ast.FuncDecl); ok {
-		steps[0].chain = []string{title, d.Name.Name}
+		first.chain = []string{title, d.Name.Name}
 	}
-	for i := 0; i < len(steps); i++ {
-		for id := range all[*ast.Ident](steps[i].node) {
-			if next := p.target(id); next != nil && !seen[next] && !contains(steps[i].node, next.Pos()) {
-				seen[next] = true
-				steps = append(steps, step{next, append(slices.Clip(steps[i].chain), id.Name)})
+	return follow([]step{first}, func(id *ast.Ident) []ast.Node { return []ast.Node{p.target(id)} })
+}
+
+// follow returns the entries and all code that their expressions lead to, breadth first. It skips nil nodes and duplicates.
+func follow[E ast.Expr](entries []step, leadsTo func(E) []ast.Node) (steps []step) {
+	seen := map[ast.Node]bool{}
+	for queue := entries; len(queue) > 0; queue = queue[1:] {
+		s := queue[0]
+		if s.node == nil || seen[s.node] {
+			continue
+		}
+		seen[s.node] = true
+		steps = append(steps, s)
+		for e := range all[E](s.node) {
+			for _, next := range leadsTo(e) {
+				if next != nil && !contains(s.node, next.Pos()) {
+					queue = append(queue, step{next, append(slices.Clip(s.chain), lastName(e))})
+				}
 			}
 		}
 	}

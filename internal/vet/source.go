@@ -1,6 +1,7 @@
 package vet
 
 import (
+	"context"
 	"go/ast"
 	"go/parser"
 	"go/types"
@@ -10,9 +11,7 @@ import (
 	"strings"
 )
 
-// Source is the code in some directories, loaded without its imports. Unlike [Tested] it needs no go command and compiles
-// nothing, so every test can afford it. In return, an expression that depends on an imported type has no type.
-// Its methods may be called concurrently.
+// Source is the code of a running test, from [LoadSource] or [LoadTested]. Its methods may be called concurrently.
 type Source struct {
 	*program
 	// named has the functions, the methods (as ".name") and the code that initializes each package variable.
@@ -31,8 +30,10 @@ type Func struct {
 }
 
 // LoadSource reads the Go files in the directories, including tests. It ignores files that it cannot read.
+// Unlike [LoadTested] it needs no go command and compiles nothing, so every test can afford it. In return, an expression that depends
+// on an imported type has no type.
 func LoadSource(dirs ...string) *Source {
-	s := &Source{newProgram(""), map[symbol][]ast.Node{}, map[string]bool{}}
+	s := &Source{program: newProgram("")}
 	for _, dir := range dirs {
 		packages := map[string][]*ast.File{}
 		entries, _ := os.ReadDir(dir)
@@ -50,6 +51,24 @@ func LoadSource(dirs ...string) *Source {
 		}
 	}
 	s.index()
+	s.indexNames()
+	return s
+}
+
+// LoadTested reads the package in dir, its tests, and the packages of the same module that they import.
+func LoadTested(ctx context.Context, dir string) (_ *Source, err error) {
+	defer recoverInto(&err)
+	p, err := load(ctx, dir, []string{"."}, true)
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{program: p}
+	s.indexNames()
+	return s, nil
+}
+
+func (s *Source) indexNames() {
+	s.named, s.mapNames = map[symbol][]ast.Node{}, map[string]bool{}
 	for id, o := range s.Defs {
 		if is[*types.Var](o) && o.Type() != nil && is[*types.Map](o.Type().Underlying()) {
 			s.mapNames[id.Name] = true
@@ -58,7 +77,6 @@ func LoadSource(dirs ...string) *Source {
 	for n := range all[ast.Node](s.sources...) {
 		s.noteNames(n)
 	}
-	return s
 }
 
 // checkWithoutImports type-checks a package against empty imports, and ignores the resulting errors.

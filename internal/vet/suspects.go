@@ -3,7 +3,6 @@ package vet
 import (
 	"go/ast"
 	"go/types"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -46,58 +45,46 @@ func (s Suspect) IsPerProcess() bool {
 
 func (s Suspect) String() string { return s.What + " at " + s.Place }
 
-// suspectNames has the patterns of imported names by cause. Unlike hazards, it includes names that are often harmless.
-var suspectNames = map[Cause]string{
-	ByClock:       "time.Now time.Since time.Until",
-	ByTimer:       "time.AfterFunc time.NewTimer time.NewTicker time.Tick",
-	ByRandom:      "rand.* uuid.* ulid.* maphash.MakeSeed",
-	ByMapOrder:    "maps.Keys maps.Values maps.All",
-	ByAddress:     "unsafe.Pointer",
-	ByZone:        "time.Local time.Unix time.UnixMilli time.UnixMicro time.Parse",
-	ByProcess:     "os.Getpid os.Getppid os.Hostname os.Args os.Executable runtime.GOMAXPROCS runtime.NumCPU runtime.NumGoroutine",
-	ByEnvironment: "os.Getenv os.LookupEnv os.Environ",
-	ByOutside: "os.ReadFile os.WriteFile os.Open os.OpenFile os.Create os.Stat os.ReadDir os.Remove net.Dial net.DialTimeout " +
-		"net.LookupHost net.LookupIP http.Get http.Post http.PostForm http.Head http.NewRequest http.NewRequestWithContext " +
-		"smtp.SendMail exec.Command exec.CommandContext sql.Open",
-}
-
 // Suspects returns the suspect lines of functions, and of the functions and variables of their packages that they use.
-// A method call leads to every method with that name.
 func (s *Source) Suspects(functions ...Func) (found []Suspect) {
-	var queue []ast.Node
-	visit := func(more ...ast.Node) {
-		for _, code := range more {
-			if code != nil && !slices.Contains(queue, code) {
-				queue = append(queue, code)
-			}
-		}
-	}
+	var entries []step
 	for _, f := range functions {
-		visit(s.find(f))
+		entries = append(entries, step{node: s.find(f)})
 	}
-	for i := 0; i < len(queue); i++ {
-		code := queue[i]
-		if d, ok := code.(*ast.FuncDecl); ok && d.Body != nil {
-			code = d.Body
-		}
-		ast.Inspect(code, func(n ast.Node) bool {
-			found = append(found, s.suspectsAt(n, isInitializer(queue[i]))...)
-			switch n := n.(type) {
-			case *ast.CallExpr:
-				if method, ok := n.Fun.(*ast.SelectorExpr); ok && !is[*types.PkgName](s.base(method)) {
-					visit(s.named[s.symbolAt(n, "."+method.Sel.Name)]...)
-				}
-				// Map order does not matter for what is sorted immediately.
-				return !strings.HasPrefix(lastName(n.Fun), "Sorted") || len(n.Args) != 1
-			case *ast.Ident:
-				if s.qualified(n) == n && !isLocal(s.object(n)) {
-					visit(s.named[s.symbolAt(n, n.Name)]...)
-				}
+	for _, reached := range follow(entries, s.possibleTargets) {
+		for n := range ast.Preorder(reached.node) {
+			if !s.isExempt(n) {
+				found = append(found, s.suspectsAt(n, isInitializer(reached.node))...)
 			}
-			return true
-		})
+		}
 	}
 	return found
+}
+
+// possibleTargets is like target, but needs no types. A method call leads to every method with that name.
+func (s *Source) possibleTargets(e ast.Expr) []ast.Node {
+	switch e := e.(type) {
+	case *ast.CallExpr:
+		if method, ok := e.Fun.(*ast.SelectorExpr); ok && !is[*types.PkgName](s.base(method)) && !s.isExempt(e) {
+			return s.named[s.symbolAt(e, "."+method.Sel.Name)]
+		}
+	case *ast.Ident:
+		if s.qualified(e) == e && !isLocal(s.object(e)) && !s.isExempt(e) {
+			return s.named[s.symbolAt(e, e.Name)]
+		}
+	}
+	return nil
+}
+
+// isExempt reports whether a node is in a function's signature, or is sorted immediately, so that map order does not matter.
+func (s *Source) isExempt(n ast.Node) bool {
+	for c := enclosing[*ast.CallExpr](s.program, n); c != nil; c = enclosing[*ast.CallExpr](s.program, c) {
+		if strings.HasPrefix(lastName(c.Fun), "Sorted") && len(c.Args) == 1 {
+			return true
+		}
+	}
+	d := enclosing[*ast.FuncDecl](s.program, n)
+	return d != nil && contains(d.Type, n.Pos())
 }
 
 func (s *Source) suspectsAt(n ast.Node, isAtStart bool) (found []Suspect) {

@@ -67,8 +67,6 @@ func check(ctx context.Context, dir string, patterns []string, isStrict bool) (f
 	if err != nil {
 		return nil, err
 	}
-	p.index()
-	p.findRoots()
 	p.checkReach()
 	p.checkChanges()
 	p.checkDeclarations()

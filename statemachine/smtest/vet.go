@@ -81,7 +81,7 @@ func (s *subject) suspects(functions ...any) []vet.Suspect {
 }
 
 // testedSource reads the source of the running test, once for all tests.
-var testedSource = sync.OnceValues(func() (*vet.Tested, error) { return vet.LoadTested(context.Background(), startDir) })
+var testedSource = sync.OnceValues(func() (*vet.Source, error) { return vet.LoadTested(context.Background(), startDir) })
 
 // checkBolt applies the rules of [Vet] for bbolt to the commands of the seed, also to those that test files declare. Random
 // commands rarely produce the page layout that makes an unsafe call fail.
@@ -99,8 +99,7 @@ func (c *check) checkBolt() error {
 			c.warn("the commands were not checked for unsafe uses of bbolt: %v", err)
 			return nil
 		}
-		at := locate(d.Func)
-		findings, err := source.CheckBolt(vet.Command{Name: d.Name, IsRead: d.IsRead, IsVolatile: d.IsVolatile, File: at.File, Line: at.Line})
+		findings, err := source.CheckBolt(vet.Command{Name: d.Name, IsRead: d.IsRead, IsVolatile: d.IsVolatile, Func: locate(d.Func)})
 		if err != nil {
 			return err
 		}
