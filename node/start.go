@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"
@@ -260,7 +261,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 		}
 	}
 	var observed drive.ReplicatedState = timedState{state, &g.timer}
-	if m, ok := machine.(linker); ok && n.options.tracer != nil {
+	if m, ok := machine.(spans.Linker); ok && n.options.tracer != nil {
 		observed = tracedState{observed, g, m}
 	}
 	shared.Applier = drive.NewApplier(shared, observed)

@@ -10,19 +10,14 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/spans"
 )
-
-// linker is implemented by the state machines of package server, which alone can turn tracing on.
-type linker interface {
-	// LinkEffects attributes the effects that were added since its last call to cause, which is zero if they are not traced.
-	LinkEffects(cause trace.SpanContext)
-}
 
 // tracedState records the commit and apply spans of the sampled writes that this node has proposed.
 type tracedState struct {
 	drive.ReplicatedState
 	group   *Group
-	machine linker
+	machine spans.Linker
 }
 
 func (s tracedState) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {

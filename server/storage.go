@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"weak"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -50,6 +52,13 @@ func (s Service) newTemporaryDiskMachine() (statemachine.Machine, error) {
 	}
 	return diskstate.New(machine, diskstate.Options{NoSync: true})
 }
+
+// The node finds these interfaces by type assertion.
+var (
+	_ typed.Wrapper[statemachine.Machine] = (*diskstate.Machine)(nil)
+	_ typed.Sampler                       = (*diskstate.Machine)(nil)
+	_ apply.MapsOnDisk                    = (*diskstate.Machine)(nil)
+)
 
 // moveToDisk makes a new machine durable. Its hooks keep using the service's machine, as they do in memory.
 func (s *Server) moveToDisk(group uint64, m *hookedMachine) error {

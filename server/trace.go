@@ -43,6 +43,8 @@ func (s *Server) flushSpans() {
 	}
 }
 
+var _ spans.Linker = (*hookedMachine)(nil)
+
 // LinkEffects is called by the node after each command that it has proposed, if tracing is on.
 func (m *hookedMachine) LinkEffects(cause trace.SpanContext) {
 	if m.effects != nil {

@@ -106,13 +106,13 @@ func (s *State) markCommitted() {
 	s.pending = 0
 }
 
-// mapsOnDisk is implemented by the machine of package diskstate.
-type mapsOnDisk interface{ UncommittedBytes() int }
+// MapsOnDisk is implemented by the machine of package diskstate.
+type MapsOnDisk interface{ UncommittedBytes() int }
 
 // recordedVersion returns the version that a commit stores. Maps on disk keep isInitial, which a state in memory recovers from its
 // log. Other on-disk states must remain readable for releases that have no version record.
 func (s *State) recordedVersion() serviceVersion {
-	if _, ok := s.durable.(mapsOnDisk); ok {
+	if _, ok := s.durable.(MapsOnDisk); ok {
 		return s.version
 	}
 	return s.storedVersion()
@@ -125,7 +125,7 @@ const bytesPerCommand = 4 << 10
 // returns the equivalent number of commands instead. The limits on this number then bound memory, and repeated writes to the same
 // keys share a commit.
 func (s *State) Uncommitted() int {
-	if m, ok := s.durable.(mapsOnDisk); ok {
+	if m, ok := s.durable.(MapsOnDisk); ok {
 		return m.UncommittedBytes() / bytesPerCommand
 	}
 	return s.pending

@@ -76,3 +76,9 @@ func ParseContext(src []byte) trace.SpanContext {
 	}
 	return trace.NewSpanContext(c)
 }
+
+// Linker is implemented by the state machines of package server, which alone can turn tracing on.
+type Linker interface {
+	// LinkEffects attributes the effects that were added since its last call to cause, which is zero if they are not traced.
+	LinkEffects(cause trace.SpanContext)
+}
