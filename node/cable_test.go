@@ -5,85 +5,35 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/relay"
 	"github.com/connectraft/connect/node"
 )
 
 // cable carries the connections that one node dials to another, and can be cut: then nothing
 // arrives and nothing is closed, as when a cable is pulled.
 type cable struct {
-	listener net.Listener
-	target   string
-	wg       sync.WaitGroup
-	mu       struct {
-		sync.Mutex
-		cut   chan struct{} // closed while the cable carries; nil = it carries
-		conns map[net.Conn]bool
-		ended bool
-	}
+	*relay.Relay
+	isCut atomic.Bool
 }
 
 func newCable(t *testing.T, target string) *cable {
-	t.Helper()
-	l, err := network.Listen(network.Address())
-	if err != nil {
-		t.Fatal(err)
-	}
-	k := &cable{listener: l, target: target}
-	k.mu.conns = map[net.Conn]bool{}
-	k.wg.Go(k.accept)
+	k := new(cable)
+	k.Relay = relay.Start(listen(t), relay.To(&network, target, k.carry, k.carry))
 	return k
 }
 
-func (k *cable) accept() {
-	for {
-		near, err := k.listener.Accept()
-		if err != nil {
-			return
-		}
-		k.wg.Go(func() {
-			defer near.Close()
-			far, err := network.Dial(context.Background(), k.target)
-			if err != nil {
-				return
-			}
-			defer far.Close()
-			if !k.keep(near, far) {
-				return
-			}
-			var both sync.WaitGroup
-			both.Go(func() { k.carry(far, near) })
-			both.Go(func() { k.carry(near, far) })
-			both.Wait()
-		})
-	}
-}
-
-func (k *cable) keep(conns ...net.Conn) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, c := range conns {
-		k.mu.conns[c] = true
-	}
-	return !k.mu.ended
-}
-
-func (k *cable) carry(to, from net.Conn) {
-	defer to.Close()
-	defer from.Close()
+func (k *cable) carry(ctx context.Context, to io.Writer, from io.Reader) {
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
-		k.mu.Lock()
-		cut := k.mu.cut
-		k.mu.Unlock()
-		if cut != nil {
-			<-cut
+		if k.isCut.Load() {
+			<-ctx.Done()
 			return // what came while it was cut is lost
 		}
 		if _, writeErr := to.Write(b[:n]); err != nil || writeErr != nil {
@@ -94,33 +44,9 @@ func (k *cable) carry(to, from net.Conn) {
 
 // set cuts the cable, or lets it carry again; then every connection over it breaks.
 func (k *cable) set(cut bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if cut == (k.mu.cut != nil) {
-		return
+	if wasCut := k.isCut.Swap(cut); wasCut && !cut {
+		k.Disconnect()
 	}
-	if cut {
-		k.mu.cut = make(chan struct{})
-		return
-	}
-	close(k.mu.cut)
-	k.mu.cut = nil
-	for c := range k.mu.conns {
-		c.Close()
-	}
-	clear(k.mu.conns)
-}
-
-func (k *cable) close() {
-	k.set(false)
-	k.mu.Lock()
-	k.mu.ended = true
-	for c := range k.mu.conns {
-		c.Close()
-	}
-	k.mu.Unlock()
-	k.listener.Close()
-	k.wg.Wait()
 }
 
 // linkedCluster is nodes with many groups each, and links between them that can be cut.
@@ -157,7 +83,7 @@ func newLinkedCluster(t *testing.T, groups uint64, tick time.Duration) *linkedCl
 			n.Close()
 		}
 		for _, l := range c.links {
-			l.close()
+			l.Close()
 		}
 	})
 	var starts sync.WaitGroup // they ask each other before they begin
@@ -178,7 +104,7 @@ func (c *linkedCluster) open(id uint64) {
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
 	for other, address := range c.addresses {
 		if other != id {
-			address = c.links[[2]uint64{id, other}].listener.Addr().String()
+			address = c.links[[2]uint64{id, other}].Address()
 		}
 		o.Members = append(o.Members, node.Member{ID: other, Address: address})
 	}

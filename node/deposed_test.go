@@ -36,9 +36,9 @@ func TestDeposedLeaderCallsNoChangeComplete(t *testing.T) {
 		c, old, next := underBlindLeader(t)
 		group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }
 		in := newCable(t, c.addresses[old])
-		defer in.close()
+		defer in.Close()
 		at := func(client string) node.Change {
-			return node.Change{Readdress: []node.Member{{ID: old, Address: in.listener.Addr().String(), Client: client}}}
+			return node.Change{Readdress: []node.Member{{ID: old, Address: in.Address(), Client: client}}}
 		}
 		changeMembers(t, group(old), at("first:1"))
 		c.cutOff(old, true)

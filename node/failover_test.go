@@ -118,17 +118,9 @@ func TestWhatDelaysAFailover(t *testing.T) {
 func (c *linkedCluster) interrupt(id uint64, outage time.Duration) {
 	set := func(isDown bool) {
 		for ends, k := range c.links {
-			if ends[0] != id && ends[1] != id {
-				continue
+			if ends[0] == id || ends[1] == id {
+				k.SetBlocked(isDown)
 			}
-			k.mu.Lock()
-			k.mu.ended = isDown
-			if isDown {
-				for conn := range k.mu.conns {
-					conn.Close()
-				}
-			}
-			k.mu.Unlock()
 		}
 	}
 	set(true)

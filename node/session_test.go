@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/relay"
 	"github.com/connectraft/connect/node"
 )
 
@@ -151,6 +153,22 @@ func TestFullSessionAcknowledgesAndGoesOn(t *testing.T) {
 	})
 }
 
+// link is a relay to a node whose address changes with each start.
+type link struct {
+	*relay.Relay
+	target atomic.Pointer[string]
+}
+
+func newLink(t *testing.T) *link {
+	l := new(link)
+	l.target.Store(new(string)) // no node yet
+	l.Relay = relay.Start(listen(t), func(ctx context.Context, client net.Conn) {
+		relay.To(&network, *l.target.Load(), relay.Copy, relay.Copy)(ctx, client)
+	})
+	t.Cleanup(l.Close)
+	return l
+}
+
 // relayedCluster is three nodes that reach each other through links which the test can break.
 func relayedCluster(t *testing.T) (*testCluster, []*link) {
 	t.Helper()
@@ -160,7 +178,7 @@ func relayedCluster(t *testing.T) (*testCluster, []*link) {
 		for id := range uint64(3) {
 			l := newLink(t)
 			links = append(links, l)
-			o.Members = append(o.Members, node.Member{ID: id + 1, Address: l.Addr().String()})
+			o.Members = append(o.Members, node.Member{ID: id + 1, Address: l.Address()})
 		}
 	})
 	for id := range uint64(3) {
@@ -207,7 +225,7 @@ func TestSessionAppliesOnceThroughLeaderChanges(t *testing.T) {
 			}
 			c.within("commands come through", func() bool { return ended.Load() > i-100 })
 			for _, l := range links {
-				l.cut()
+				l.Disconnect()
 			}
 			if leader := c.leader(); i%1500 == 900 && leader != own {
 				c.stop(leader)

@@ -2,14 +2,15 @@ package server_test
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/relay"
 )
 
 // frameClient is a connection that speaks frames.
@@ -63,29 +64,8 @@ func (c *frameClient) do(f wire.Frame) wire.Frame {
 // breaking returns the address of a proxy whose connections break when so many bytes came back.
 func breaking(t *testing.T, to string, bytes int64) string {
 	t.Helper()
-	l := nettest.Listen(t)
-	var served sync.WaitGroup
-	served.Go(func() {
-		for {
-			near, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := nettest.Dial(t, to)
-			if err != nil {
-				_ = near.Close()
-				continue
-			}
-			served.Go(func() { _, _ = io.Copy(far, near); _ = far.Close() })
-			served.Go(func() {
-				_, _ = io.CopyN(near, far, bytes)
-				_, _ = near.Close(), far.Close()
-			})
-		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		served.Wait()
-	})
-	return l.Addr().String()
+	truncate := func(_ context.Context, dst io.Writer, src io.Reader) { _, _ = io.CopyN(dst, src, bytes) }
+	r := relay.Start(nettest.Listen(t), relay.To(nettest.Dialer(t), to, relay.Copy, truncate))
+	t.Cleanup(r.Close)
+	return r.Address()
 }

@@ -5,17 +5,21 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/relay"
 )
 
 var (
@@ -40,7 +44,8 @@ type transferRound struct {
 	*testing.T
 	*proctest.Cluster
 	operator         *proctest.Operator
-	link             *transferLink
+	link             *relay.Relay
+	passed           byteCounter // through link, towards the receiver
 	sender, receiver *proctest.Node
 	random           *rand.Rand
 	writes           bool // clients write meanwhile, so that newer snapshots are cut
@@ -68,9 +73,13 @@ func newTransferRound(t *testing.T, operator *proctest.Operator, seed uint64) *t
 	}
 	at := porttest.Addresses(t, 6)
 	r := &transferRound{T: t, operator: operator, random: rand.New(rand.NewPCG(seed, 0)), writes: seed%2 == 0}
-	r.link = newTransferLink(t, at[4])
+	count := func(ctx context.Context, dst io.Writer, src io.Reader) {
+		relay.Copy(ctx, dst, io.TeeReader(src, &r.passed))
+	}
+	r.link = relay.Start(nettest.Listen(t), relay.To(nil, at[4], count, relay.Copy))
+	t.Cleanup(r.link.Close)
 	r.Cluster = proctest.NewWith(t, self, "test", []*proctest.Node{{Client: at[0], Peer: at[1], Admin: at[2]},
-		{Client: at[3], Peer: r.link.listener.Addr().String(), ListenPeer: at[4], Admin: at[5], Join: true}},
+		{Client: at[3], Peer: r.link.Address(), ListenPeer: at[4], Admin: at[5], Join: true}},
 		fmt.Sprintf("[snapshot]\nentries = 50\nrate = \"%dMiB\"\n", max(16, *transferMiB/4)))
 	r.sender, r.receiver = r.Nodes[0], r.Nodes[1]
 	return r
@@ -123,7 +132,7 @@ func (r *transferRound) run() {
 // breakIt ends the transfer in one of three ways, and returns how much of it has arrived and how much was sent. A sender
 // that has newer snapshots after its restart sends another file, so it is spared then.
 func (r *transferRound) breakIt() (has, sent int64) {
-	measure := func() { has, sent = r.arrived(), r.link.passed.Load() }
+	measure := func() { has, sent = r.arrived(), r.passed.Load() }
 	ways := 3
 	if r.writes {
 		ways = 2
@@ -132,7 +141,7 @@ func (r *transferRound) breakIt() (has, sent int64) {
 	switch r.random.IntN(ways) {
 	case 0:
 		r.Logf("at %d MiB the connection is cut", at)
-		r.link.cut()
+		r.link.Disconnect()
 		measure()
 	case 1:
 		r.Logf("at %d MiB the receiver is killed", at)
@@ -160,7 +169,7 @@ func (r *transferRound) end(sent, has int64) {
 	r.Helper()
 	r.Ready()
 	const others = 2 << 20 // raft's own messages
-	size, after := r.largest(r.receiver), r.link.passed.Load()-sent
+	size, after := r.largest(r.receiver), r.passed.Load()-sent
 	r.Logf("writes %v: %.1f of %.1f MiB had arrived, and %.1f MiB were sent after that", r.writes, mib(has), mib(size), mib(after))
 	if after > size-has+others {
 		r.Errorf("%d bytes were sent after the last break; the receiver had %d of %d", after, has, size)
@@ -202,4 +211,12 @@ func (r *transferRound) incr() bool {
 	defer conn.Close()
 	answer, err := conn.Do("incr", waitMax)
 	return err == nil && strings.HasPrefix(answer, ":")
+}
+
+// byteCounter counts the bytes that are written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/relay"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -31,7 +33,7 @@ type member struct {
 	config    *config.Config
 	addresses [3]*reservedAddress // for peers, clients and operators
 	server    *server.Server      // nil while it is down
-	links     []*link             // to the others, by index; nil to itself
+	links     []*relay.Relay      // to the others, by index; nil to itself
 	isDead    bool                // killed
 	apart     bool                // among the nodes passed to Partition
 }
@@ -83,7 +85,7 @@ func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 // configure makes the configuration of a node that reaches each of the others over a link of its own.
 func (m *member) configure(t testing.TB, all []config.Member, self int, dir string) {
 	t.Helper()
-	m.config, m.links = config.Default(), make([]*link, len(all))
+	m.config, m.links = config.Default(), make([]*relay.Relay, len(all))
 	m.config.Cluster.ID = "smtest"
 	m.config.Node = config.Node{ID: all[self].ID, Data: filepath.Join(dir, strconv.Itoa(self+1))}
 	m.config.Raft.Tick = disktest.Tick(m.config.Raft.Tick)
@@ -91,11 +93,12 @@ func (m *member) configure(t testing.TB, all []config.Member, self int, dir stri
 	m.config.Log.Segment = segmentBytes
 	for i, other := range all {
 		if i != self {
-			link, err := newLink(other.Peer)
+			listener, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.links[i], other.Peer = link, link.listener.Addr().String()
+			m.links[i] = relay.Start(listener, relay.To(nil, other.Peer, relay.Copy, relay.Copy))
+			other.Peer = m.links[i].Address()
 		}
 		m.config.Members = append(m.config.Members, other)
 	}
@@ -217,7 +220,7 @@ func (c *Cluster) updateLinks() {
 	for _, m := range c.nodes {
 		for i, l := range m.links {
 			if l != nil {
-				l.setBlocked(m.isDead || c.nodes[i].isDead || m.apart != c.nodes[i].apart)
+				l.SetBlocked(m.isDead || c.nodes[i].isDead || m.apart != c.nodes[i].apart)
 			}
 		}
 	}
@@ -240,7 +243,7 @@ func (c *Cluster) close() {
 	for _, m := range c.nodes {
 		for _, l := range m.links {
 			if l != nil {
-				l.close()
+				l.Close()
 			}
 		}
 		for _, d := range m.addresses {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"os/exec"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/relay"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -181,7 +181,7 @@ func TestLostReply(t *testing.T) {
 		c := proctest.New(t, proctest.Build(t, "./example/kv"), 1,
 			fmt.Sprintf("listen_client = %q\n[limits]\n%s", inner, configuration)) // continues the table of the member
 		n := c.Nodes[0]
-		losesReply := relay(t, n.Client, inner)
+		losesReply := startRelay(t, n.Client, inner)
 		c.StartAll()
 		c.Ready()
 		for i, m := range modes {
@@ -206,35 +206,19 @@ func TestLostReply(t *testing.T) {
 	})
 }
 
-// relay passes connections on. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
-func relay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
-	l, err := net.Listen("tcp", from)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
+// startRelay passes connections on. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
+func startRelay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
 	losesReply = new(atomic.Bool)
-	pass := func(client net.Conn) {
-		defer client.Close()
-		node, err := net.Dial("tcp", to)
-		if err != nil {
-			return
-		}
-		defer node.Close()
-		go func() { _, _ = io.Copy(node, client); _ = node.Close() }()
+	replies := func(_ context.Context, client io.Writer, node io.Reader) {
 		for b := make([]byte, 64<<10); ; {
 			n, err := node.Read(b)
 			if err != nil || bytes.Equal(b[:n], []byte(":1\r\n")) && losesReply.Swap(false) {
 				return
 			}
-			_, _ = client.Write(b[:n]) // if the client has left, the copy above ends the connection
+			_, _ = client.Write(b[:n]) // if the client has left, the other direction ends the connection
 		}
 	}
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			go pass(client)
-		}
-	}()
+	t.Cleanup(relay.Start(nettest.ListenAt(t, from), relay.To(nil, to, relay.Copy, replies)).Close)
 	return losesReply
 }
 

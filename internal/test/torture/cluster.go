@@ -93,7 +93,7 @@ func drawSizes(random *rand.Rand) string {
 func (c *cluster) configure(p *process, join bool) error {
 	var members []harness.Member
 	for _, n := range c.nodes {
-		m := harness.Member{ID: n.id(), Peer: c.network.gateways[n.number].address(), Client: n.client, Admin: n.admin.Address}
+		m := harness.Member{ID: n.id(), Peer: c.network.gateways[n.number].Address(), Client: n.client, Admin: n.admin.Address}
 		if n == p {
 			m.Join, m.ListenPeer = join, p.peer
 		}

@@ -204,7 +204,7 @@ func (r *run) corruptSome(ctx context.Context) (string, error) {
 	}
 	d := r.long(500 * time.Millisecond)
 	Sleep(ctx, d)
-	var damaged []*relay
+	var damaged []*relayed
 	for _, f := range flows {
 		f.setDamage(false)
 		damaged = append(damaged, f.takeDamaged()...)

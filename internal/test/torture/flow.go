@@ -23,8 +23,8 @@ type flow struct {
 		open          chan struct{} // closed while the flow is open
 		cut           bool
 		delay, jitter time.Duration
-		damage        bool     // one byte of each connection is to be changed
-		damaged       []*relay // connections in which a byte was changed
+		damage        bool       // one byte of each connection is to be changed
+		damaged       []*relayed // connections in which a byte was changed
 	}
 }
 
@@ -94,7 +94,7 @@ func (f *flow) due() time.Time {
 }
 
 // corrupt changes one byte of the data on r if the flow is set to be damaged, once for each connection.
-func (f *flow) corrupt(r *relay, bytes []byte) {
+func (f *flow) corrupt(r *relayed, bytes []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.damage && r.damaged.CompareAndSwap(false, true) {
@@ -104,7 +104,7 @@ func (f *flow) corrupt(r *relay, bytes []byte) {
 }
 
 // takeDamaged returns the connections of which a byte was changed, each once.
-func (f *flow) takeDamaged() []*relay {
+func (f *flow) takeDamaged() []*relayed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	damaged := f.mu.damaged

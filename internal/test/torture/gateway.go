@@ -7,58 +7,24 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/relay"
 )
 
-// gateway is the address under which all other nodes know a node. It identifies the dialling node by the
+// startGateway listens on the address under which all other nodes know a node. It identifies the dialling node by the
 // hello that starts every peer connection (package transport has the layout). So a node that joins later
 // gets its own links, although all nodes learn the same address from the membership.
-type gateway struct {
-	network  *network
-	slot     int
-	listener net.Listener
-	served   sync.WaitGroup
-	ctx      context.Context
-	cancel   context.CancelFunc
-}
-
-func newGateway(n *network, slot int) (*gateway, error) {
+func (n *network) startGateway(slot int) (*relay.Relay, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	g := &gateway{network: n, slot: slot, listener: listener}
-	g.ctx, g.cancel = context.WithCancel(context.Background())
-	g.served.Go(g.accept)
-	return g, nil
-}
-
-func (g *gateway) address() string { return g.listener.Addr().String() }
-
-// close ends all connections and waits for the goroutines.
-func (g *gateway) close() {
-	g.cancel()
-	_ = g.listener.Close()
-	g.served.Wait()
-}
-
-func (g *gateway) accept() {
-	for {
-		conn, err := g.listener.Accept()
-		if err != nil {
-			return
-		}
-		g.served.Go(func() {
-			defer conn.Close()
-			defer context.AfterFunc(g.ctx, func() { _ = conn.Close() })()
-			g.serve(conn)
-		})
-	}
+	return relay.Start(listener, func(ctx context.Context, conn net.Conn) { n.serve(ctx, conn, slot) }), nil
 }
 
 // serve passes a connection to its link. A connection from an unknown node is closed.
-func (g *gateway) serve(conn net.Conn) {
+func (n *network) serve(ctx context.Context, conn net.Conn, slot int) {
 	const patience = 10 * time.Second // a paused node may be slow to say its hello
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		return
@@ -67,8 +33,8 @@ func (g *gateway) serve(conn net.Conn) {
 	if err != nil || conn.SetReadDeadline(time.Time{}) != nil {
 		return
 	}
-	if from, ok := g.network.slot(id); ok && from != g.slot {
-		g.network.links[from][g.slot].serve(g.ctx, conn, io.MultiReader(bytes.NewReader(hello), conn))
+	if from, ok := n.slot(id); ok && from != slot {
+		n.links[from][slot].serve(ctx, conn, io.MultiReader(bytes.NewReader(hello), conn))
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/relay"
 )
 
 const (
@@ -24,12 +26,12 @@ type link struct {
 
 	mu struct {
 		sync.Mutex
-		relays map[*relay]struct{}
+		relayed map[*relayed]struct{}
 	}
 }
 
-// relay is one connection through a link.
-type relay struct {
+// relayed is one connection through a link.
+type relayed struct {
 	acceptor net.Conn
 	ctx      context.Context // ends when both connections are closed
 	cancel   context.CancelFunc
@@ -38,7 +40,7 @@ type relay struct {
 
 func newLink(there, back *flow, target string) *link {
 	l := &link{there: there, back: back, target: target}
-	l.mu.relays = make(map[*relay]struct{})
+	l.mu.relayed = make(map[*relayed]struct{})
 	return l
 }
 
@@ -54,36 +56,30 @@ func (l *link) serve(ctx context.Context, dialler net.Conn, source io.Reader) {
 	if err != nil {
 		return // the dialler sees its connection end, as after a refusal
 	}
-	defer acceptor.Close()
-	r := &relay{acceptor: acceptor}
+	r := &relayed{acceptor: acceptor}
 	r.ctx, r.cancel = context.WithCancel(ctx)
-	defer context.AfterFunc(r.ctx, func() {
-		_ = dialler.Close()
-		_ = acceptor.Close()
-	})()
 	l.keep(r, true)
 	defer l.keep(r, false)
-	var pumps sync.WaitGroup
-	pumps.Go(func() { r.pump(source, acceptor, l.there) })
-	pumps.Go(func() { r.pump(acceptor, dialler, l.back) })
-	pumps.Wait()
+	relay.Join(r.ctx, dialler, acceptor,
+		func(context.Context, io.Writer, io.Reader) { r.pump(source, acceptor, l.there) },
+		func(context.Context, io.Writer, io.Reader) { r.pump(acceptor, dialler, l.back) })
 }
 
-func (l *link) keep(r *relay, alive bool) {
+func (l *link) keep(r *relayed, alive bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if alive {
-		l.mu.relays[r] = struct{}{}
+		l.mu.relayed[r] = struct{}{}
 	} else {
-		delete(l.mu.relays, r)
+		delete(l.mu.relayed, r)
 	}
 }
 
 // open returns the connections that are open.
-func (l *link) open() []*relay {
+func (l *link) open() []*relayed {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Collect(maps.Keys(l.mu.relays))
+	return slices.Collect(maps.Keys(l.mu.relayed))
 }
 
 type chunk struct {
@@ -93,7 +89,7 @@ type chunk struct {
 
 // pump carries bytes in one direction. The end of the source waits at a cut like any byte, and then
 // closes the whole connection: nodes do not half close.
-func (r *relay) pump(from io.Reader, to io.Writer, f *flow) {
+func (r *relayed) pump(from io.Reader, to io.Writer, f *flow) {
 	chunks := make(chan chunk, chunksMax)
 	var reader sync.WaitGroup
 	reader.Go(func() {
@@ -120,7 +116,7 @@ func (r *relay) pump(from io.Reader, to io.Writer, f *flow) {
 	reader.Wait()
 }
 
-func (r *relay) read(from io.Reader, chunks chan<- chunk, f *flow) {
+func (r *relayed) read(from io.Reader, chunks chan<- chunk, f *flow) {
 	for {
 		buffer := make([]byte, chunkBytes)
 		n, err := from.Read(buffer)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/test/relay"
 )
 
 // network is all links between the nodes of a cluster. Slots are numbered from 0; the node in a slot may
@@ -15,7 +16,7 @@ import (
 type network struct {
 	flows    [][]*flow // by sender and receiver
 	links    [][]*link // by dialler and acceptor
-	gateways []*gateway
+	gateways []*relay.Relay
 
 	mu struct {
 		sync.Mutex
@@ -40,7 +41,7 @@ func newNetwork(peers []string) (*network, error) {
 				n.links[from][to] = newLink(n.flows[from][to], n.flows[to][from], target)
 			}
 		}
-		g, err := newGateway(n, to)
+		g, err := n.startGateway(to)
 		if err != nil {
 			n.close()
 			return nil, err
@@ -68,7 +69,7 @@ func (n *network) slot(id uint64) (slot int, ok bool) {
 func (n *network) close() {
 	n.heal()
 	for _, g := range n.gateways {
-		g.close()
+		g.Close()
 	}
 }
 
@@ -124,7 +125,7 @@ func (n *network) checkBypass(peers []string, members []int) error {
 	if err != nil {
 		return errors.Join(errs...) // this system does not list its sockets
 	}
-	for _, l := range n.everyLink() { // after listing the sockets, so that every listed relay is found
+	for _, l := range n.everyLink() { // after listing the sockets, so that every listed connection is found
 		for _, r := range l.open() {
 			ours[portOf(r.acceptor.LocalAddr().String())] = true
 		}

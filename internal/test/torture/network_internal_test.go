@@ -58,7 +58,7 @@ func hello(id uint64) string {
 // greet dials the node of a slot as another does.
 func greet(t *testing.T, n *network, id uint64, slot int) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", n.gateways[slot].address())
+	conn, err := net.Dial("tcp", n.gateways[slot].Address())
 	if err != nil {
 		t.Fatal(err)
 	}
