@@ -17,6 +17,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -151,7 +152,7 @@ func (p *program) within(what string, condition func() bool) {
 // do sends a command and returns the answer, or the error of the connection.
 func (p *program) do(command string, limit time.Duration) string {
 	p.t.Helper()
-	conn, err := proctest.Dial(p.cfg.Self().Client)
+	conn, err := resptest.Dial(p.cfg.Self().Client)
 	if err != nil {
 		return err.Error()
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -22,14 +23,7 @@ const aborted = "-EXECABORT Transaction discarded because of previous errors."
 // inline and array are the two forms in which a command can be sent.
 func inline(command string) string { return command + "\r\n" }
 
-func array(command string) string {
-	words := strings.Fields(command)
-	text := fmt.Sprintf("*%d\r\n", len(words))
-	for _, w := range words {
-		text += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
-	}
-	return text
-}
+func array(command string) string { return string(resp.AppendCommand(nil, strings.Fields(command))) }
 
 // step is a command and its answer: an error, or lines without spaces. An underline stands for a space,
 // and alone for an empty line.

@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,6 +21,7 @@ import (
 	"github.com/connectraft/connect/example/seats/seats"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -80,12 +80,8 @@ func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error
 			who.ServerName = "127.0.0.1"
 			conn = tls.Client(conn, who)
 		}
-		_ = conn.SetDeadline(time.Now().Add(waitMax))
-		if _, err := io.WriteString(conn, "ping\r\n"); err != nil {
-			return err
-		}
-		answer, err := bufio.NewReader(conn).ReadString('\n')
-		if err == nil && answer != "+PONG\r\n" {
+		answer, err := resptest.New(conn).Do("ping", waitMax)
+		if err == nil && answer != "+PONG" {
 			err = fmt.Errorf("answer %q", answer)
 		}
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/relay"
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 var (
@@ -204,7 +205,7 @@ func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
 // incr counts on, and reports whether the sender has done it.
 func (r *transferRound) incr() bool {
-	conn, err := proctest.Dial(r.sender.Client)
+	conn, err := resptest.Dial(r.sender.Client)
 	if err != nil {
 		return false
 	}

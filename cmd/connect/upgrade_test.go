@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -34,7 +35,7 @@ func TestUpgradeCheck(t *testing.T) {
 	says(expect(t, 0, "upgrade", "check", seats, at, "--allow-breaking"), "do not use:\n", `  - the command "acquire"`+"\n",
 		"rollback remains possible until:\n", `" is used`)
 
-	conn, err := proctest.Dial(c.Nodes[0].Client)
+	conn, err := resptest.Dial(c.Nodes[0].Client)
 	if err != nil {
 		t.Fatal(err)
 	}

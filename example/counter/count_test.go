@@ -2,14 +2,13 @@ package main_test
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -20,25 +19,21 @@ type count struct{ least, most int64 }
 // add has a node acknowledge so many increments, many at a time on one connection, and checks each answer.
 func (k *count) add(t *testing.T, n *proctest.Node, increments int) {
 	t.Helper()
-	conn, err := proctest.Dial(n.Client)
+	conn, err := resptest.Dial(n.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	replies := proctest.Lines(conn)
 	for increments > 0 {
 		const window = 512
 		missing := min(increments, window)
 		increments -= missing
 		n.Await(fmt.Sprintf("node %d acknowledges increments", n.ID), func() bool {
-			if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := io.WriteString(conn, strings.Repeat("incr\r\n", missing)); err != nil {
+			if err := conn.SendRaw(waittest.Timeout, strings.Repeat("incr\r\n", missing)); err != nil {
 				t.Fatal(err)
 			}
 			for range missing {
-				reply, err := replies()
+				reply, err := conn.ReadLine()
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -89,7 +84,7 @@ func number(reply string) (value int64, ok bool) {
 // get reads the counter from a node, as soon as that can tell.
 func get(n *proctest.Node) (value int64) {
 	n.Await(fmt.Sprintf("node %d answers a read", n.ID), func() (ok bool) {
-		conn, err := proctest.Dial(n.Client)
+		conn, err := resptest.Dial(n.Client)
 		if err != nil {
 			return false
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -31,7 +32,7 @@ func TestFullDisk(t *testing.T) {
 	k.add(t, c.Nodes[0], 100)
 	filler := fill(t, filepath.Join(disk, "filler"))
 
-	conn, err := proctest.Dial(c.AwaitLeader().Client)
+	conn, err := resptest.Dial(c.AwaitLeader().Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +143,7 @@ func TestFailedSyncEndsTheNode(t *testing.T) {
 	var k count
 	k.add(t, c.Nodes[0], 10)
 	victim := c.AwaitLeader()
-	conn, err := proctest.Dial(victim.Client) // first: the next sync may come without a command
+	conn, err := resptest.Dial(victim.Client) // first: the next sync may come without a command
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +193,7 @@ func TestHungSyncMovesTheLeadership(t *testing.T) {
 	victim := c.AwaitLeader()
 	stop := inject(t, victim, "delay_enter=1000s")
 	defer stop()
-	conn, err := proctest.Dial(victim.Client)
+	conn, err := resptest.Dial(victim.Client)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -91,11 +92,11 @@ func (w *writer) run(ctx context.Context) {
 
 // respWrites increments on one connection to a node.
 func respWrites(n *proctest.Node) func(context.Context) bool {
-	var conn *proctest.Conn
+	var conn *resptest.Conn
 	return func(context.Context) bool {
 		if conn == nil {
 			var err error
-			if conn, err = proctest.Dial(n.Client); err != nil {
+			if conn, err = resptest.Dial(n.Client); err != nil {
 				return false
 			}
 		}

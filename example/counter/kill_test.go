@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -68,7 +69,7 @@ func TestKillRounds(t *testing.T) {
 
 // increment sends its increments, one after the other, until one fails.
 func increment(address string, acknowledged, attempted *atomic.Int64) {
-	conn, err := proctest.Dial(address)
+	conn, err := resptest.Dial(address)
 	if err != nil {
 		return // the node was killed first
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -41,7 +42,7 @@ func (l *load) client(turn int) {
 	for {
 		addresses := *l.addresses.Load()
 		turn++
-		conn, err := proctest.Dial(addresses[turn%len(addresses)])
+		conn, err := resptest.Dial(addresses[turn%len(addresses)])
 		for range 200 {
 			select {
 			case <-l.stop:

@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -161,7 +162,7 @@ func ask(t *testing.T, client, send string) string {
 
 // try sends a command on a connection of its own.
 func try(client, send string) (answer string, err error) {
-	conn, err := proctest.Dial(client)
+	conn, err := resptest.Dial(client)
 	if err != nil {
 		return "", err
 	}

@@ -11,11 +11,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -85,13 +85,7 @@ func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (
 		return "", err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
-		return "", err
-	}
-	if _, err := conn.Write([]byte(line + "\r\n")); err != nil {
-		return "", err
-	}
-	return proctest.Lines(conn)()
+	return resptest.New(conn).Do(line, waittest.Timeout)
 }
 
 // increment has a node acknowledge an increment.
@@ -160,7 +154,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 			t.Errorf("client port, %s: %q, %v", test.name, answer, err)
 		}
 	}
-	if conn, err := proctest.Dial(n.Client); err != nil {
+	if conn, err := resptest.Dial(n.Client); err != nil {
 		t.Error(err)
 	} else {
 		defer conn.Close()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -25,7 +26,7 @@ func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
 	c.Ready()
 	address := c.Nodes[c.AwaitLeader().ID%3].Client
 	send := func(commands string) string {
-		conn, err := proctest.Dial(address)
+		conn, err := resptest.Dial(address)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +35,7 @@ func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
 		if _, err := io.WriteString(conn, commands+"\nquit\n"); err != nil {
 			t.Fatal(err)
 		}
-		responses, _ := io.ReadAll(conn.Rest()) // the node may close the connection after a timeout
+		responses, _ := io.ReadAll(conn.In) // the node may close the connection after a timeout
 		return string(responses)
 	}
 	c.Await("two costly writes have a budget", func() bool { // once the members have announced their commands

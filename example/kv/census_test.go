@@ -13,7 +13,7 @@ func awaitSubscribers(t *testing.T, c *proctest.Cluster, n *proctest.Node, want 
 	t.Helper()
 	d := newDialog(t, n)
 	c.Await(fmt.Sprintf("node %d counts %d", n.ID, want), func() bool {
-		return show(t, d.say("pubsub numsub a").in, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
+		return show(t, d.say("pubsub numsub a").In, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
 	})
 }
 

@@ -8,12 +8,13 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 // replyOf returns the first line of a node's reply to a command, on a new connection.
 func replyOf(t *testing.T, n *proctest.Node, command string) string {
 	t.Helper()
-	c, err := proctest.Dial(n.Client)
+	c, err := resptest.Dial(n.Client)
 	if err != nil {
 		t.Fatal(err)
 	}

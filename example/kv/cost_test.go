@@ -112,7 +112,7 @@ func TestTransactionHasOneBudget(t *testing.T) {
 			c := start(1, "multi"+strings.Repeat(sort, 60)+"; eval return 0; incr n; llen c; exec"+sort)
 			c.expect("+OK" + strings.Repeat(" +QUEUED", 63) + " *63" + strings.Repeat(" :1", 50) +
 				strings.Repeat(" -ERR "+errTransactionSteps.Error(), 11))
-			if got := show(t, c.in, "incr"); !strings.HasPrefix(got, "(integer)") {
+			if got := show(t, c.In, "incr"); !strings.HasPrefix(got, "(integer)") {
 				t.Error(got)
 			}
 			c.expect(":1 :1")
@@ -120,7 +120,7 @@ func TestTransactionHasOneBudget(t *testing.T) {
 		for node := range 3 {
 			start(node, "get n").expect("$1 2")
 		}
-		if got := show(t, start(0, budgetCommand+" begin").in, budgetCommand); !strings.Contains(got, "unknown command") {
+		if got := show(t, start(0, budgetCommand+" begin").In, budgetCommand); !strings.Contains(got, "unknown command") {
 			t.Errorf("a client calls %s: %s", budgetCommand, got)
 		}
 	})

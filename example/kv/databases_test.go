@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"io"
@@ -13,24 +12,24 @@ import (
 
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 // dialog is a connection to a node.
 type dialog struct {
-	t    *testing.T
-	conn *proctest.Conn
-	in   *bufio.Reader
+	t *testing.T
+	*resptest.Conn
 }
 
 func newDialog(t *testing.T, n *proctest.Node) *dialog {
 	t.Helper()
-	conn, err := proctest.Dial(n.Client)
+	conn, err := resptest.Dial(n.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &dialog{t, conn, bufio.NewReader(conn.Rest())}
+	return &dialog{t, conn}
 }
 
 // say runs steps such as `get k = "v"`: a command, and how its answer begins. A step may lack either.
@@ -38,16 +37,13 @@ func (d *dialog) say(steps ...string) *dialog {
 	d.t.Helper()
 	for _, step := range steps {
 		command, want, hasAnswer := strings.Cut(step, "= ")
-		if err := d.conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
-			d.t.Fatal(err)
-		}
-		if _, err := io.WriteString(d.conn, command+"\r\n"); err != nil {
+		if err := d.SendRaw(waittest.Timeout, command+"\r\n"); err != nil {
 			d.t.Fatal(err)
 		}
 		if !hasAnswer {
 			continue
 		}
-		if got := show(d.t, d.in, ""); !strings.HasPrefix(got, want) {
+		if got := show(d.t, d.In, ""); !strings.HasPrefix(got, want) {
 			d.t.Fatalf("%s: got %s, want %s", command, got, want)
 		}
 	}
@@ -178,7 +174,7 @@ func TestSelectWithoutALeader(t *testing.T) {
 	c.Start(c.Nodes[0])
 	c.Nodes[0].AwaitNotReady("waiting for the bootstrap")
 	d := newDialog(t, c.Nodes[0]).say("select 3\r\nflushdb = (error) CLUSTERDOWN")
-	if rest, _ := io.ReadAll(d.in); len(rest) > 0 { // the end may be a reset
+	if rest, _ := io.ReadAll(d.In); len(rest) > 0 { // the end may be a reset
 		t.Errorf("FLUSHDB is answered with %q", rest)
 	}
 }

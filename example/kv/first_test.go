@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"compress/gzip"
 	"io"
 	"os"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -33,7 +33,7 @@ func TestFirstRelease(t *testing.T) {
 	}
 	c.StartAll()
 	c.Ready()
-	conn, err := proctest.Dial(node.Client)
+	conn, err := resptest.Dial(node.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestFirstRelease(t *testing.T) {
 	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	answers := bufio.NewReader(conn.Rest())
+	answers := conn.In
 	for _, q := range []struct{ question, want string }{
 		{"get plain", `"value"`},
 		{"get n", `"42"`}, // SET n 7 EX 100 was refused

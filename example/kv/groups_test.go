@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -26,7 +27,7 @@ func afterSelect(t *testing.T, n *proctest.Node, number int, commands ...string)
 	n.Await(fmt.Sprintf("number %d serves on node %d", number, n.ID),
 		func() bool {
 			answers = nil
-			c, err := proctest.Dial(n.Client)
+			c, err := resptest.Dial(n.Client)
 			if err != nil {
 				return false
 			}

@@ -10,18 +10,19 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 func TestFullNodeRestartsAndFreesMemory(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 1, "[raft]\ntick = \"10ms\"\n[limits]\nmemory = \"64MiB\"\n")
 	n := c.Nodes[0]
-	var conn *proctest.Conn
+	var conn *resptest.Conn
 	start := func() {
 		c.Start(n)
 		c.Ready()
 		var err error
-		if conn, err = proctest.Dial(n.Client); err != nil {
+		if conn, err = resptest.Dial(n.Client); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = conn.Close() })

@@ -15,11 +15,10 @@ import (
 // ask sends a command, and returns its answer in a form for people.
 func (c *streamClient) ask(words ...string) string {
 	c.t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // the read tells if the connection is closed
-	if _, err := c.Write(encode(words)); err != nil {
+	if err := c.Send(time.Minute, words); err != nil {
 		c.t.Fatal(err)
 	}
-	return show(c.t, c.in, words[0])
+	return show(c.t, c.In, words[0])
 }
 
 var trackedN = flag.Int("kv.tracked", 60, "how many commands of each type TestRandomCommandsLeaveNoCachedAnswerStale sends")
@@ -36,7 +35,7 @@ type cache struct {
 // dropInvalidated takes the invalidations of all commands that were answered so far.
 func (c *cache) dropInvalidated() {
 	c.reader.ask("ping") // passes them on
-	for m := c.listener.ask("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.in, "") {
+	for m := c.listener.ask("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.In, "") {
 		for command := range c.answers {
 			words := unquote(c.reader.t, command)
 			isNamed := func(word string) bool { return strings.Contains(m, "["+strconv.QuoteToASCII(word)+"]") }
@@ -94,15 +93,15 @@ func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
 func TestCachingClientsOfTheStore(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		listener := start(1, "client id; subscribe __redis__:invalidate")
-		id := strings.TrimPrefix(show(t, listener.in, ""), "(integer) ")
-		show(t, listener.in, "")
+		id := strings.TrimPrefix(show(t, listener.In, ""), "(integer) ")
+		show(t, listener.In, "")
 		start(0, "set expires 1 ex 10; sadd same x; rpush l x; set unread 1")
 		start(1, "client tracking on noloop redirect "+id+"; get expires; scard same; lindex l 0; keys *; scan 0 type string")
 		start(1, "client tracking on redirect "+id+`; eval "return redis.call('get', 'read')" 1 declared; eval "redis.call('ping')" 1 unread`)
 		start(2, "sadd same x; set unread 2; lset l 0 y")
 		start(2, `eval "redis.call('set', 'read', 1) redis.call('hset', 'declared', 'f', 1)" 0`)
 		for _, key := range []string{"l", "read", "declared", "expires"} {
-			if got := show(t, listener.in, ""); !strings.HasSuffix(got, `["`+key+`"]]`) {
+			if got := show(t, listener.In, ""); !strings.HasSuffix(got, `["`+key+`"]]`) {
 				t.Errorf("got %s, want the invalidation of %s", got, key)
 			}
 		}
@@ -113,8 +112,8 @@ func TestCachingClientsOfTheStore(t *testing.T) {
 func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		listener := start(1, "client id; subscribe __redis__:invalidate")
-		id := strings.TrimPrefix(show(t, listener.in, ""), "(integer) ")
-		show(t, listener.in, "")
+		id := strings.TrimPrefix(show(t, listener.In, ""), "(integer) ")
+		show(t, listener.In, "")
 		other, c := start(1, "hset read f 1"), start(1, "client tracking on noloop redirect "+id+"; get undone")
 		other.expect(":1")
 		c.expect("+OK $-1")
@@ -130,7 +129,7 @@ func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 				t.Errorf("got %s, want the invalidation of %s", got, key)
 				continue
 			}
-			show(t, listener.in, "")
+			show(t, listener.In, "")
 		}
 	})
 }

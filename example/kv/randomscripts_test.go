@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"flag"
 	"fmt"
@@ -15,7 +14,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -153,10 +154,7 @@ func firstDifference(got, want string) string {
 }
 
 // A rawConn returns answers as they were sent.
-type rawConn struct {
-	net.Conn
-	in *bufio.Reader
-}
+type rawConn struct{ *resptest.Conn }
 
 func dialRaw(t *testing.T, address string) rawConn {
 	t.Helper()
@@ -169,14 +167,14 @@ func dialRaw(t *testing.T, address string) rawConn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return rawConn{c, bufio.NewReader(c)}
+	return rawConn{resptest.New(c)}
 }
 
 func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
 	t.Helper()
 	var request []byte
 	for _, words := range commands {
-		request = append(request, encode(words)...)
+		request = resp.AppendCommand(request, words)
 	}
 	if err := c.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
@@ -194,7 +192,7 @@ func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
 }
 
 func (c rawConn) copyAnswer(to *strings.Builder) error {
-	line, err := c.in.ReadString('\n')
+	line, err := c.In.ReadString('\n')
 	if to.WriteString(line); err != nil {
 		return err
 	}
@@ -202,7 +200,7 @@ func (c rawConn) copyAnswer(to *strings.Builder) error {
 	switch line[0] {
 	case '$', '=':
 		if size >= 0 {
-			_, err = io.CopyN(to, c.in, int64(size)+2)
+			_, err = io.CopyN(to, c.In, int64(size)+2)
 		}
 	case '%':
 		size *= 2

@@ -1,17 +1,18 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/resptest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 var (
@@ -25,12 +26,11 @@ func TestRedis(t *testing.T) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
 	}
-	c, err := net.Dial("tcp", *redis)
+	c, err := resptest.Dial(*redis)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	in := bufio.NewReader(c)
 	for of := range forms {
 		t.Run(of, func(t *testing.T) {
 			m, r := newMachine(t), rand.New(rand.NewPCG(1, 1))
@@ -40,8 +40,8 @@ func TestRedis(t *testing.T) {
 				for i > 0 && (words[0] == "flushall" || isRandom(words)) {
 					words = drawOf(r, forms[of])
 				}
-				_, err := c.Write(encode(words))
-				want := show(t, in, words[0])
+				err := c.Send(waittest.Timeout, words)
+				want := show(t, c.In, words[0])
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -57,14 +57,6 @@ func TestRedis(t *testing.T) {
 			}
 		})
 	}
-}
-
-func encode(words []string) []byte {
-	b := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, word := range words {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(word), word)
-	}
-	return b
 }
 
 // isRandom reports whether the answer is one random element.

@@ -61,7 +61,7 @@ func TestTransactionOfEndlessScripts(t *testing.T) {
 		c := start(1, makeLarge+"; multi"+strings.Repeat(`; eval "redis.call('incr', 'n') `+endless+`" 0`, 100)+
 			`; eval "return redis.call('incr', 'n')" 0; exec`)
 		c.expect(":1000001 +OK" + strings.Repeat(" +QUEUED", 101))
-		got := show(t, c.in, "exec")
+		got := show(t, c.In, "exec")
 		if strings.Count(got, endedAlone) != 4 || strings.Count(got, errTransactionSteps.Error()) != 97 {
 			t.Error(got)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -81,7 +82,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer waits.Close()
-	stays, err := proctest.Dial(node.Client)
+	stays, err := resptest.Dial(node.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +112,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 		}
 		length, _ := strconv.Atoi(size[1:])
 		text := make([]byte, length+len("\r\n"))
-		if _, err := io.ReadFull(stays.Rest(), text); err != nil {
+		if _, err := io.ReadFull(stays.In, text); err != nil {
 			t.Fatal(err)
 		}
 		return strings.Contains(string(text), "connected_clients:1\r\n")

@@ -1,23 +1,21 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/servertest"
 )
 
 // streamClient is a connection to a cluster on a virtual clock.
 type streamClient struct {
 	t *testing.T
-	net.Conn
-	in *bufio.Reader
+	*resptest.Conn
 }
 
 // withStreamClients runs a test with three nodes. start sends commands to a node on a new connection, and returns when they wait.
@@ -31,7 +29,7 @@ func withStreamClients(t *testing.T, test func(c *servertest.Cluster, start func
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = conn.Close() })
-			c := &streamClient{t, conn, bufio.NewReader(conn)}
+			c := &streamClient{t, resptest.New(conn)}
 			if _, err := io.WriteString(conn, strings.ReplaceAll(commands+"; ", "; ", "\r\n")); err != nil {
 				t.Fatal(err)
 			}
@@ -47,7 +45,7 @@ func (c *streamClient) expect(lines string) {
 	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // the read tells if the connection is closed
 	got := make([]byte, 0, len(lines))
 	for len(got) < len(lines) {
-		line, err := c.in.ReadString('\n')
+		line, err := c.In.ReadString('\n')
 		if got = fmt.Appendf(got, "%s ", strings.TrimSpace(line)); err != nil {
 			c.t.Fatalf("got %q, %v; want %q", got, err, lines)
 		}
@@ -70,7 +68,7 @@ func TestXreadWaitsForWhatFollowsItsFirstAttempt(t *testing.T) {
 		first.expect("*1 *2 $1 s *2" + sent("2-0") + sent("3-0"))
 		for line := ""; line != "%1\r\n"; { // the answer to HELLO is a longer map
 			var err error
-			if line, err = second.in.ReadString('\n'); err != nil {
+			if line, err = second.In.ReadString('\n'); err != nil {
 				second.t.Fatal(err)
 			}
 		}

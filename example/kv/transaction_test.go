@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -28,7 +29,7 @@ func TestTransactions(t *testing.T) {
 		{"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$7\r\nbalance\r\n*1\r\n$4\r\nEXEC\r\n",
 			"+OK\r\n+QUEUED\r\n*1\r\n:11\r\n:12\r\n"},
 	} {
-		conn, err := proctest.Dial(c.Nodes[0].Client)
+		conn, err := resptest.Dial(c.Nodes[0].Client)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +40,7 @@ func TestTransactions(t *testing.T) {
 		if _, err := io.WriteString(conn, test.commands+"incr balance\r\nquit\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		if answers, err := io.ReadAll(conn.Rest()); err != nil || string(answers) != test.want+"+OK\r\n" {
+		if answers, err := io.ReadAll(conn.In); err != nil || string(answers) != test.want+"+OK\r\n" {
 			t.Errorf("%q: %q, %v; want %q", test.commands, answers, err, test.want)
 		}
 	}

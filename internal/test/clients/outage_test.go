@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -126,7 +127,7 @@ func awaitIncrement(t *testing.T, n *proctest.Node) {
 func counter(t *testing.T, n *proctest.Node) (value int64) {
 	t.Helper()
 	n.Await("the counter can be read", func() bool {
-		c, err := proctest.Dial(n.Client)
+		c, err := resptest.Dial(n.Client)
 		if err != nil {
 			return false
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/relay"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -119,7 +120,7 @@ func (m mode) connectInGo(task string, addresses []string) (increment func(conte
 
 // valueOf returns a counter, or 0 if the node cannot tell now.
 func valueOf(n *proctest.Node, key string) (value int64) {
-	c, err := proctest.Dial(n.Client)
+	c, err := resptest.Dial(n.Client)
 	if err != nil {
 		return 0
 	}

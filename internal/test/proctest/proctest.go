@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
@@ -275,34 +273,3 @@ func (c *Cluster) ShowLogs() {
 		c.t.Logf("node %d, last lines:\n%s", n.ID, harness.Tail(n.Log, 40))
 	}
 }
-
-// Conn is a client connection that speaks inline RESP.
-type Conn struct {
-	net.Conn
-	r *bufio.Reader
-}
-
-// Dial connects to a client port.
-func Dial(address string) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", address, waittest.Timeout)
-	if err != nil {
-		return nil, err
-	}
-	return &Conn{c, bufio.NewReader(c)}, nil
-}
-
-// Do sends one line and returns the first line of the reply without its end, such as ":1" or
-// "-ERR …". An error means that the outcome is not known.
-func (c *Conn) Do(line string, limit time.Duration) (string, error) {
-	if err := c.SetDeadline(time.Now().Add(limit)); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(c, line+"\r\n"); err != nil {
-		return "", err
-	}
-	reply, err := c.r.ReadString('\n')
-	return strings.TrimRight(reply, "\r\n"), err
-}
-
-// Rest reads what the server sends after the replies that Do has returned.
-func (c *Conn) Rest() io.Reader { return c.r }

@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -169,7 +170,7 @@ func (d *drill) write() (count int) {
 
 // send gives a command to a node, and returns the reply, or "" if there is none.
 func (d *drill) send(n *proctest.Node, command string) string {
-	conn, err := proctest.Dial(n.Client)
+	conn, err := resptest.Dial(n.Client)
 	if err != nil {
 		return ""
 	}

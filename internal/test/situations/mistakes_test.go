@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 func serviceRows() []row {
@@ -24,7 +25,7 @@ func serviceRows() []row {
 				for _, n := range d.Nodes {
 					if n.Report().Stop != nil {
 						stopped++
-					} else if conn, err := proctest.Dial(n.Client); err == nil {
+					} else if conn, err := resptest.Dial(n.Client); err == nil {
 						_, _ = conn.Write([]byte("incr\r\n")) // there will be no answer
 						d.t.Cleanup(func() { _ = conn.Close() })
 					}
@@ -46,7 +47,7 @@ func serviceRows() []row {
 					d.spoil(n, hangs)
 				}
 				d.await("the members are in a command", func() bool {
-					if conn, err := proctest.Dial(d.Nodes[0].Client); err == nil {
+					if conn, err := resptest.Dial(d.Nodes[0].Client); err == nil {
 						_, _ = conn.Do("incr", time.Second) // no reply comes
 						conn.Close()
 					}

@@ -48,14 +48,14 @@ func (r *run) fillDisk(ctx context.Context) (string, error) {
 
 // press writes large values to use up the log's space, and returns how many were refused with DISKFULL.
 func (r *run) press(p *process) (refused int) {
-	conn, err := dialRESP(p.client)
+	conn, err := p.dial()
 	if err != nil {
 		return 0
 	}
-	defer conn.close()
+	defer conn.Close()
 	value := strings.Repeat("x", 8<<10)
 	for range 32 {
-		answer, err := conn.do(operationTimeout, string(set), "press", value)
+		answer, err := roundTrip(conn, operationTimeout, string(set), "press", value)
 		if err != nil {
 			return refused
 		}

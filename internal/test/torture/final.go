@@ -63,22 +63,22 @@ func (r *run) compare(ctx context.Context, when string) error {
 
 // readAll reads every key from a node. seen holds the first value that was read for each key.
 func (r *run) readAll(p *process, when string, seen map[string]string) error {
-	conn, err := dialRESP(p.client)
+	conn, err := p.dial()
 	if err != nil {
 		return err
 	}
-	defer conn.close()
+	defer conn.Close()
 	keys := r.keys.all()
 	commands := make([][]string, len(keys))
 	for i, k := range keys {
 		commands[i] = []string{string(get), k.name}
 	}
 	call := r.clock.now()
-	if err := conn.send(settleTime, commands...); err != nil {
+	if err := conn.Send(settleTime, commands...); err != nil {
 		return err
 	}
 	for _, k := range keys {
-		answer, err := readReply(conn.r)
+		answer, err := readReply(conn.In)
 		if err == nil && answer.failed != "" {
 			err = fmt.Errorf("answered %q", answer.failed)
 		}

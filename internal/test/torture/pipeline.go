@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 const (
@@ -25,7 +27,7 @@ type pipeliner struct {
 	random   *rand.Rand
 	keys     int
 
-	conn         *respConn
+	conn         *resptest.Conn
 	key          string
 	batches      int
 	sent         int          // the last number written
@@ -51,7 +53,7 @@ func (p *pipeliner) run(ctx context.Context) {
 
 // begin connects and takes a fresh key.
 func (p *pipeliner) begin() error {
-	conn, err := dialRESP(p.node.client)
+	conn, err := p.node.dial()
 	if err != nil {
 		return err
 	}
@@ -81,12 +83,12 @@ func (p *pipeliner) batch() error {
 		commands = append(commands, command{p.sent, p.sent})
 		words = append(words, []string{string(set), p.key, strconv.Itoa(p.sent)})
 	}
-	if err := p.conn.send(2*operationTimeout, words...); err != nil {
+	if err := p.conn.Send(2*operationTimeout, words...); err != nil {
 		p.failed = true
 		return err
 	}
 	for _, c := range commands {
-		r, err := readReply(p.conn.r)
+		r, err := readReply(p.conn.In)
 		if err != nil {
 			p.failed = true
 			return err
@@ -141,7 +143,7 @@ func (p *pipeliner) finalRead(ctx context.Context) {
 	if p.conn == nil {
 		return
 	}
-	p.conn.close()
+	_ = p.conn.Close()
 	p.conn = nil
 	if p.failed {
 		Sleep(ctx, batchPause*time.Duration(1+p.random.IntN(50)))

@@ -3,11 +3,11 @@ package torture
 import (
 	"bufio"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 // reply is an answer of the service, of either protocol.
@@ -52,50 +52,23 @@ func parseReply(payload []byte) (reply, error) {
 	return toReply(v), nil
 }
 
-// respConn is a connection to one node.
-type respConn struct {
-	conn net.Conn
-	r    *bufio.Reader
-}
+// dial connects to the node's client port.
+func (p *process) dial() (*resptest.Conn, error) { return resptest.DialTimeout(p.client, time.Second) }
 
-func dialRESP(address string) (*respConn, error) {
-	conn, err := net.DialTimeout("tcp", address, time.Second)
-	if err != nil {
-		return nil, err
-	}
-	return &respConn{conn, bufio.NewReader(conn)}, nil
-}
-
-// do sends a command and reads its answer. After an error, with which the outcome is not known, the
-// connection is of no more use.
-func (c *respConn) do(limit time.Duration, words ...string) (reply, error) {
-	if err := c.send(limit, words); err != nil {
+// roundTrip sends a command and reads its reply.
+func roundTrip(conn *resptest.Conn, limit time.Duration, words ...string) (reply, error) {
+	if err := conn.Send(limit, words); err != nil {
 		return reply{}, err
 	}
-	return readReply(c.r)
+	return readReply(conn.In)
 }
-
-// send sends commands without waiting for answers. All answers have to arrive within limit.
-func (c *respConn) send(limit time.Duration, commands ...[]string) error {
-	if err := c.conn.SetDeadline(time.Now().Add(limit)); err != nil {
-		return err
-	}
-	var request []byte
-	for _, words := range commands {
-		request = resp.AppendCommand(request, words)
-	}
-	_, err := c.conn.Write(request)
-	return err
-}
-
-func (c *respConn) close() { _ = c.conn.Close() }
 
 // do sends one command to the node over a new connection.
 func (p *process) do(limit time.Duration, args ...string) (reply, error) {
-	conn, err := dialRESP(p.client)
+	conn, err := p.dial()
 	if err != nil {
 		return reply{}, err
 	}
-	defer conn.close()
-	return conn.do(limit, args...)
+	defer conn.Close()
+	return roundTrip(conn, limit, args...)
 }

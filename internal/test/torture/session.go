@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/resptest"
 )
 
 // operationTimeout is longer than the time after which the cluster itself calls an outcome unknown.
@@ -23,7 +25,7 @@ type session interface {
 type respSession struct {
 	nodes    []*process
 	turn     int
-	conn     *respConn
+	conn     *resptest.Conn
 	database int
 }
 
@@ -31,7 +33,7 @@ func (s *respSession) via() string { return fmt.Sprintf("resp %d", s.nodes[s.tur
 
 func (s *respSession) close() {
 	if s.conn != nil {
-		s.conn.close()
+		_ = s.conn.Close()
 		s.conn = nil
 	}
 }
@@ -43,20 +45,20 @@ func (s *respSession) leave() {
 
 func (s *respSession) do(_ *operation, words []string) (reply, outcome, string) {
 	if s.conn == nil {
-		conn, err := dialRESP(s.nodes[s.turn].client)
+		conn, err := s.nodes[s.turn].dial()
 		if err != nil {
 			s.leave()
 			return reply{}, notApplied, err.Error()
 		}
 		s.conn = conn
 		if s.database != 0 {
-			if r, err := conn.do(operationTimeout, "select", strconv.Itoa(s.database)); r.text != "OK" {
+			if r, err := roundTrip(conn, operationTimeout, "select", strconv.Itoa(s.database)); r.text != "OK" {
 				s.leave()
 				return reply{}, notApplied, fmt.Sprint("select: ", r.failed, err)
 			}
 		}
 	}
-	r, err := s.conn.do(operationTimeout, words...)
+	r, err := roundTrip(s.conn, operationTimeout, words...)
 	if err != nil {
 		s.leave()
 		return reply{}, unknown, err.Error()

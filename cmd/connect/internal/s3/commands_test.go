@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/timeline"
 	"github.com/connectraft/connect/internal/test/guidetest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -52,7 +53,7 @@ func (c cluster) expect(code int, want string, args ...string) {
 func (c cluster) do(command string, want int) {
 	c.t.Helper()
 	c.Ready()
-	conn, err := proctest.Dial(c.Nodes[0].Client)
+	conn, err := resptest.Dial(c.Nodes[0].Client)
 	must(c.t, err)
 	defer conn.Close()
 	if got, err := conn.Do(command, waittest.Timeout); got != fmt.Sprint(":", want) {

@@ -94,7 +94,7 @@ func (t *traffic) client(ctx context.Context, group uint64, prefix string, rando
 				batch, commands = append(batch, w), append(commands, []string{"set", w.key, w.value})
 			}
 			var answers []any
-			answers, err = c.do(answerMax, commands...)
+			answers, err = pipeline(c, answerMax, commands...)
 			t.note(group, batch, answers)
 			calm := time.Duration(4+random.IntN(9)) * time.Millisecond
 			if next > writesMax {

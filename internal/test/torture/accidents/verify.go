@@ -45,11 +45,11 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	_, err = c.do(limit, []string{"set", "last", m.name})
+	_, err = pipeline(c, limit, []string{"set", "last", m.name})
 	if err != nil && strings.Contains(err.Error(), "-UNKNOWN") {
 		// The members are still balancing leaderships, and a write that meets a change of leader may
 		// rightly end as unknown.
-		_, err = c.do(limit, []string{"set", "last", m.name})
+		_, err = pipeline(c, limit, []string{"set", "last", m.name})
 	}
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	for i, w := range writes {
 		commands[i] = []string{"get", w.key}
 	}
-	return c.do(limit, commands...)
+	return pipeline(c, limit, commands...)
 }
 
 // missing returns an error if a member does not have what was acknowledged.

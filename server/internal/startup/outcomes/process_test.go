@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
@@ -29,7 +30,7 @@ func TestFirstUpgradedNodeStopsWithItsDataIntact(t *testing.T) {
 	expect := func(command, want string) {
 		t.Helper()
 		c.Ready()
-		conn, err := proctest.Dial(first.Client)
+		conn, err := resptest.Dial(first.Client)
 		must(t, err)
 		defer conn.Close()
 		if got, err := conn.Do(command, waittest.Max); got != want || err != nil {
