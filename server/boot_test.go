@@ -63,17 +63,7 @@ func (b *booting) start(args ...string) *program {
 	b.must(err)
 	cmd := exec.Command(self, append([]string{"-config", b.path("cluster.toml"), "-wait", "1h"}, args...)...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), asProgram+"=1", access.TokenFileVariable+"="+b.path("token")), log
-	b.must(cmd.Start())
-	p := &program{t: b.t, cfg: b.cfg, cmd: cmd, ended: make(chan struct{})}
-	go func() {
-		p.err = cmd.Wait()
-		close(p.ended)
-	}()
-	b.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-p.ended
-	})
-	return p
+	return launchProgram(b.t, b.cfg, cmd)
 }
 
 func (b *booting) awaitLog(p *program, words string) {

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -16,8 +17,10 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
+	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -101,12 +104,19 @@ func startProgram(t *testing.T, path string, stdout *os.File, stderr io.Writer, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &program{t: t, cfg: cfg, cmd: exec.Command(self, "-config", path), ended: make(chan struct{})}
-	p.cmd.Env = append(append(os.Environ(), asProgram+"=1"), environ...)
-	p.cmd.Stderr = stderr
+	cmd := exec.Command(self, "-config", path)
+	cmd.Env = append(append(os.Environ(), asProgram+"=1"), environ...)
+	cmd.Stderr = stderr
 	if stdout != nil {
-		p.cmd.Stdout = stdout
+		cmd.Stdout = stdout
 	}
+	return launchProgram(t, cfg, cmd)
+}
+
+// launchProgram starts cmd, and kills it when the test ends.
+func launchProgram(t *testing.T, cfg *config.Config, cmd *exec.Cmd) *program {
+	t.Helper()
+	p := &program{t: t, cfg: cfg, cmd: cmd, ended: make(chan struct{})}
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -123,8 +133,7 @@ func startProgram(t *testing.T, path string, stdout *os.File, stderr io.Writer, 
 
 // get asks the admin listener; the code is 0 when there is no answer.
 func (p *program) get(path string) (code int, body string) {
-	node := proctest.Node{Admin: p.cfg.Self().Admin}
-	code, text := node.Get(path)
+	code, text, _ := harness.AdminClient{Address: p.cfg.Self().Admin, Timeout: waittest.Timeout}.Do(context.Background(), path)
 	return code, strings.TrimSpace(string(text))
 }
 

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -79,7 +80,7 @@ func newTransferRound(t *testing.T, operator *proctest.Operator, seed uint64) *t
 	}
 	r.link = relay.Start(nettest.Listen(t), relay.To(nil, at[4], count, relay.Copy))
 	t.Cleanup(r.link.Close)
-	r.Cluster = proctest.NewWith(t, self, "test", []*proctest.Node{{Client: at[0], Peer: at[1], Admin: at[2]},
+	r.Cluster = proctest.NewWith(t, self, "test", []harness.Member{{Client: at[0], Peer: at[1], Admin: at[2]},
 		{Client: at[3], Peer: r.link.Address(), ListenPeer: at[4], Admin: at[5], Join: true}},
 		fmt.Sprintf("[snapshot]\nentries = 50\nrate = \"%dMiB\"\n", max(16, *transferMiB/4)))
 	r.sender, r.receiver = r.Nodes[0], r.Nodes[1]

@@ -7,16 +7,17 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/guidetest"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // guideCluster configures a sharded bank with HTTP ports. run executes a script in its directory.
 func guideCluster(t *testing.T, tables string) (c *proctest.Cluster, run func(script string) string) {
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	for range 3 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 	}
 	c = proctest.NewWith(t, proctest.Self(t), "bank", nodes, tables+"[shards]\ncount = 4\n")
 	if err := os.Symlink(proctest.Build(t, "../../cmd/connect"), filepath.Join(c.Dir, "connect")); err != nil {

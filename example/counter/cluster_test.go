@@ -233,7 +233,7 @@ func TestForeignClusterIsRefused(t *testing.T) {
 	var k count
 	k.add(t, c.Nodes[0], 10)
 	c.Kill(c.Nodes[2]) // its addresses are free for the foreign one
-	foreign := proctest.NewWith(t, binary, "other", c.Nodes, "")
+	foreign := proctest.NewWith(t, binary, "other", c.Members(), "")
 	foreign.Start(foreign.Nodes[2])
 	for _, n := range []*proctest.Node{foreign.Nodes[2], c.Nodes[0]} {
 		c.Await("the log tells of the foreign cluster", func() bool {

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 )
@@ -50,9 +50,9 @@ func awaitDirectories(t *testing.T, c *proctest.Cluster) {
 // copyFile returns a cluster with the id of another one and addresses of its own, but for those that keep takes over.
 func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []*proctest.Node)) *proctest.Cluster {
 	t.Helper()
-	nodes := slices.Clone(proctest.New(t, "", len(of.Nodes), "").Nodes) // only for their addresses
-	keep(nodes, of.Nodes)
-	return proctest.NewWith(t, proctest.Self(t), "test", nodes, "")
+	copied := proctest.New(t, "", len(of.Nodes), "") // only for its addresses
+	keep(copied.Nodes, of.Nodes)
+	return proctest.NewWith(t, proctest.Self(t), "test", copied.Members(), "")
 }
 
 // TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still has addresses of a cluster that serves.
@@ -117,9 +117,9 @@ func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 	lost := staging.Nodes[0]
 	staging.Kill(lost)
 	for name, admins := range map[string]*proctest.Cluster{"wrong": production, "right": staging} {
-		nodes := []*proctest.Node{lost}
+		nodes := []harness.Member{lost.Member}
 		for i := 1; i < 3; i++ {
-			nodes = append(nodes, &proctest.Node{Peer: staging.Nodes[i].Peer, Client: production.Nodes[i].Client, Admin: admins.Nodes[i].Admin})
+			nodes = append(nodes, harness.Member{Peer: staging.Nodes[i].Peer, Client: production.Nodes[i].Client, Admin: admins.Nodes[i].Admin})
 		}
 		c := proctest.NewWith(t, proctest.Self(t), "test", nodes, "[raft]\nreplace_after = \"never\"\n")
 		c.Start(c.Nodes[0])
@@ -137,7 +137,7 @@ func TestNodesThatBootstrappedAloneSaySo(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	for i, n := range c.Nodes {
-		alone := proctest.NewWith(t, proctest.Self(t), "test", c.Nodes, "")
+		alone := proctest.NewWith(t, proctest.Self(t), "test", c.Members(), "")
 		self := alone.Nodes[i]
 		self.Dir = n.Dir
 		alone.Forget(alone.Nodes[(i+1)%3], alone.Nodes[(i+2)%3])

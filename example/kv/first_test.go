@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
@@ -21,7 +22,7 @@ func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	addresses := porttest.Addresses(t, 3)
 	c := proctest.NewWith(t, proctest.Self(t), "first",
-		[]*proctest.Node{{Client: addresses[0], Peer: addresses[1], Admin: addresses[2]}}, "")
+		[]harness.Member{{Client: addresses[0], Peer: addresses[1], Admin: addresses[2]}}, "")
 	node := c.Nodes[0]
 	files, err := filepath.Glob("testdata/first/*.gz")
 	if err != nil || len(files) == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/webhooks/webhooks"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -131,11 +132,11 @@ func start(t *testing.T, storage string) *cluster {
 	usersFile := filepath.Join(t.TempDir(), "users.toml")
 	c.must(os.WriteFile(usersFile, []byte(users), 0o600))
 
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	var addresses []string
 	for range 3 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 		addresses = append(addresses, a[0])
 	}
 	const config = "[access]\nusers = %q\n[shards]\ncount = %d\n[state]\nstorage = %q\n[raft]\ntick = \"20ms\"\n"

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/system/spans"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -207,10 +208,10 @@ func TestExportWithTLSHeadersCompressionAndRetry(t *testing.T) {
 
 // newProcesses configures three nodes with HTTP ports.
 func newProcesses(t *testing.T, config string) *proctest.Cluster {
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	for range 3 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 	}
 	return proctest.NewWith(t, proctest.Self(t), "test", nodes, "[log]\nsegment = \"2MiB\"\n"+config)
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
@@ -36,11 +37,11 @@ func TestTypeScriptClient(t *testing.T) {
 	users := filepath.Join(dir, "users.toml")
 	user := fmt.Appendf(nil, "[[user]]\nname = \"web\"\nrole = \"write\"\ntoken = \"sha256:%x\"\n", sha256.Sum256([]byte(token)))
 	must(os.WriteFile(users, user, 0o600))
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	var urls []string
 	for range 3 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 		urls = append(urls, "http://"+a[3])
 	}
 	binary := proctest.Build(t, "./internal/test/cmd/jsontypes")

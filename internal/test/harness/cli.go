@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -29,14 +30,14 @@ func (c CLI) Start(ctx context.Context, args []string, maxLines int) (_ *Invocat
 	i := &Invocation{output: lineLimiter{cmd: cmd, maxLines: maxLines}}
 	cmd.Stdout, cmd.Stderr = &i.output, &i.output
 	SetProcessGroup(cmd)
-	i.Process, err = start(cmd, func() {
+	i.Process, err = start(cmd, func(state *os.ProcessState) {
 		log, err := openLog(c.LogPath)
 		if err != nil {
 			return // The log is only a debugging aid.
 		}
 		defer log.Close()
 		fmt.Fprintf(log, "%.1f-%.1f s connect %s: %v\n%s\n", started.Seconds(), time.Since(c.Epoch).Seconds(),
-			strings.Join(args, " "), cmd.ProcessState, i.output.text)
+			strings.Join(args, " "), state, i.output.text)
 	})
 	return i, err
 }

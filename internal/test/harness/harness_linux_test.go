@@ -1,6 +1,7 @@
 package harness_test
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -13,7 +14,7 @@ import (
 func TestExitAndLog(t *testing.T) {
 	log, exits := filepath.Join(t.TempDir(), "log"), 0
 	for i, line := range []string{"panic: x", "corrupt", "fine"} {
-		p, err := harness.Start(exec.Command("sh", "-c", "echo "+line+" >&2; exit 3"), log, func() { exits++ })
+		p, err := harness.Start(exec.Command("sh", "-c", "echo "+line+" >&2; exit 3"), log, func(*os.ProcessState) { exits++ })
 		if err != nil {
 			t.Fatal(err)
 		}

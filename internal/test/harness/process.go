@@ -5,20 +5,22 @@ package harness
 import (
 	"os"
 	"os/exec"
+	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/system/children"
 )
 
 // Process is a child process. On Linux it is killed when its parent exits. Its methods are safe for concurrent use.
-// Running, Signal, Pause, Resume and Kill treat a nil Process as one that has exited.
+// Running, Signal, Pause, Paused, Resume and Kill treat a nil Process as one that has exited.
 type Process struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
+	paused atomic.Bool
 }
 
 // Start starts cmd and appends its output to the file logPath. onExit, if set, is called when the process exits, before Exited
 // is closed.
-func Start(cmd *exec.Cmd, logPath string, onExit func()) (*Process, error) {
+func Start(cmd *exec.Cmd, logPath string, onExit func(*os.ProcessState)) (*Process, error) {
 	log, err := openLog(logPath)
 	if err != nil {
 		return nil, err
@@ -28,7 +30,7 @@ func Start(cmd *exec.Cmd, logPath string, onExit func()) (*Process, error) {
 	return start(cmd, onExit)
 }
 
-func start(cmd *exec.Cmd, onExit func()) (*Process, error) {
+func start(cmd *exec.Cmd, onExit func(*os.ProcessState)) (*Process, error) {
 	starter := children.New()
 	if err := starter.Start(cmd); err != nil {
 		starter.Close()
@@ -40,7 +42,7 @@ func start(cmd *exec.Cmd, onExit func()) (*Process, error) {
 		_ = cmd.Wait() // The result is in cmd.ProcessState.
 		starter.Close()
 		if onExit != nil {
-			onExit()
+			onExit(cmd.ProcessState)
 		}
 	}()
 	return p, nil
@@ -76,6 +78,9 @@ func (p *Process) Signal(s os.Signal) error {
 	if p == nil {
 		return os.ErrProcessDone
 	}
+	if s == SIGSTOP || s == SIGCONT {
+		p.paused.Store(s == SIGSTOP)
+	}
 	if err := p.cmd.Process.Signal(s); err != nil || s != SIGSTOP {
 		return err
 	}
@@ -84,6 +89,9 @@ func (p *Process) Signal(s os.Signal) error {
 
 // Pause sends SIGSTOP.
 func (p *Process) Pause() error { return p.Signal(SIGSTOP) }
+
+// Paused reports whether the process is stopped by SIGSTOP.
+func (p *Process) Paused() bool { return p.Running() && p.paused.Load() }
 
 // Resume sends SIGCONT.
 func (p *Process) Resume() error { return p.Signal(SIGCONT) }

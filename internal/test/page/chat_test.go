@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
@@ -14,10 +15,10 @@ import (
 // The page of example/chat calls a real cluster from another origin.
 func TestChat(t *testing.T) {
 	findBrowser(t)
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	for range 3 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 	}
 	files := http.NewServeMux()
 	files.Handle("/", http.FileServer(http.Dir("example/chat/web")))

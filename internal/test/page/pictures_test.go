@@ -16,6 +16,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
@@ -32,10 +33,10 @@ func TestPictures(t *testing.T) {
 		t.Skip("only with -pictures=5m: it writes docs/page-*.png")
 	}
 	findBrowser(t)
-	var members []*proctest.Node
+	var members []harness.Member
 	free := porttest.Addresses(t, 15)
 	for i := range 5 {
-		members = append(members, &proctest.Node{Client: free[3*i], Peer: free[3*i+1], Admin: free[3*i+2]})
+		members = append(members, harness.Member{Client: free[3*i], Peer: free[3*i+1], Admin: free[3*i+2]})
 	}
 	c := proctest.NewWith(t, proctest.Build(t, "./example/kv"), "orders", members,
 		"[snapshot]\nentries = 1000\nrate = \"128KiB\"\n")

@@ -93,12 +93,12 @@ func (c *Cluster) AwaitLeader() (leader *Node) {
 func (c *Cluster) Wait(n *Node) int {
 	c.t.Helper()
 	c.Await(fmt.Sprintf("node %d exits", n.ID), n.hasExited)
-	code := n.process.Wait()
-	n.process = nil
+	code := n.Wait()
+	n.running = false
 	return code
 }
 
-func (n *Node) hasExited() bool { return n.process != nil && !n.process.Running() }
+func (n *Node) hasExited() bool { return n.running && !n.Process.Running() }
 
 // Within polls condition and fails the test if it is still false after limit. Tests with a Cluster should use Await.
 func Within(t testing.TB, limit time.Duration, what string, condition func() bool) {

@@ -4,7 +4,6 @@ package proctest
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/harness"
@@ -26,54 +24,44 @@ import (
 // Cluster is a cluster of processes on loopback. Its methods are for one goroutine, except where
 // they say otherwise.
 type Cluster struct {
-	t         testing.TB
-	binary    string
-	id, extra string
-	Config    string // the cluster file
-	Dir       string
-	Args      []string // further arguments of every node
-	Nodes     []*Node  // Nodes[i] has id i+1, unless Become has changed it
+	harness.Cluster[*Node] // Nodes[i] has id i+1, unless Become or Forget was called
+	Dir                    string
+	t                      testing.TB
 }
 
 // Node is one process of a cluster.
 type Node struct {
-	ID                  uint64
-	Client, Peer, Admin string // addresses
-	HTTP                string // where it accepts typed commands as JSON; "" = nowhere
-	ListenPeer          string // where it listens for peers, if that is not Peer
-	Join                bool   // not an initial member
-	Dir                 string // data directory
-	Log                 string // file with the output of all its runs
-	Program             string // overrides the cluster's binary
-	Config              string // overrides the cluster's file
+	harness.Node
 	// AdminTransport, if set, sends the requests to the admin port. A node with TLS or users needs one.
 	AdminTransport http.RoundTripper
 
 	cluster *Cluster
-	process *harness.Process
-	stopped bool // by SIGSTOP
+	running bool
 }
 
 // New writes the configuration of a cluster of size nodes; extra is appended to it. Nothing is
 // started. Every process is killed when the test ends, on Linux also when the test is killed.
 func New(t testing.TB, binary string, size int, extra string) *Cluster {
 	t.Helper()
-	addresses := porttest.Addresses(t, 3*size)
-	var members []*Node
-	for i := range size {
-		members = append(members, &Node{Client: addresses[3*i], Peer: addresses[3*i+1],
-			Admin: addresses[3*i+2]})
-	}
-	return NewWith(t, binary, "test", members, extra)
+	return NewWith(t, binary, "test", reserve(t, size), extra)
 }
 
-// NewWith is New for a cluster of the given id with the addresses of the given nodes.
-func NewWith(t testing.TB, binary, id string, members []*Node, extra string) *Cluster {
+// reserve returns members with reserved addresses.
+func reserve(t testing.TB, size int) (members []harness.Member) {
+	for a := range slices.Chunk(porttest.Addresses(t, 3*size), 3) {
+		members = append(members, harness.Member{Client: a[0], Peer: a[1], Admin: a[2]})
+	}
+	return members
+}
+
+// NewWith is New for a cluster of the given id with the addresses of the given members.
+func NewWith(t testing.TB, binary, id string, members []harness.Member, extra string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, binary: binary, id: id, extra: extra, Dir: t.TempDir()}
-	c.Config = filepath.Join(c.Dir, "cluster.toml")
+	c := &Cluster{t: t, Dir: t.TempDir()}
+	c.Cluster = harness.Cluster[*Node]{ClusterID: id, Program: binary, Config: filepath.Join(c.Dir, "cluster.toml"),
+		Tables: withDefaults(extra)}
 	for _, m := range members {
-		c.append(&Node{Client: m.Client, Peer: m.Peer, Admin: m.Admin, HTTP: m.HTTP, ListenPeer: m.ListenPeer, Join: m.Join})
+		c.append(m)
 	}
 	c.write()
 	t.Cleanup(func() {
@@ -90,10 +78,9 @@ func NewWith(t testing.TB, binary, id string, members []*Node, extra string) *Cl
 // Add writes nodes into the configuration that are to join the cluster. Nothing is started.
 func (c *Cluster) Add(size int) []*Node {
 	c.t.Helper()
-	addresses := porttest.Addresses(c.t, 3*size)
-	for i := range size {
-		c.append(&Node{Client: addresses[3*i], Peer: addresses[3*i+1], Admin: addresses[3*i+2],
-			Join: true})
+	for _, m := range reserve(c.t, size) {
+		m.Join = true
+		c.append(m)
 	}
 	c.write()
 	return c.Nodes[len(c.Nodes)-size:]
@@ -105,7 +92,7 @@ func (c *Cluster) Forget(nodes ...*Node) {
 	for _, n := range nodes {
 		c.Kill(n)
 	}
-	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(nodes, n) })
+	c.Remove(nodes...)
 	c.write()
 }
 
@@ -118,11 +105,11 @@ func (c *Cluster) Become(n *Node, id uint64) {
 }
 
 // append adds a node with the next id.
-func (c *Cluster) append(n *Node) {
-	n.cluster, n.ID = c, uint64(len(c.Nodes)+1)
+func (c *Cluster) append(m harness.Member) {
+	n := &Node{Node: harness.Node{Member: m}, cluster: c}
+	c.Append(n)
 	n.Dir = filepath.Join(c.Dir, fmt.Sprintf("n%d", n.ID))
 	n.Log = n.Dir + ".log"
-	c.Nodes = append(c.Nodes, n)
 }
 
 // smallLog is the default for clusters without a table [log]. An idle node fills four segments with
@@ -137,15 +124,8 @@ const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
 // timeout is below waittest.Timeout, so a client gets an answer.
 const patient = "[limits]\nrequest_timeout = \"50s\"\n"
 
-// write writes the configuration.
-func (c *Cluster) write() {
-	c.t.Helper()
-	var members []harness.Member
-	for _, n := range c.Nodes {
-		members = append(members, harness.Member{ID: n.ID, Peer: n.Peer, Client: n.Client, Admin: n.Admin, HTTP: n.HTTP,
-			ListenPeer: n.ListenPeer, Join: n.Join})
-	}
-	tables := c.extra
+// withDefaults adds smallLog and patient to a configuration.
+func withDefaults(tables string) string {
 	switch {
 	case strings.Contains(tables, "request_timeout"):
 	case strings.Contains(tables, "[limits]\n"):
@@ -156,25 +136,24 @@ func (c *Cluster) write() {
 	if !strings.Contains(tables, "[log]") {
 		tables += smallLog
 	}
-	if err := harness.WriteConfig(c.Config, c.id, members, tables); err != nil {
-		c.t.Fatal(err)
-	}
+	return tables
 }
 
-// Command returns the command that runs a node, not started.
-func (c *Cluster) Command(n *Node) *exec.Cmd {
-	args := harness.NodeArgs(cmp.Or(n.Config, c.Config), n.ID, n.Dir)
-	return exec.Command(cmp.Or(n.Program, c.binary), append(args, c.Args...)...)
+// write writes the configuration.
+func (c *Cluster) write() {
+	c.t.Helper()
+	if err := c.WriteConfig(); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // Start starts a node's process.
 func (c *Cluster) Start(n *Node) {
 	c.t.Helper()
-	process, err := harness.Start(c.Command(n), n.Log, nil)
-	if err != nil {
+	if err := c.Launch(n, nil); err != nil {
 		c.t.Fatal(err)
 	}
-	n.process, n.stopped = process, false
+	n.running = true
 }
 
 // StartAll starts every node that does not run.
@@ -187,23 +166,12 @@ func (c *Cluster) StartAll() {
 }
 
 // Running reports whether the node was started and not ended by this package.
-func (n *Node) Running() bool { return n.process != nil }
-
-// PID returns the id of the running process.
-func (n *Node) PID() int { return n.process.PID() }
-
-// Signal sends a signal to the process. After SIGSTOP it waits until no thread of it runs.
-func (n *Node) Signal(s syscall.Signal) error {
-	if s == harness.SIGSTOP || s == harness.SIGCONT {
-		n.stopped = s == harness.SIGSTOP
-	}
-	return n.process.Signal(s)
-}
+func (n *Node) Running() bool { return n.running }
 
 // Kill ends a node with SIGKILL and waits until it is gone.
 func (c *Cluster) Kill(n *Node) {
-	n.process.Kill()
-	n.process = nil
+	n.Kill()
+	n.running = false
 }
 
 // ExitCode returns the exit code in the error of a finished command; -1 for any other error.
@@ -228,7 +196,7 @@ func Lines(r io.Reader) func() (string, error) {
 
 // Get asks the admin listener; the code is 0 when there is no answer. A node that the test has stopped is not waited for.
 func (n *Node) Get(path string) (code int, body []byte) {
-	if n.stopped {
+	if n.Paused() {
 		return 0, nil
 	}
 	client := harness.AdminClient{Address: n.Admin, Timeout: waittest.Timeout, Transport: n.AdminTransport}

@@ -21,7 +21,7 @@ func (c *Cluster) StartSteady() {
 	c.Config = quick
 	c.write()
 	c.Start(first)
-	c.Config, c.extra = steady, c.extra+steadyRaft
+	c.Config, c.Tables = steady, c.Tables+steadyRaft
 	c.write()
 	c.StartAll()
 	c.Ready()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/harness"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // electionTimeout is the election timeout of the nodes: a node campaigns after one to two times this
@@ -26,42 +26,42 @@ const requestTimeout = 2 * time.Second
 // There is one slot more than there are nodes, for a node that joins. A member that leaves frees its
 // slot for a node with a new id.
 type cluster struct {
+	harness.Cluster[*process] // Nodes are those that should run; only the run's goroutine changes them
+
 	slots   []*process
-	nodes   []*process // those that should run; only the run's goroutine changes them
 	network *network
 	disks   *disks
-	sizes   string // of segments, snapshots and so on, as the configuration has them
-	newest  uint64 // the newest id; none is used twice
 }
 
 // newCluster prepares a cluster of size nodes in dir and starts nothing.
 func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*cluster, error) {
-	slots := size + 1
-	addresses, err := freeAddresses(3*slots, random)
-	if err != nil {
-		return nil, err
-	}
-	c := &cluster{disks: new(disks), sizes: drawSizes(random)}
+	c := &cluster{disks: new(disks)}
+	c.Cluster = harness.Cluster[*process]{ClusterID: "torture", Program: binary, Tables: drawSizes(random), Prepare: prepareCommand}
 	var peers []string
-	for i := range slots {
-		p := &process{number: i, client: addresses[3*i], peer: addresses[3*i+1],
-			admin: harness.AdminClient{Address: addresses[3*i+2], Timeout: time.Second}, binary: binary, findings: f}
+	var err error
+	for i := range size + 1 {
+		p := &process{cluster: c, number: i, findings: f}
+		for _, address := range []*string{&p.Client, &p.ListenPeer, &p.Admin} {
+			if *address, _, err = porttest.Reserve(); err != nil {
+				return nil, errors.Join(err, c.close())
+			}
+		}
+		p.admin = harness.AdminClient{Address: p.Admin, Timeout: time.Second}
 		name := filepath.Join(dir, fmt.Sprintf("slot%d", i+1))
-		p.log, p.config, p.dir = name+".log", name+".toml", filepath.Join(name, "data")
+		p.Log, p.Config, p.Dir = name+".log", name+".toml", filepath.Join(name, "data")
 		if err := os.Mkdir(name, 0o755); err != nil {
 			return nil, errors.Join(err, c.close())
 		}
 		c.disks.mount(name)
-		c.slots, peers = append(c.slots, p), append(peers, p.peer)
+		c.slots, peers = append(c.slots, p), append(peers, p.ListenPeer)
 	}
 	if c.network, err = newNetwork(peers); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	c.nodes = slices.Clone(c.slots[:size])
-	for _, p := range c.nodes {
-		c.assignID(p)
+	for _, p := range c.slots[:size] {
+		c.add(p)
 	}
-	for _, p := range c.nodes {
+	for _, p := range c.Nodes {
 		if err := c.configure(p, false); err != nil {
 			return nil, errors.Join(err, c.close())
 		}
@@ -69,11 +69,12 @@ func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*
 	return c, nil
 }
 
-// assignID gives the node in a slot an id that no node had before.
-func (c *cluster) assignID(p *process) {
-	c.newest++
-	p.identity.Store(c.newest)
-	c.network.assign(c.newest, p.number)
+// add makes the node in a slot a member, with an id that no node had before.
+func (c *cluster) add(p *process) {
+	c.Append(p)
+	p.Peer = c.network.gateways[p.number].Address()
+	p.identity.Store(p.ID)
+	c.network.assign(p.ID, p.number)
 }
 
 // drawSizes draws sizes so small that segments fill up and snapshots are taken and sent all the time.
@@ -91,15 +92,9 @@ func drawSizes(random *rand.Rand) string {
 // configure writes a node's cluster file, which lists all nodes under the addresses of their gateways: a node
 // tells its peers where its file says that it is. The file is not rewritten when members come and go.
 func (c *cluster) configure(p *process, join bool) error {
-	var members []harness.Member
-	for _, n := range c.nodes {
-		m := harness.Member{ID: n.id(), Peer: c.network.gateways[n.number].Address(), Client: n.client, Admin: n.admin.Address}
-		if n == p {
-			m.Join, m.ListenPeer = join, p.peer
-		}
-		members = append(members, m)
-	}
-	return harness.WriteConfig(p.config, "torture", members, c.sizes)
+	members := c.Members()
+	members[slices.Index(c.Nodes, p)].Join = join
+	return harness.WriteConfig(p.Config, c.ClusterID, members, c.Tables)
 }
 
 // commandMax is the timeout of a CLI command.
@@ -108,28 +103,10 @@ const commandMax = 45 * time.Second
 // cliArgs appends the flags that direct a CLI command at the current members.
 func (c *cluster) cliArgs(args ...string) []string {
 	var addresses []string
-	for _, p := range c.nodes {
-		addresses = append(addresses, p.admin.Address)
+	for _, p := range c.Nodes {
+		addresses = append(addresses, p.Admin)
 	}
 	return append(args, "--admin", strings.Join(addresses, ","), "--timeout", commandMax.String())
-}
-
-// freeAddresses returns loopback addresses on which nothing listens. They are below the ports that
-// systems give to outgoing connections, so that they stay free while a node is down.
-func freeAddresses(count int, random *rand.Rand) (addresses []string, _ error) {
-	const first, last, attempts = 12_000, 32_000, 10_000
-	for range attempts {
-		address := fmt.Sprintf("127.0.0.1:%d", first+random.IntN(last-first))
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		defer l.Close() // at the end, so that none is drawn twice
-		if addresses = append(addresses, address); len(addresses) == count {
-			return addresses, nil
-		}
-	}
-	return nil, fmt.Errorf("no free ports from %d to %d", first, last)
 }
 
 // close ends all nodes at once and takes the network down.
@@ -144,7 +121,7 @@ func (c *cluster) close() error {
 // startAll starts every node that does not run.
 func (c *cluster) startAll() error {
 	var errs []error
-	for _, p := range c.nodes {
+	for _, p := range c.Nodes {
 		if err := p.start(); err != nil && !errors.Is(err, errRuns) {
 			errs = append(errs, fmt.Errorf("start node %d: %w", p.id(), err))
 		}
@@ -156,7 +133,7 @@ func (c *cluster) startAll() error {
 func (c *cluster) heal() error {
 	c.network.heal()
 	err := c.disks.empty()
-	for _, p := range c.nodes {
+	for _, p := range c.Nodes {
 		_ = p.Resume() // fails if the node is down
 	}
 	return errors.Join(err, c.startAll())
@@ -166,10 +143,10 @@ func (c *cluster) heal() error {
 func (c *cluster) checkBypass() error {
 	var peers []string
 	for _, p := range c.slots {
-		peers = append(peers, p.peer)
+		peers = append(peers, p.ListenPeer)
 	}
 	var members []int
-	for _, p := range c.nodes {
+	for _, p := range c.Nodes {
 		members = append(members, p.number)
 	}
 	return c.network.checkBypass(peers, members)
@@ -177,7 +154,7 @@ func (c *cluster) checkBypass() error {
 
 // leader returns the node that leads in the highest term, nil when there is none.
 func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
-	for _, p := range c.nodes {
+	for _, p := range c.Nodes {
 		if !p.Running() {
 			continue
 		}
@@ -206,7 +183,7 @@ func (c *cluster) awaitReady(ctx context.Context, limit time.Duration) error {
 		if err := c.startAll(); err != nil {
 			return err
 		}
-		for _, p := range c.nodes {
+		for _, p := range c.Nodes {
 			if err := p.admin.Ready(ctx); err != nil {
 				return fmt.Errorf("node %d is not ready: %w", p.id(), err)
 			}

@@ -36,7 +36,7 @@ func (d *disks) mount(dir string) {
 // fill fills a node's disk and returns how many bytes that took.
 func (d *disks) fill(p *process) (bytes int64, _ error) {
 	p.filled.Store(true)
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(p.dir), fillerName),
+	f, err := os.OpenFile(filepath.Join(filepath.Dir(p.Dir), fillerName),
 		os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return 0, err

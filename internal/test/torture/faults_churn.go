@@ -16,18 +16,17 @@ import (
 // killed one at a time; a command that fails because of that is repeated.
 func (r *run) churn(ctx context.Context) (string, error) {
 	joins := r.spare()
-	r.cluster.nodes = append(r.cluster.nodes, joins)
 	if err := r.newcomer(joins); err != nil {
 		return "", err
 	}
-	added, err := r.amidKills(ctx, "member", "add", joins.admin.Address)
+	added, err := r.amidKills(ctx, "member", "add", joins.Admin)
 	if err == nil {
 		err = r.votes(ctx, joins, true)
 	}
 	if err != nil {
 		return "", r.stuck(ctx, fmt.Sprintf("node %d is not added", joins.id()), err)
 	}
-	leaves := r.cluster.nodes[r.random.IntN(len(r.cluster.nodes)-1)]
+	leaves := r.cluster.Nodes[r.random.IntN(len(r.cluster.Nodes)-1)]
 	if leader, _ := r.cluster.leader(ctx); leader != nil && leader != joins && r.random.IntN(2) == 0 {
 		leaves = leader
 	}
@@ -56,7 +55,7 @@ func (r *run) stuck(ctx context.Context, what string, err error) error {
 // spare returns the free slot.
 func (r *run) spare() *process {
 	i := slices.IndexFunc(r.cluster.slots, func(p *process) bool {
-		return !slices.Contains(r.cluster.nodes, p)
+		return !slices.Contains(r.cluster.Nodes, p)
 	})
 	return r.cluster.slots[i]
 }
@@ -129,9 +128,7 @@ func (r *run) votes(ctx context.Context, p *process, want bool) error {
 
 // dismiss waits until a removed node reports its removal, and ends it. That frees its slot.
 func (r *run) dismiss(ctx context.Context, p *process) error {
-	r.cluster.nodes = slices.DeleteFunc(slices.Clone(r.cluster.nodes), func(q *process) bool {
-		return q == p
-	})
+	r.cluster.Remove(p)
 	if err := r.votes(ctx, p, false); err != nil {
 		return err
 	}
@@ -149,7 +146,7 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 		return err
 	}
 	r.terminate(p)
-	return os.RemoveAll(p.dir)
+	return os.RemoveAll(p.Dir)
 }
 
 // servesNobody returns an error when a node answers a read.
@@ -161,13 +158,12 @@ func servesNobody(p *process) error {
 	return nil
 }
 
-// newcomer starts a joining node with a new id and an empty directory; p must be in cluster.nodes
-// already.
+// newcomer starts a joining node with a new id and an empty directory.
 func (r *run) newcomer(p *process) error {
-	if err := os.RemoveAll(p.dir); err != nil {
+	if err := os.RemoveAll(p.Dir); err != nil {
 		return err
 	}
-	r.cluster.assignID(p)
+	r.cluster.add(p)
 	if err := r.cluster.configure(p, true); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func (r *run) draw() []int {
 
 // othersThan returns the slots of the members that are not in minority.
 func (r *run) othersThan(minority []int) (others []int) {
-	for _, p := range r.cluster.nodes {
+	for _, p := range r.cluster.Nodes {
 		if !slices.Contains(minority, p.number) {
 			others = append(others, p.number)
 		}
@@ -81,7 +81,7 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 		return "", notHappened("nothing met the cut")
 	}
 	return fmt.Sprintf("node %d of term %d with %d of %d, node %d served after %v", leader.id(), term,
-		len(side), len(r.cluster.nodes), next.id(), round(took)), nil
+		len(side), len(r.cluster.Nodes), next.id(), round(took)), nil
 }
 
 // isolateFollowers cuts a minority of followers off; the leader stays with the majority and goes on.
@@ -168,7 +168,7 @@ func (r *run) cutFor(ctx context.Context, flows []*flow, detail string) (string,
 
 // delaySome slows all flows to and from a node, or all there are.
 func (r *run) delaySome(ctx context.Context) (string, error) {
-	nodes := r.some(len(r.cluster.nodes))
+	nodes := r.some(len(r.cluster.Nodes))
 	delay := r.between(5*time.Millisecond, 150*time.Millisecond)
 	jitter := r.between(time.Millisecond, delay)
 	var flows []*flow

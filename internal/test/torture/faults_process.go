@@ -10,14 +10,14 @@ import (
 // some draws 1 to count of the nodes.
 func (r *run) some(count int) []*process {
 	var nodes []*process
-	for _, i := range r.random.Perm(len(r.cluster.nodes))[:1+r.random.IntN(count)] {
-		nodes = append(nodes, r.cluster.nodes[i])
+	for _, i := range r.random.Perm(len(r.cluster.Nodes))[:1+r.random.IntN(count)] {
+		nodes = append(nodes, r.cluster.Nodes[i])
 	}
 	return nodes
 }
 
 // minority is the largest number of nodes without which the cluster serves.
-func (r *run) minority() int { return (len(r.cluster.nodes) - 1) / 2 }
+func (r *run) minority() int { return (len(r.cluster.Nodes) - 1) / 2 }
 
 func ids(nodes []*process) string {
 	text := "node"
@@ -37,7 +37,7 @@ func (r *run) killMinority(ctx context.Context) (string, error) {
 	return r.kill(ctx, nodes)
 }
 
-func (r *run) killAll(ctx context.Context) (string, error) { return r.kill(ctx, r.cluster.nodes) }
+func (r *run) killAll(ctx context.Context) (string, error) { return r.kill(ctx, r.cluster.Nodes) }
 
 // kill ends nodes with SIGKILL at the same moment, and restarts them one after the other.
 func (r *run) kill(ctx context.Context, nodes []*process) (string, error) {
@@ -83,7 +83,7 @@ func (r *run) pauseSome(ctx context.Context) (string, error) {
 }
 
 func (r *run) pauseAll(ctx context.Context) (string, error) {
-	return r.pause(ctx, r.cluster.nodes, r.long(100*time.Millisecond))
+	return r.pause(ctx, r.cluster.Nodes, r.long(100*time.Millisecond))
 }
 
 func (r *run) pauseLeader(ctx context.Context) (string, error) {

@@ -22,7 +22,7 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 		return "", notHappened("%v", err)
 	}
 	kill(p)
-	if err := os.RemoveAll(p.dir); err != nil {
+	if err := os.RemoveAll(p.Dir); err != nil {
 		return "", err
 	}
 	old := r.directories[p.id()]
@@ -79,7 +79,7 @@ func (r *run) registered(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range r.cluster.nodes {
+	for _, p := range r.cluster.Nodes {
 		found, _ := m.Find(p.id())
 		if found == nil {
 			return fmt.Errorf("node %d is no member", p.id())

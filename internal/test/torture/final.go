@@ -17,7 +17,7 @@ func (c *cluster) settle(ctx context.Context) error {
 	same, since := uint64(0), time.Now()
 	return harness.Poll(ctx, settleTime, func() error {
 		var index uint64
-		for i, p := range c.nodes {
+		for i, p := range c.Nodes {
 			s, err := p.status(ctx)
 			switch {
 			case err != nil:
@@ -26,7 +26,7 @@ func (c *cluster) settle(ctx context.Context) error {
 				index = s.Applied
 			case s.Applied != index:
 				return fmt.Errorf("node %d has applied up to %d, node %d up to %d", p.id(), s.Applied,
-					c.nodes[0].id(), index)
+					c.Nodes[0].id(), index)
 			}
 			if s.Commit != s.Applied {
 				return fmt.Errorf("node %d has applied %d of %d", p.id(), s.Applied, s.Commit)
@@ -52,7 +52,7 @@ func (r *run) compare(ctx context.Context, when string) error {
 		return err
 	}
 	seen := map[string]string{}
-	for _, p := range r.cluster.nodes {
+	for _, p := range r.cluster.Nodes {
 		if err := r.readAll(p, when, seen); err != nil {
 			return fmt.Errorf("%s: read from node %d: %w", when, p.id(), err)
 		}

@@ -12,18 +12,16 @@ import (
 
 // process is a slot of the cluster and the node that occupies it, across restarts.
 type process struct {
-	// Process is the latest run of the node. Only the run's goroutine may use it.
-	*harness.Process
+	// Node belongs to the run's goroutine, except for Client and the paths. Peer is the address of the slot's gateway.
+	harness.Node
 
-	number           int           // of the slot
-	identity         atomic.Uint64 // the id of the node; it changes while none runs
-	client, peer     string        // addresses
-	admin            harness.AdminClient
-	dir, log, config string
-	binary           string
-	findings         *findings
-	filled           atomic.Bool // its disk was filled since it was last found ready
-	exitExpected     atomic.Bool
+	cluster      *cluster
+	number       int           // of the slot
+	identity     atomic.Uint64 // ID, for other goroutines; it changes while no node runs
+	admin        harness.AdminClient
+	findings     *findings
+	filled       atomic.Bool // its disk was filled since it was last found ready
+	exitExpected atomic.Bool
 }
 
 func (p *process) id() uint64 { return p.identity.Load() }
@@ -35,28 +33,26 @@ func (p *process) start() error {
 	if p.Running() {
 		return errRuns
 	}
-	cmd := exec.Command(p.binary, harness.NodeArgs(p.config, p.id(), p.dir)...)
+	p.exitExpected.Store(false)
+	return p.cluster.Launch(p, p.checkExit)
+}
+
+func prepareCommand(cmd *exec.Cmd) {
 	cmd.Env = append(os.Environ(), "CONNECT_START_WAIT=0") // Exit at once if a port is in use, so that checkExit detects it.
 	harness.SetProcessGroup(cmd)
-	p.exitExpected.Store(false)
-	started, err := harness.Start(cmd, p.log, func() { p.checkExit(cmd.ProcessState) })
-	if err == nil {
-		p.Process = started
-	}
-	return err
 }
 
 func (p *process) checkExit(state *os.ProcessState) {
 	if p.exitExpected.Load() {
 		return
 	}
-	switch last := harness.Tail(p.log, 1); {
+	switch last := harness.Tail(p.Log, 1); {
 	case p.filled.Load() && strings.Contains(last, "no space left"):
 	// A restart on a full disk may fail. The node is started again once there is free space.
 	case strings.Contains(last, "address already in use"):
 		p.findings.inconclusive("another program has taken a port of node %d", p.id())
 	default:
-		p.findings.violation("node %d ended by itself (%v): see %s", p.id(), state, p.log)
+		p.findings.violation("node %d ended by itself (%v): see %s", p.id(), state, p.Log)
 	}
 }
 
@@ -69,9 +65,7 @@ func (p *process) stop(s os.Signal) {
 // kill sends SIGKILL to all the nodes before it waits for any of them.
 func kill(nodes ...*process) {
 	for _, p := range nodes {
-		p.stop(os.Kill)
+		p.exitExpected.Store(true)
 	}
-	for _, p := range nodes {
-		p.Kill()
-	}
+	harness.Kill(nodes...)
 }

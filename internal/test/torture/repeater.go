@@ -91,7 +91,7 @@ func (r *repeater) begin() error {
 func (r *repeater) ask(request wire.Frame) (reply wire.Frame, err error) {
 	if r.conn == nil {
 		r.turn++
-		if err := r.dial(r.slots[r.turn%len(r.slots)].client); err != nil {
+		if err := r.dial(r.slots[r.turn%len(r.slots)].Client); err != nil {
 			return reply, err
 		}
 	}

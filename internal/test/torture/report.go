@@ -50,7 +50,7 @@ func outlived(keys []*key, times []int64) (count int) {
 // scan looks for panics, data races and reports of damage in a node's log. The faults of a run damage no
 // disk.
 func (r *run) scan(p *process) {
-	lines, err := harness.ScanLog(p.log, "WAL corruption detected", "affected by WAL corruption", "snapshot is corrupt",
+	lines, err := harness.ScanLog(p.Log, "WAL corruption detected", "affected by WAL corruption", "snapshot is corrupt",
 		"WAL I/O failed")
 	for _, line := range lines {
 		r.findings.violation("node %d says: %s", p.id(), line)
@@ -81,8 +81,8 @@ func (r *run) keep() error {
 		errs = append(errs, r.cluster.disks.empty())
 		for _, p := range r.cluster.slots {
 			kept := filepath.Join(r.options.Dir, fmt.Sprintf("data%d", p.number+1))
-			if _, err := os.Stat(p.dir); err == nil {
-				errs = append(errs, os.CopyFS(kept, os.DirFS(p.dir)))
+			if _, err := os.Stat(p.Dir); err == nil {
+				errs = append(errs, os.CopyFS(kept, os.DirFS(p.Dir)))
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func parseReply(payload []byte) (reply, error) {
 }
 
 // dial connects to the node's client port.
-func (p *process) dial() (*resptest.Conn, error) { return resptest.DialTimeout(p.client, time.Second) }
+func (p *process) dial() (*resptest.Conn, error) { return resptest.DialTimeout(p.Client, time.Second) }
 
 // roundTrip sends a command and reads its reply.
 func roundTrip(conn *resptest.Conn, limit time.Duration, words ...string) (reply, error) {

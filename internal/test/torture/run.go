@@ -116,14 +116,14 @@ func (r *run) torture(ctx context.Context) error {
 	if err := harness.Poll(ctx, 10*time.Second, c.checkBypass); err != nil {
 		return err
 	}
-	kill(c.nodes...)
+	kill(c.Nodes...)
 	if err := c.startAll(); err != nil {
 		return err
 	}
 	if err := r.compare(ctx, "after a kill of all"); err != nil {
 		return r.unsettled(ctx, err)
 	}
-	r.terminate(c.nodes...)
+	r.terminate(c.Nodes...)
 	return nil
 }
 

@@ -34,7 +34,7 @@ func (r *run) stormStep(p *process) error {
 	case 2:
 		_ = p.Pause() // fails if the node is down
 	case 3:
-		for _, q := range r.cluster.nodes {
+		for _, q := range r.cluster.Nodes {
 			_ = q.Resume()
 		}
 	case 4:

@@ -34,7 +34,7 @@ func TestStructuresOutliveLeaders(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer clients.Wait()
 	defer stop()
-	s.start(ctx, &clients, c.nodes, clock{time.Now()})
+	s.start(ctx, &clients, c.Nodes, clock{time.Now()})
 	for killed := 0; ; killed++ {
 		must(c.awaitReady(ctx, waittest.Timeout))
 		before := s.changes()

@@ -57,9 +57,9 @@ func startWorkload(run context.Context, c *cluster, clk clock, keys *keyspace, b
 		w.end()
 		return nil, err
 	}
-	for i := range clientsPerNode * len(c.nodes) {
+	for i := range clientsPerNode * len(c.Nodes) {
 		if i%2 == 0 {
-			s := &respSession{nodes: c.slots, turn: i % len(c.nodes)}
+			s := &respSession{nodes: c.slots, turn: i % len(c.Nodes)}
 			w.clients.Go(func() { w.run(ctx, i*sessionUsers, s, anybody) })
 		} else if err := w.startSession(ctx, i, w.shared[i/2%len(c.slots)]); err != nil {
 			w.end()
@@ -105,7 +105,7 @@ func (w *workload) startSession(ctx context.Context, number int, through *client
 // startWatcher starts the watchers, which read, and the beacons of a slot. They share a client that
 // starts every request at that slot, whichever node occupies it.
 func (w *workload) startWatcher(ctx context.Context, p *process) error {
-	near, err := client.Open(client.Options{Addresses: []string{p.client}})
+	near, err := client.Open(client.Options{Addresses: []string{p.Client}})
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (w *workload) open(nodes []*process) error {
 	for i := range nodes {
 		var addresses []string
 		for j := range nodes {
-			addresses = append(addresses, nodes[(i+j)%len(nodes)].client)
+			addresses = append(addresses, nodes[(i+j)%len(nodes)].Client)
 		}
 		c, err := client.Open(client.Options{Addresses: addresses})
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/torture"
 )
 
@@ -115,7 +116,7 @@ func runRound(ctx context.Context, o Options, s *store, seed uint64, host string
 	if r.traffic != nil {
 		result.acknowledged = r.traffic.acknowledged()
 	}
-	kill(r.cluster.machines...)
+	harness.Kill(r.cluster.machines...)
 	result.violation = errors.Join(result.violation, r.scan())
 	result.diary, result.met = r.diary, r.met
 	if result.violation != nil || result.inconclusive != nil {

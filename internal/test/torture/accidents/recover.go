@@ -114,8 +114,8 @@ func (r *round) refusal(ctx context.Context, says []string, why error) (outcome,
 
 // startEnded starts the nodes that have ended by themselves again, as a service manager does.
 func (r *round) startEnded() error {
-	for _, m := range r.cluster.members {
-		if !m.process.Running() && time.Since(m.started) > time.Second {
+	for _, m := range r.cluster.Nodes {
+		if !m.Running() && time.Since(m.started) > time.Second {
 			if err := r.cluster.start(m); err != nil {
 				return err
 			}
@@ -127,13 +127,13 @@ func (r *round) startEnded() error {
 // words returns what each member says of its state. For a node in a crash loop that is its last log
 // line.
 func (r *round) words(ctx context.Context) (list []string) {
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		says := m.says(ctx)
 		if strings.Contains(says, "connection refused") && strings.HasPrefix(m.said, ended) {
 			says = m.said
 		}
 		m.said = says
-		list = append(list, fmt.Sprintf("%s (node %d): %s", m.name, m.id, says))
+		list = append(list, fmt.Sprintf("%s (node %d): %s", m.name, m.ID, says))
 	}
 	return list
 }

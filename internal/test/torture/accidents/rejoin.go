@@ -96,11 +96,11 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 
 // stageOf derives m's stage from another member's status. It also returns the leader of the group in which m is furthest behind.
 func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader *machine) {
-	i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other != m && other.process.Running() && !other.paused })
+	i := slices.IndexFunc(r.cluster.Nodes, func(other *machine) bool { return other != m && other.Running() && !other.Paused() })
 	if i < 0 {
 		return stageAbsent, nil
 	}
-	s, err := r.cluster.members[i].status(ctx)
+	s, err := r.cluster.Nodes[i].status(ctx)
 	if err != nil || len(s.Groups) == 0 {
 		return stageAbsent, nil
 	}
@@ -109,17 +109,17 @@ func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader 
 	if reached = m.stageIn(&last.Membership); reached != stageVoter {
 		reached = min(m.stageIn(&first.Membership), stagePromoting)
 	}
-	if i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other.id == last.Leader }); i >= 0 {
-		leader = r.cluster.members[i]
+	if i := slices.IndexFunc(r.cluster.Nodes, func(other *machine) bool { return other.ID == last.Leader }); i >= 0 {
+		leader = r.cluster.Nodes[i]
 	}
 	return reached, leader
 }
 
 // stageIn returns m's stage in one group.
 func (m *machine) stageIn(members *admin.Membership) stage {
-	found, isVoter := members.Find(m.id)
+	found, isVoter := members.Find(m.ID)
 	switch {
-	case slices.Contains(members.NewDisks, m.id):
+	case slices.Contains(members.NewDisks, m.ID):
 		return stageLearner
 	case !isVoter || found.Incarnation == m.incarnation:
 		return stageAbsent

@@ -43,13 +43,15 @@ type step struct {
 
 func newRound(p plan, o Options, s *store, dir, host string) (*round, error) {
 	r := &round{plan: p, began: time.Now(), groups: []uint64{1}}
-	r.cluster = &cluster{program: o.Program, dir: dir, host: host, store: s,
-		settings: fmt.Sprintf("[raft]\ntick = \"%v\"\nelection_ticks = 10\nreplace_after = \"%v\"\n"+
+	r.cluster = &cluster{dir: dir, host: host, store: s}
+	r.cluster.Cluster = harness.Cluster[*machine]{ClusterID: "accidents", Config: filepath.Join(dir, "cluster.toml"),
+		Program: o.Program, Prepare: harness.SetProcessGroup,
+		Tables: fmt.Sprintf("[raft]\ntick = \"%v\"\nelection_ticks = 10\nreplace_after = \"%v\"\n"+
 			"[log]\nsegment = \"64KiB\"\ncache = \"1MiB\"\n[snapshot]\nentries = %d\n"+
 			"[limits]\ncommand = \"8KiB\"\nentry = \"16KiB\"\nrequest_timeout = \"2s\"\n",
 			disktest.Tick(30*time.Millisecond), replaceAfter, p.entries)}
 	cli := harness.CLI{Binary: o.Command, LogPath: filepath.Join(dir, "operator.log"), Epoch: r.began}
-	r.operator = &operator{cli, r.cluster.file()}
+	r.operator = &operator{cli, r.cluster.Config}
 	for range p.size {
 		if _, err := r.cluster.newMachine(false); err != nil {
 			return r, err
@@ -80,9 +82,9 @@ func (r *round) prepare(ctx context.Context) error {
 		}
 		r.groups = append(r.groups, group)
 	}
-	r.traffic = startTraffic(ctx, r.began, r.plan.seed, r.groups, r.cluster.members)
+	r.traffic = startTraffic(ctx, r.began, r.plan.seed, r.groups, r.cluster.Nodes)
 	if r.plan.replaced > 0 {
-		order, err := r.replacement(r.cluster.members[:r.plan.replaced])
+		order, err := r.replacement(r.cluster.Nodes[:r.plan.replaced])
 		if err != nil {
 			return err
 		}
@@ -96,21 +98,21 @@ func (r *round) prepare(ctx context.Context) error {
 	if err := r.awaitHealth(ctx); err != nil {
 		return err
 	}
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		s, err := m.status(ctx)
 		if err != nil {
 			return err
 		}
 		m.incarnation = s.Self.Incarnation
 	}
-	r.note("%d members, %d groups, %d of the first members were replaced", len(r.cluster.members),
+	r.note("%d members, %d groups, %d of the first members were replaced", len(r.cluster.Nodes),
 		len(r.groups), r.plan.replaced)
 	return nil
 }
 
 func (r *round) startAll() error {
 	var errs []error
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		errs = append(errs, r.cluster.start(m))
 	}
 	return errors.Join(errs...)
@@ -129,15 +131,15 @@ func (r *round) awaitHealth(ctx context.Context) error {
 // have now.
 func (r *round) healthy(ctx context.Context) error {
 	want := map[uint64]uint64{} // incarnations by id
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		if says := m.says(ctx); says != ready {
-			return fmt.Errorf("%s (node %d): %s", m.name, m.id, says)
+			return fmt.Errorf("%s (node %d): %s", m.name, m.ID, says)
 		}
 		s, err := m.status(ctx)
 		if err != nil {
 			return err
 		}
-		want[m.id] = s.Self.Incarnation
+		want[m.ID] = s.Self.Incarnation
 	}
 	for _, group := range r.groups {
 		members, err := r.membership(ctx, group)
@@ -158,7 +160,7 @@ func (r *round) healthy(ctx context.Context) error {
 
 // membership asks one member after the other for the members of a group, and takes the newest answer.
 func (r *round) membership(ctx context.Context, group uint64) (newest admin.Membership, err error) {
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		var answer admin.Membership
 		problem := m.admin.GetJSON(ctx, fmt.Sprintf("/v1/members?group=%d", group), &answer)
 		if err = errors.Join(err, problem); problem == nil && answer.Version >= newest.Version {
@@ -174,7 +176,7 @@ func (r *round) membership(ctx context.Context, group uint64) (newest admin.Memb
 // runAccidents carries out the accidents of the plan.
 func (r *round) runAccidents(ctx context.Context) error {
 	r.accidentsBegan = time.Now()
-	r.first = slices.Clone(r.cluster.members)
+	r.first = slices.Clone(r.cluster.Nodes)
 	for i := range r.plan.accidents {
 		a := &r.plan.accidents[i]
 		var victims []*machine
@@ -222,7 +224,7 @@ func (r *round) steps(a *accident, victims []*machine) []step {
 	case transfer:
 		return []step{{a.begin, func(ctx context.Context) error {
 			r.note("leadership of group %d to %s", a.group, victims[0].name)
-			return r.give(ctx, &order{words: []string{"transfer", fmt.Sprint(victims[0].id), "--group",
+			return r.give(ctx, &order{words: []string{"transfer", fmt.Sprint(victims[0].ID), "--group",
 				fmt.Sprint(a.group)}}, 0)
 		}}}
 	}
@@ -290,10 +292,10 @@ func (r *round) restore(a *accident, m *machine) []step {
 	return []step{{a.begin, func(context.Context) error {
 		r.note("backup of the disk of %s", m.name)
 		// The node is paused during the copy, so the copy is what a snapshot of the disk could hold.
-		if err := m.process.Pause(); err != nil {
+		if err := m.Pause(); err != nil {
 			return err
 		}
-		return errors.Join(os.CopyFS(backup, os.DirFS(m.disk.data())), m.process.Resume())
+		return errors.Join(os.CopyFS(backup, os.DirFS(m.disk.data())), m.Resume())
 	}}, {a.begin + restoreAfter, func(context.Context) error {
 		r.note("disk of %s set back to its backup", m.name)
 		if err := switchOff(m); err != nil {
@@ -308,16 +310,15 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 	var paused []*machine
 	return []step{{a.begin, func(context.Context) error {
 		for _, m := range victims {
-			if m.process.Pause() == nil {
-				paused, m.paused = append(paused, m), true
+			if m.Pause() == nil {
+				paused = append(paused, m)
 			}
 		}
 		r.note("paused: %s", names(paused))
 		return nil
 	}}, {a.end, func(context.Context) error {
 		for _, m := range paused {
-			_ = m.process.Resume() // fails if the node is down
-			m.paused = false
+			_ = m.Resume() // fails if the node is down
 		}
 		r.note("resumed: %s", names(paused))
 		return nil
@@ -351,7 +352,7 @@ func (r *round) order(a *accident, victims []*machine) (*order, error) {
 		r.groups = slices.DeleteFunc(r.groups, func(g uint64) bool { return g == a.group })
 		return &order{words: []string{"group", "remove", fmt.Sprint(a.group)}}, nil
 	case remove:
-		return &order{words: []string{"member", "remove", fmt.Sprint(victims[0].id)},
+		return &order{words: []string{"member", "remove", fmt.Sprint(victims[0].ID)},
 			then: func() error { return r.dismiss(victims) }}, nil
 	case replace:
 		return r.replacement(victims)
@@ -360,7 +361,7 @@ func (r *round) order(a *accident, victims []*machine) (*order, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &order{words: []string{"member", "add", m.admin.Address}}, nil
+	return &order{words: []string{"member", "add", m.Admin}}, nil
 }
 
 // newMember starts a node that waits to be added.
@@ -381,7 +382,7 @@ func (r *round) replacement(old []*machine) (*order, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.words = append(o.words, fmt.Sprintf("%d=%s", m.id, fresh.admin.Address))
+		o.words = append(o.words, fmt.Sprintf("%d=%s", m.ID, fresh.Admin))
 	}
 	return o, nil
 }
@@ -394,7 +395,7 @@ func (r *round) dismiss(machines []*machine) error {
 		}
 	}
 	if r.traffic != nil {
-		r.traffic.setMembers(r.cluster.members)
+		r.traffic.setMembers(r.cluster.Nodes)
 	}
 	return nil
 }

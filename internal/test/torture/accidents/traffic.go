@@ -61,7 +61,7 @@ func startTraffic(ctx context.Context, began time.Time, seed uint64, groups []ui
 func (t *traffic) setMembers(members []*machine) {
 	var addresses []string
 	for _, m := range members {
-		addresses = append(addresses, m.client)
+		addresses = append(addresses, m.Client)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,14 +20,14 @@ func (r *round) verify(ctx context.Context) error {
 	for _, group := range r.groups {
 		writes := r.traffic.writes(group)
 		seen := make([]bool, len(writes))
-		for i, m := range slices.Concat(r.cluster.members, r.cluster.members) {
+		for i, m := range slices.Concat(r.cluster.Nodes, r.cluster.Nodes) {
 			values, err := r.read(ctx, m, group, writes)
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s (node %d) is ready and does not answer reads of group %d: %w",
-					m.name, m.id, group, err))
+					m.name, m.ID, group, err))
 				continue
 			}
-			if i < len(r.cluster.members) {
+			if i < len(r.cluster.Nodes) {
 				errs = append(errs, missing(m, group, writes, values))
 			}
 			errs = append(errs, differing(m, group, writes, values, seen))
@@ -39,7 +39,7 @@ func (r *round) verify(ctx context.Context) error {
 // read asks one member for all keys, and first writes through it.
 func (r *round) read(ctx context.Context, m *machine, group uint64, writes []write) ([]any, error) {
 	const limit = 20 * time.Second
-	c, err := dial(m.client, group, limit)
+	c, err := dial(m.Client, group, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func missing(m *machine, group uint64, writes []write, values []any) error {
 	if len(lost) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s (node %d) lacks %d of %d acknowledged writes of group %d: %s", m.name, m.id, len(lost),
+	return fmt.Errorf("%s (node %d) lacks %d of %d acknowledged writes of group %d: %s", m.name, m.ID, len(lost),
 		acknowledged, group, ends(lost))
 }
 
@@ -95,7 +95,7 @@ func differing(m *machine, group uint64, writes []write, values []any, seen []bo
 		return nil
 	}
 	return fmt.Errorf("%s (node %d) lacks %d writes of group %d without an answer, which another member has: %s",
-		m.name, m.id, len(keys), group, ends(keys))
+		m.name, m.ID, len(keys), group, ends(keys))
 }
 
 // ends formats the first and the last item of a list.
@@ -109,16 +109,16 @@ func ends(list []string) string {
 // renewed counts the members that have a new log. Only a member whose log was damaged may have one: a
 // power cut, a pause or lost snapshots do not make a node forget anything that it has acknowledged.
 func (r *round) renewed(ctx context.Context) (count int, _ error) {
-	for _, m := range r.cluster.members {
+	for _, m := range r.cluster.Nodes {
 		s, err := m.status(ctx)
 		if err != nil {
-			return count, fmt.Errorf("%s (node %d) was ready and does not answer: %w", m.name, m.id, err)
+			return count, fmt.Errorf("%s (node %d) was ready and does not answer: %w", m.name, m.ID, err)
 		}
 		if m.incarnation == 0 || m.incarnation == s.Self.Incarnation {
 			continue
 		}
 		if count++; !m.harmed {
-			return count, fmt.Errorf("%s (node %d) has given up a log that had lost nothing", m.name, m.id)
+			return count, fmt.Errorf("%s (node %d) has given up a log that had lost nothing", m.name, m.ID)
 		}
 	}
 	return count, nil
@@ -128,7 +128,7 @@ func (r *round) renewed(ctx context.Context) (count int, _ error) {
 func (r *round) scan() error {
 	var errs []error
 	for _, m := range r.cluster.machines {
-		lines, err := harness.ScanLog(m.log)
+		lines, err := harness.ScanLog(m.Log)
 		errs = append(errs, err)
 		for _, line := range lines {
 			errs = append(errs, fmt.Errorf("%s says: %s", m.name, line))

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
@@ -101,10 +102,10 @@ func newRun(t *testing.T) *run {
 	t.Setenv(ledger.ReceiverVariable, r.startReceiver())
 	// docs/deploy.md advises at least 32 MiB less than a small limit. The rest is for the code of the tracing SDK.
 	t.Setenv("GOMEMLIMIT", fmt.Sprint(memoryLimit-36<<20))
-	var nodes []*proctest.Node
+	var nodes []harness.Member
 	for i := range 4 {
 		a := porttest.Addresses(t, 4)
-		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3], Join: i == 3})
+		nodes = append(nodes, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3], Join: i == 3})
 	}
 	r.cluster = proctest.NewWith(t, released, "everything", nodes, fmt.Sprintf(settings, memoryLimit, r.secrets, r.issuer))
 	r.members, r.spare = slices.Clone(r.cluster.Nodes[:3]), r.cluster.Nodes[3]

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -49,10 +50,10 @@ var (
 // TestSubscribersOutliveKills kills real processes while a client writes. The writes stop right after each kill, so no later
 // change can make up for an answer that was lost with the node.
 func TestSubscribersOutliveKills(t *testing.T) {
-	var members []*proctest.Node
+	var members []harness.Member
 	var addresses, urls []string
 	for a := range slices.Chunk(porttest.Addresses(t, 12), 4) {
-		members = append(members, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+		members = append(members, harness.Member{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
 		addresses, urls = append(addresses, a[0]), append(urls, "http://"+a[3]+"/last")
 	}
 	c := proctest.NewWith(t, proctest.Self(t), "test", members, "")
