@@ -158,7 +158,7 @@ simulations() {
 
 mutants() {
 	lower_priority 5
-	prove "random trials, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' -random.seeds=$((300 * times)) -random.mutants
+	prove "Raft core, mutants" ./internal/raft/replica -run 'MutantsAreCaught$' -replica.mutants
 	prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
 }
 

@@ -1,0 +1,78 @@
+package replica_test
+
+import (
+	"bytes"
+	"flag"
+	"os"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/mutanttest"
+)
+
+var buildMutants = flag.Bool("replica.mutants", false, "build and run the mutants")
+
+// mutants are bugs that are injected by replacing source text at build time. The files on disk do not change.
+var mutants = []struct {
+	name     string
+	caughtBy string // a test of this package
+	edits    []mutanttest.Edit
+}{
+	{"a vote leaves before it is durable", "TestMistake01AcknowledgeBeforeDurable", sendEarly("MsgVoteResp")},
+	{"a refused vote names the term that the log on disk has", "TestRefusalDuringAnAppendNamesNoReplacedEntry",
+		[]mutanttest.Edit{{"hint.go", "if committed := r.acks.queuedForApply; committed.term != 0 {",
+			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
+				"		committed := position{r.commit, term}"}}},
+	{"an empty member answers the question before a change", "TestEmptyMemberIsNoPartOfTheQuorumOfAChange",
+		[]mutanttest.Edit{{"empty.go", "if pollID(m) != 0 {", "if false {"}}},
+	{"a change is applied before its commit index is durable", "TestRemovalIsDurableBeforeItIsApplied",
+		[]mutanttest.Edit{{"ready.go", "len(r.committed) > 0 && r.members.unsyncedChanges == 0", "len(r.committed) > 0"}}},
+	{"entries are acknowledged before they are durable", "TestMistake01AcknowledgeBeforeDurable", sendEarly("MsgAppResp")},
+	{"a leader that lacks committed entries is not compared", "TestLeaderThatLacksCommittedEntriesIsNoticed",
+		[]mutanttest.Edit{{"compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
+			"if r.config.Group != 0 {"}}},
+	{"the comparison with a leader is answered before the log is durable", "TestFollowerComparesWhatANewLeaderSendsAgain",
+		[]mutanttest.Edit{{"compare.go", "	sendAfterSync(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
+	{"a transfer does not end the lease", "TestNoStaleReadsUnderTheLease", []mutanttest.Edit{
+		{"transfer.go", "	r.reads.revoke()\n", ""},
+		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},
+	{"a suspicion ends the promise", "TestHintDoesNotShortenThePromise",
+		[]mutanttest.Edit{{"lease.go", "return r.promiseTicks == 0 && !hasLiveLeader", "return !hasLiveLeader"}}},
+	{"the clock stands still during a suspension", "TestSuspendedLeaderAnswersNothingOld",
+		[]mutanttest.Edit{{"../clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}}},
+}
+
+// sendEarly has a response leave with the messages that wait for nothing.
+func sendEarly(kind string) []mutanttest.Edit {
+	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n" +
+			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
+			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
+}
+
+// TestMutantsAreCaught requires that each mutant fails its test, which passes without the mutant.
+func TestMutantsAreCaught(t *testing.T) {
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
+			source := mutanttest.Of(t, ".", m.edits) // fails if the text to replace has changed
+			if !*buildMutants {
+				t.Skip("runs with -replica.mutants")
+			}
+			run := func(binary string) ([]byte, error) {
+				return exec.CommandContext(t.Context(), binary, "-test.run=^"+m.caughtBy+"$").CombinedOutput()
+			}
+			if out, err := run(os.Args[0]); err != nil {
+				t.Fatalf("%s fails without the mutant: %v\n%s", m.caughtBy, err, out)
+			}
+			out, err := run(source.Build(t))
+			if !bytes.Contains(out, []byte("--- FAIL: "+m.caughtBy)) {
+				t.Fatalf("%s does not catch the mutant: %v\n%s", m.caughtBy, err, out)
+			}
+			t.Logf("caught: %s", firstMessage.Find(out))
+		})
+	}
+}
+
+// firstMessage finds a test's first message in its output.
+var firstMessage = regexp.MustCompile(`\w+_test\.go:\d+: .*`)
