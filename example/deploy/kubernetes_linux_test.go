@@ -110,6 +110,9 @@ func (c *cluster) testGuide(t *testing.T) {
 	blocks := guidetest.Blocks(t, guide, "sh", "http=true", "http=true,minReadySeconds=5") // to save time
 	c.build(t, "cd queue\n"+blocks[0])
 	for _, block := range blocks[1:] {
+		if strings.HasPrefix(block, "curl") {
+			c.await(t, "getent hosts queue.default.svc") // publishHosts lags behind the readiness that Helm waits for
+		}
 		c.run(t, "cd queue\n"+block)
 	}
 	c.wantVoters(t, "queue", 3)
