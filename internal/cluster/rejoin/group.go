@@ -1,8 +1,8 @@
 package rejoin
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -83,8 +83,9 @@ func (n *Node) swapProgress(group uint64, p *rejoinStatus) *rejoinStatus {
 		return slot.Swap(p)
 	}
 	if p != nil {
-		next := maps.Clone(slots)
-		next[group] = new(atomic.Pointer[rejoinStatus])
+		// All groups usually rejoin together, so they get their slots at once. Removed groups lose theirs.
+		next := map[uint64]*atomic.Pointer[rejoinStatus]{group: {}}
+		n.Process.Each(func(g *drive.Group) { next[g.ID] = cmp.Or(slots[g.ID], new(atomic.Pointer[rejoinStatus])) })
 		next[group].Store(p)
 		n.progress.Store(&next)
 	}

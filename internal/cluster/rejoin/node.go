@@ -40,7 +40,7 @@ type Node struct {
 	formats *rollout.Gate
 
 	condition atomic.Pointer[Condition]
-	// progress has a slot for each group that has had a rejoinStatus. The map is replaced as a whole.
+	// progress has a slot for each group, once one has had a rejoinStatus. The map is replaced as a whole.
 	progress atomic.Pointer[map[uint64]*atomic.Pointer[rejoinStatus]]
 	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
 	hasPredecessor atomic.Bool
