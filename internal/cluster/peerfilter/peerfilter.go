@@ -14,7 +14,7 @@ import (
 
 // Filter tracks the memberships of all groups. It is not safe for concurrent use.
 //
-// Shards do not count. Group 1 lists every node, and the membership of a replica that awaits eviction can be arbitrarily old.
+// Shards count only for incarnations. Group 1 lists every node, and the membership of a replica that awaits eviction can be arbitrarily old.
 type Filter struct {
 	options *drive.Options
 	ticks   func() int64
@@ -22,7 +22,7 @@ type Filter struct {
 	counts  map[uint64]int // by replica: the number of groups that list it
 	// removedAt has the replicas that no group lists any more, with the tick of their removal.
 	removedAt map[uint64]int64
-	// Lowest is the lowest group that has a membership, or 0.
+	// Lowest is the lowest group that has a membership, or 0. Its leader registers the incarnations.
 	Lowest uint64
 }
 

@@ -15,8 +15,9 @@
 //  4. Active. Once the old replica has been unreachable for ReplaceAfter, the node asks each leader to add the new replica as a
 //     learner, and later to promote it (group.go).
 //
-// The package changes the node only through the interfaces in node.go, and by marking a new cluster in the rollout.Gate. In the WAL
-// it writes only metadata. It only reads a drive.Group: every membership change is a [Request] to the group's leader. It has no
+// Through the interfaces in node.go, the package may fence, rename, delete or create the WAL, rename snapshots and states, set the
+// generation and identity, and stop the node. It also closes the WAL, writes its metadata, and sets ExplainRejoin, Identity.Origin and
+// Gate.IsNewCluster. It only reads a drive.Group: every membership change is a [Request] to the group's leader. It has no
 // goroutines, locks, timers or files. Package node and the simulation provide them, and call [NewNode], [Node.OpenLog], [New] and
 // [Rejoin.Step], in this order.
 package rejoin

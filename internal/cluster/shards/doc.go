@@ -11,6 +11,7 @@
 // The shard map may be stale. It only triggers steps and evictions, which are then checked against the shard's own membership.
 //
 // The package reads what drive.Node and its groups publish. It may send frames, propose in group 1, set the node's catalog and shard map,
-// write tombstones and compact evicted logs. It uses a Raft core only inside Group.Do, and other files only through [Host]. Package drive
+// let the node serve, change a shard's members and leader, write tombstones and compact evicted logs.
+// It uses a Raft core only inside Group.Do, and other files only through [Host]. Package drive
 // calls it through drive.ShardManager. It has no goroutines, locks or clocks, so the simulation runs the same code.
 package shards

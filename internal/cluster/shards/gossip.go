@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// KindGossip is the frame in which a node of a sharded cluster sends its placement.Report to each peer: every gossipInterval, at
+// drive.KindGossip is the frame in which a node of a sharded cluster sends its placement.Report to each peer: every gossipInterval, at
 // the first tick after a change, and immediately when it becomes the leader of a shard. Each report replaces the previous one, so a lost frame only delays the shard map. Reports are
 // built from what the groups have published, and therefore wake no quiesced group.
 //

@@ -18,7 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// KindShardStep is the frame in which the planner sends a placement.Step to a shard's leader. It has no response.
+// drive.KindShardStep is the frame in which the planner sends a placement.Step to a shard's leader. It has no response.
 //
 //	uvarint version │ uvarint replica ID to add │ uvarint replica ID to remove
 //

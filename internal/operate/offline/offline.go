@@ -48,7 +48,8 @@ func EachEntry(log *wal.Group, first, last uint64, visit func(*pb.Entry) error) 
 	return nil
 }
 
-// ViewStopped calls view with read-only access to the logs and snapshots of a stopped node.
+// ViewStopped calls view with read-only access to the logs and snapshots of a stopped node. It locks the WAL, so it needs write
+// permission, and returns wal.ErrLocked if the node runs.
 func ViewStopped(dir string, view func(wal.Identity, map[uint64]*wal.Group, Snapshots) error) error {
 	store, err := ReadSnapshots(dir)
 	if err != nil {

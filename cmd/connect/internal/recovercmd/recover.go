@@ -1,4 +1,5 @@
 // Package recovercmd implements connect recover. Package recovery selects the survivor and rewrites its data directory.
+// For a sharded cluster, the command instead writes a backup for connect restore (shards.go).
 package recovercmd
 
 import (

@@ -102,7 +102,7 @@ func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	return r, nil
 }
 
-// PrintJSON writes a value in one line.
+// printJSON writes a value in one line.
 func (n *inspection) printJSON(v any) error {
 	return json.NewEncoder(n.OutOrStdout()).Encode(v)
 }
