@@ -157,6 +157,7 @@ func (a *Applier) continueRebuild(r *rebuild, t *Task) error {
 	a.hold(r, t)
 	index, wanted := r.stored.Load(), r.wanted.Load()
 	if index != 0 && index < wanted { // wanted was raised during the transfer
+		a.group.Snapshots.removeUnused(index) // the next one may need its space
 		r.stored.Store(0)
 		r.isAccepted.Store(false)
 	}
@@ -175,6 +176,19 @@ func (a *Applier) continueRebuild(r *rebuild, t *Task) error {
 		return nil
 	}
 	return a.replaceState(index)
+}
+
+// removeUnused deletes a received snapshot, unless the log continues from it.
+func (s *Snapshots) removeUnused(index uint64) {
+	keep := []uint64{s.group.RaftLog().Mark().Index}
+	for _, m := range s.Store.List() {
+		if m.Index != index {
+			keep = append(keep, m.Index)
+		}
+	}
+	if err := s.Store.RemoveBefore(index+1, keep...); err != nil {
+		s.group.Logger.Warn("cannot remove an outdated snapshot", "index", index, "error", err)
+	}
 }
 
 // hold fails all waiting calls, and retains the rest of t until the rebuild ends.

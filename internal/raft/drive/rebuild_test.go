@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -42,7 +43,12 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	if role := c.core.Status().Role; err != nil || role != raft.StatePreCandidate {
 		t.Fatalf("the replica does not campaign: %v, %v", role, err)
 	}
+	files := &keptFiles{}
+	c.Snapshots.Store = files
 	c.work()
+	if files.before != last || slices.Contains(files.except, last-1) {
+		t.Errorf("the outdated snapshot is kept: removed before %d, except %v", files.before, files.except)
+	}
 	save := func() error { return nil }
 	if c.Failure() != nil || c.Rebuilder.ReceiveReplacement(last-1, save) == nil {
 		t.Fatal("a snapshot without the skipped entries was accepted")
