@@ -65,7 +65,11 @@ func (s *mapsState) RecordDigests() { s.group.Node.Formats.Used.Record(rollout.F
 func (s *mapsState) AwaitSpace(cause error) error {
 	if time.Since(s.warnedAt) > time.Minute {
 		s.warnedAt = time.Now()
-		s.group.Logger.Error("disk full: waiting for space to create the on-disk state", "error", cause)
+		if errors.Is(cause, diskstate.ErrNoSpace) {
+			s.group.Logger.Error("disk full: waiting for space to create the on-disk state", "error", cause)
+		} else {
+			s.group.Logger.Error("cannot open the on-disk state, retrying", "error", cause)
+		}
 	}
 	select {
 	case <-time.After(time.Second):

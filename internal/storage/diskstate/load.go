@@ -82,7 +82,6 @@ func (m *Machine) load(s *store, r *root) error {
 			s.dropped = append(s.dropped, ref.id)
 		}
 	}
-	s.read(func() { s.dropStaged(r) })
 	var snapshot bytes.Buffer
 	if err := s.guard(func() error { return r.write(s.tx, &snapshot, attached) }); err != nil {
 		return err
@@ -93,7 +92,7 @@ func (m *Machine) load(s *store, r *root) error {
 	for position, t := range attached {
 		fieldOf(fields[position]).Attach(bind(fields[position], t))
 	}
-	return nil
+	return s.guard(func() error { return s.dropStaged(r) }) // last, because r aliases the mapped file
 }
 
 func (m *Machine) finishLoad(s *store) {

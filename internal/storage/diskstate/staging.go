@@ -20,15 +20,19 @@ const (
 	keyCopies         = 4
 )
 
-// limitTombstones accounts for a delete, and writes the tombstones to the file if they would need half of the memory limit. They stay
-// in memory if the disk has no space for that.
+// limitTombstones accounts for a delete, and writes the tombstones to the file if those of all tables would need half of the
+// runtime's memory limit. They stay in memory if the disk has no space for that.
 func (t *table) limitTombstones(key string) {
 	before := t.tombstoneBytes
 	t.tombstoneBytes += int64(tombstoneOverhead + keyCopies*len(key))
 	if t.tombstoneBytes/stepBytes == before/stepBytes {
 		return
 	}
-	if !t.isStaged && t.tombstoneBytes < debug.SetMemoryLimit(-1)/2 {
+	var total int64
+	for _, other := range t.store.tables {
+		total += other.tombstoneBytes
+	}
+	if !t.isStaged && total < debug.SetMemoryLimit(-1)/2 {
 		return
 	}
 	t.tombstoneBytes = 0
@@ -39,6 +43,8 @@ func (t *table) limitTombstones(key string) {
 
 func (t *table) writeTombstones() error {
 	s := t.store
+	s.mu.Lock() // another goroutine of the command may read another table
+	defer s.mu.Unlock()
 	isDurable, err := s.finishCommit()
 	if err != nil {
 		return err
@@ -56,7 +62,11 @@ func (t *table) writeTombstones() error {
 		return s.writeInSteps(tombstones)
 	}
 	// A journal refers to the current bucket. Release 0.5, which opens files without digests, would reuse the ID of an unfinished copy.
-	if s.hasJournal || !s.integrity.isStored.Load() || s.host.FreeBytes() < s.tx.Size()+ampleBytes {
+	if s.hasJournal || !s.integrity.isStored.Load() {
+		return nil
+	}
+	// The copy needs at most the used pages, and takes free pages first.
+	if growth := s.tx.Size() - 2*s.reusableBytes(); growth > 0 && s.host.FreeBytes() < growth+undoReserveBytes {
 		return nil
 	}
 	staged := s.newTable()
@@ -93,16 +103,22 @@ func (t *table) copyUndeleted(target *table) error {
 	return nil
 }
 
-// dropStaged makes the next commit delete the buckets that were staged before a crash.
-func (s *store) dropStaged(r *root) {
+// dropStaged deletes the buckets that were staged before a crash, because the replay needs their space. On a full disk, the next
+// commit deletes them.
+func (s *store) dropStaged(r *root) error {
 	for _, name := range newView(s.tx).Names {
 		suffix, isTable := strings.CutPrefix(name, tablePrefix)
 		if !isTable {
 			continue
 		}
 		id := binary.BigEndian.Uint64([]byte(suffix))
-		if !slices.ContainsFunc(r.tables, func(t tableRef) bool { return t.id == id }) {
-			s.dropped, s.lastID = append(s.dropped, id), max(s.lastID, id)
+		if slices.ContainsFunc(r.tables, func(t tableRef) bool { return t.id == id }) {
+			continue
+		}
+		s.dropped, s.lastID = append(s.dropped, id), max(s.lastID, id)
+		if err := ignoreNoSpace(s.update(0, func(tx *writeTx) error { return tx.dropTable(id) })); err != nil {
+			return err
 		}
 	}
+	return nil
 }

@@ -70,6 +70,8 @@ func TestLargeDeleteIsStaged(t *testing.T) {
 
 	check(t, m.write(fill))
 	check(t, m.Commit(nil))
+	committedBytes, _, err := m.Scrub(1 << 30)
+	check(t, err)
 	check(t, m.write(func(s *longKeys) { s.M.Set(paddedKey(12), 12) }))
 	go must(m.StartCommit(nil))()
 	apply()
@@ -79,6 +81,9 @@ func TestLargeDeleteIsStaged(t *testing.T) {
 	want("before the commit", m.Snapshot, after)
 	reopen()
 	want("after a crash", m.Snapshot, before)
+	if size, _, err := m.Scrub(1 << 30); size != committedBytes || err != nil {
+		t.Errorf("the buckets hold %d bytes after a crash, want %d; error %v", size, committedBytes, err)
+	}
 
 	frozen := m.Freeze()
 	apply()
@@ -108,7 +113,7 @@ func TestDeleteFuncDoesNotRetainKeys(t *testing.T) {
 
 func testManyKeys[K cmp.Ordered](t *testing.T, keyOf func(int) K) {
 	type state struct{ M sm.Map[K, int] }
-	const count = backing.KeysPerBatch*2 + 1000
+	const count = backing.KeysPerBatch*4 + 1000
 	dir := t.TempDir()
 	update(t, dir, func(s *state) {
 		for i := range count {

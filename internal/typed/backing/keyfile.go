@@ -12,7 +12,7 @@ import (
 )
 
 // KeysPerBatch is the number of keys that the caller of [KeyFile.Push] should collect first.
-const KeysPerBatch = 1 << 14
+const KeysPerBatch = 1 << 12
 
 // KeyFile is a stack of batches of keys in a temporary file. A batch is a slice of strings or numbers. The zero value is empty.
 type KeyFile struct {
