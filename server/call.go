@@ -12,7 +12,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -48,34 +47,40 @@ func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]
 	return c.server.call(ctx, c.id, request, nil)
 }
 
-// route validates a request addressed to the given group, and returns the group that must run it.
-func (s *Server) route(group uint64, r statemachine.Request) (commands.Validated, *node.Group, error) {
-	a, err := s.validate(r)
-	if err != nil {
-		return a, nil, err
+// admit validates and routes a request addressed to the given group. If one of the service's own declarations encoded it, the
+// arguments are already valid, and the user and roles fields are preserved.
+func (s *Server) admit(group uint64, r statemachine.Request) (backend.Request, error) {
+	in := backend.Input{Command: r.Command, Kind: commands.Write, GroupID: cmp.Or(private.Of(r).Shard(), group)}
+	if r.IsRead {
+		in.Kind = commands.Read
 	}
-	g, err := s.backend.GroupFor(cmp.Or(private.Of(r).Shard(), group), a.Spec, a.Command)
-	return a, g, asRejection(err)
+	if d := private.Of(r).Declaration(); d != nil {
+		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
+			in.Spec = spec
+		}
+	}
+	request, err := s.backend.Admit(in, nil)
+	return request, asRejection(err)
 }
 
 // call runs a request. If sessions is not nil, a write is proposed in the session of its group.
 func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request, sessions *sessionTable) ([]byte, error) {
-	a, g, err := s.route(group, r)
+	request, err := s.admit(group, r)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := s.withDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind); err != nil {
+	if err := s.backend.AwaitDatabaseLayout(ctx, request.Group, request.Kind); err != nil {
 		return nil, err
 	}
-	request := backend.NewRequest(g, a.Command, a.Spec)
+	request.Started = time.Now()
 	request.MinIndex = private.Of(r).MinIndex()
 	ctx = s.backend.StartSpan(ctx, &request)
 	var result node.Result
 	inSession := sessions != nil && request.Kind == commands.Write
 	if inSession {
-		result, err = sessions.of(g).propose(ctx, a.Command)
+		result, err = sessions.of(request.Group).propose(ctx, request.Command)
 	} else {
 		result, err = request.Do(ctx)
 	}
@@ -84,9 +89,9 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request,
 		return nil, err
 	}
 	if inSession { // the group keeps the response for retries, so the caller must not share it
-		return a.ConvertResponse(bytes.Clone(result.Answer)), nil
+		return request.ConvertResponse(bytes.Clone(result.Answer)), nil
 	}
-	return a.ConvertResponse(s.cloneIfForwarded(g, result.Answer)), nil
+	return request.ConvertResponse(s.cloneIfForwarded(request.Group, result.Answer)), nil
 }
 
 // cloneIfForwarded copies the response to a forwarded command. Such responses share the buffer of one peer message, and the
@@ -111,16 +116,17 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if ctx.Err() != nil {
 		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
 	}
-	a, g, err := s.route(backend.FirstGroup, r)
+	request, err := s.admit(backend.FirstGroup, r)
 	if err == nil && !s.layout.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)
 		defer cancel()
-		err = s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind)
+		err = s.backend.AwaitDatabaseLayout(ctx, request.Group, request.Kind)
 	}
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, request: backend.Request{Validated: a, Kind: a.Spec.Kind, Group: g, Started: time.Now()}}
+	request.Started = time.Now()
+	p := &pending{server: s, request: request}
 	s.backend.StartSpan(ctx, &p.request)
 	p.call = p.request.Start(node.Linearizable)
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
@@ -191,22 +197,6 @@ func (s *Server) WaitReady(ctx context.Context) error {
 }
 
 const readyPollInterval = 10 * time.Millisecond
-
-// validate checks an in-process request. If one of the service's own declarations encoded it, the arguments are already valid,
-// and the user and roles fields are preserved.
-func (s *Server) validate(r statemachine.Request) (a commands.Validated, err error) {
-	if d := private.Of(r).Declaration(); d != nil {
-		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
-			return commands.Validated{Command: r.Command, Spec: spec}, asRejection(s.backend.CheckSupported(spec, r.Command))
-		}
-	}
-	kind := commands.Write
-	if r.IsRead {
-		kind = commands.Read
-	}
-	a, err = s.backend.Validate(r.Command, kind, typed.Identity{})
-	return a, asRejection(err)
-}
 
 // rejectedError reports that an in-process request failed validation. It wraps the cause, so errors.Is matches the service's own
 // errors.

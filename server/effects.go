@@ -58,11 +58,11 @@ func (s *Server) effectCaller(group uint64) statemachine.Caller {
 type shardCaller struct{ *Server }
 
 func (c shardCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	_, g, err := c.route(backend.FirstGroup, request)
+	admitted, err := c.admit(backend.FirstGroup, request)
 	if err != nil {
 		return nil, err
 	}
-	end, err := effects.BeginShardCall(ctx, g.ID())
+	end, err := effects.BeginShardCall(ctx, admitted.Group.ID())
 	if err != nil {
 		return nil, err
 	}

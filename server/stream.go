@@ -57,15 +57,15 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	if !request.IsRead {
 		return asRejection(errors.New("ERR only a read can be watched"))
 	}
-	read, g, err := l.server.route(l.id, request)
+	read, err := l.server.admit(l.id, request)
 	if err != nil {
 		return err
 	}
 	outbox := b.Watches.NewStream()
 	defer outbox.Close()
 	for l.servedAt = time.Now(); ctx.Err() == nil; {
-		if err = outbox.Watch(watch.Request{Group: g, Query: read.Command, ProgressNotify: l.progressNotify}); err == nil {
-			err = l.receive(ctx, outbox, &read)
+		if err = outbox.Watch(watch.Request{Group: read.Group, Query: read.Command, ProgressNotify: l.progressNotify}); err == nil {
+			err = l.receive(ctx, outbox, &read.Validated)
 		}
 		if err == nil || ctx.Err() == nil && !isPassing(err) {
 			return err

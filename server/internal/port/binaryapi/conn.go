@@ -240,40 +240,46 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	case f.Kind == frameNoMemory:
 		return wire.Overloaded, socket.ErrNoMemory.Error()
 	}
-	var admitted commands.Validated
+	var r backend.Request
 	if isRouted {
-		if status, text := c.route(&f, &admitted); status != wire.OK {
+		if status, text := c.route(&f, &r); status != wire.OK {
 			return status, text
 		}
 	}
-	group := c.backend.Group(f.Group)
-	if group == nil {
-		c.mayProxy.Store(true)
-		if f.Kind == wire.Watch && c.backend.MayStart(f.Group) { // a client does not retry a watch after NoGroup
-			return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
+	if r.Group == nil {
+		if r.Group = c.backend.Group(f.Group); r.Group == nil {
+			return c.noGroup(&f, f.Group)
 		}
-		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
-	if needsLeader(f) && private.Of(group).LeaderIsOverdue() {
+	if needsLeader(f) && private.Of(r.Group).LeaderIsOverdue() {
 		// This node may be partitioned from the leader. Fail fast, so that the client has time to try another node.
 		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, try another node"
 	}
 
 	switch f.Kind {
 	case wire.Write:
-		return c.startCommand(group, &f, admitted, commands.Write, queueWrites)
+		return c.startCommand(&f, &r, commands.Write, queueWrites)
 	case wire.Read:
-		return c.startRead(group, &f, admitted)
+		return c.startRead(&f, &r)
 	case wire.Watch:
-		return c.startWatch(group, &f, admitted)
+		return c.startWatch(&f, &r)
 	default: // wire.OpenSession or wire.CloseSession
-		return c.startSessionChange(group, f)
+		return c.startSessionChange(r.Group, f)
 	}
 }
 
-// admit validates a write, a read or a watch, and stores the command in a. It does nothing if route has already done so.
-func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
-	if a.Spec != nil {
+// noGroup returns the rejection of a request for a group that does not run on this node.
+func (c *connection) noGroup(f *wire.Frame, id uint64) (wire.Status, string) {
+	c.mayProxy.Store(true)
+	if f.Kind == wire.Watch && c.backend.MayStart(id) { // a client does not retry a watch after NoGroup
+		return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
+	}
+	return wire.NoGroup, backend.NoGroup(id)
+}
+
+// admit admits a write, a read or a watch into r, and keeps r.Group if it is set. It does nothing if r is already admitted.
+func (c *connection) admit(f *wire.Frame, r *backend.Request) (wire.Status, string) {
+	if r.Spec != nil {
 		return wire.OK, ""
 	}
 	kind := commands.Read
@@ -287,10 +293,12 @@ func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, s
 		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 	}
 
-	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
+	// Admit checks that the command is well formed and that every member supports it. permit checks the user's role.
 	var err error
-	if *a, err = c.backend.Validate(f.Payload, kind, c.login.grant.Identity()); err == nil {
-		err = c.permit(a.Spec)
+	in := backend.Input{Command: f.Payload, Kind: kind, Caller: c.login.grant.Identity(), Group: r.Group, GroupID: f.Group}
+	*r, err = c.backend.Admit(in, c.permit)
+	if routing, ok := errors.AsType[*backend.RoutingError](err); ok && routing.MissingGroup != 0 {
+		return c.noGroup(f, routing.MissingGroup)
 	}
 	if err != nil {
 		return wire.Refused, err.Error()
@@ -299,15 +307,17 @@ func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, s
 }
 
 // startCommand validates a write or a read, submits it to the node, and queues the pending call.
-func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.Validated, kind commands.Kind, queue int) (wire.Status, string) {
-	call := pendingCall{id: f.ID, Request: backend.Request{Validated: a, Kind: kind, Group: group, Started: time.Now()}}
-	err := c.backend.CheckDatabaseLayout(group, kind) // always nil unless the service has numbered Redis databases
+func (c *connection) startCommand(f *wire.Frame, r *backend.Request, kind commands.Kind, queue int) (wire.Status, string) {
+	started := time.Now()
+	err := c.backend.CheckDatabaseLayout(r.Group, kind) // always nil unless the service has numbered Redis databases
 	if err != nil {
 		return c.failure(err, kind)
 	}
-	if status, text := c.admit(f, &call.Validated); status != wire.OK {
+	if status, text := c.admit(f, r); status != wire.OK {
 		return status, text
 	}
+	r.Started = started
+	call := pendingCall{id: f.ID, Request: *r}
 	c.startSpan(&call.Request)
 	if kind == commands.Read {
 		call.reserved = c.readBudget.reserve()
@@ -315,7 +325,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 
 	// These calls do not wait for the result. On a follower, the node forwards a write to the leader.
 	if kind == commands.Write && f.Session != 0 { // the session deduplicates retries
-		call.call = private.Of(group).GoSessionTraced(call.Span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
+		call.call = private.Of(r.Group).GoSessionTraced(call.Span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
 	} else {
 		call.call = call.Start(readLevel(f.Level, f.Bound))
 	}
@@ -336,25 +346,25 @@ func (c *connection) startSpan(r *backend.Request) {
 }
 
 // startRead selects the queue for a read, and starts the read.
-func (c *connection) startRead(group *node.Group, f *wire.Frame, a commands.Validated) (wire.Status, string) {
+func (c *connection) startRead(f *wire.Frame, r *backend.Request) (wire.Status, string) {
 	if f.Level == wire.Stale || f.Level == wire.AtLeast {
-		if status, text := c.admit(f, &a); status != wire.OK {
+		if status, text := c.admit(f, r); status != wire.OK {
 			return status, text
 		}
-		if a.Spec.Declaration.IsFeed() { // a lagging replica would report a valid cursor as a history reset
+		if r.Spec.Declaration.IsFeed() { // a lagging replica would report a valid cursor as a history reset
 			f.Level, f.Bound = wire.Linearizable, 0
 		}
 	}
 	queue := queueReads + int(f.Level)
 	if isLocalRead(*f) {
-		if private.Of(group).BlockedBySnapshot() {
+		if private.Of(r.Group).BlockedBySnapshot() {
 			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
 		}
-		if f.Bound <= group.Applied() {
+		if f.Bound <= r.Group.Applied() {
 			queue = queueLocalReads
 		}
 	}
-	return c.startCommand(group, f, a, commands.Read, queue)
+	return c.startCommand(f, r, commands.Read, queue)
 }
 
 // needsLeader reports whether a request can only be served if the group has a leader.

@@ -19,9 +19,9 @@ func (c *connection) announceShards() {
 	}
 }
 
-// route sets f.Group to the shard that must serve a request. It admits a command into a first, because admission can change the key.
+// route sets f.Group to the shard that must serve a request. It admits a command into r, because admission can change the key.
 // It returns wire.OK, or the status and text of a rejection.
-func (c *connection) route(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
+func (c *connection) route(f *wire.Frame, r *backend.Request) (wire.Status, string) {
 	// Clients trust the shard count and the owner in a rejection, so a node that may be misconfigured must not send one.
 	if err := private.Of(c.backend.Node).CatalogError(); err != nil {
 		return c.failure(err, commands.Write)
@@ -35,13 +35,9 @@ func (c *connection) route(f *wire.Frame, a *commands.Validated) (wire.Status, s
 	case f.Session != 0 && !namesShard: // the session predates a split, and its ID means nothing in a shard
 		return c.failure(node.ErrSessionExpired, commands.Write)
 	}
-	if status, text := c.admit(f, a); status != wire.OK {
+	if status, text := c.admit(f, r); status != wire.OK {
 		return status, text
 	}
-	group, err := c.backend.Route(f.Group, a.Spec, a.Command)
-	if err != nil {
-		return wire.Refused, err.Error()
-	}
-	f.Group = group
+	f.Group = r.Group.ID()
 	return wire.OK, ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
@@ -34,8 +35,8 @@ type watchSet struct {
 }
 
 // startWatch validates a read and starts watching it. It returns wire.OK, or the status and text of a rejection.
-func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.Validated) (wire.Status, string) {
-	if status, text := c.admit(f, &read); status != wire.OK {
+func (c *connection) startWatch(f *wire.Frame, read *backend.Request) (wire.Status, string) {
+	if status, text := c.admit(f, read); status != wire.OK {
 		return status, text
 	}
 	s := c.watches.Load()
@@ -45,8 +46,8 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 		c.watches.Store(s)
 		c.replies <- outgoing{} // wake the writer so that it reloads c.watches
 	}
-	request := watch.Request{Tag: f.ID, Group: group, Query: read.Command, ProgressNotify: f.Confirms}
-	if err := s.add(request, read, c.login.grant); err != nil {
+	request := watch.Request{Tag: f.ID, Group: read.Group, Query: read.Command, ProgressNotify: f.Confirms}
+	if err := s.add(request, read.Validated, c.login.grant); err != nil {
 		failure := c.backend.Failure(err, commands.Read)
 		return failure.Status, failure.Text
 	}

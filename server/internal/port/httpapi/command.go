@@ -63,41 +63,34 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			a.reject(w, http.StatusBadRequest, "ERR "+err.Error())
 			return
 		}
-		if err := a.backend.CheckSupported(spec, command); err != nil {
+		id, headerErr := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
+		request, err := a.backend.Admit(backend.Input{Command: command, Spec: spec, GroupID: id}, nil)
+		routing, isRouting := errors.AsType[*backend.RoutingError](err)
+		switch {
+		case err != nil && !isRouting:
 			a.reject(w, http.StatusServiceUnavailable, err.Error())
-			return
-		}
-		id, err := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
-		if err == nil {
-			if a.returnsArray(spec.Declaration) && id <= backend.FirstGroup && opts.isPlain() {
-				a.executeOnAllShards(w, r, spec, command)
-				return
-			}
-			if id, err = a.backend.Route(id, spec, command); err != nil {
-				a.reject(w, http.StatusBadRequest, err.Error())
-				return
-			}
-		}
-		g := a.backend.Group(id)
-		if err != nil || g == nil {
+		case headerErr != nil, isRouting && routing.MissingGroup != 0:
 			writeError(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
 				r.Header.Get(groupHeader)))
-			return
-		}
-		if opts.isPlain() {
-			a.execute(w, r, spec, g, command)
-		} else {
+		case a.returnsArray(spec.Declaration) && id <= backend.FirstGroup && opts.isPlain(): // Admit found no single shard
+			a.executeOnAllShards(w, r, spec, command)
+		case isRouting:
+			a.reject(w, http.StatusBadRequest, err.Error())
+		case opts.isPlain():
+			a.execute(w, r, request)
+		default:
 			held.release() // limits.subscribed_bytes covers the query of a watch
-			a.serveWatch(w, r, spec, watch.Request{Group: g, Query: command, ProgressNotify: opts.isStream}, opts)
+			a.serveWatch(w, r, spec, watch.Request{Group: request.Group, Query: command, ProgressNotify: opts.isStream}, opts)
 		}
 	}
 }
 
 // execute runs a command once. The response to a read includes an ID, from which the client can start a watch.
-func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spec, g *node.Group, command []byte) {
+func (a *api) execute(w http.ResponseWriter, r *http.Request, request backend.Request) {
+	spec := request.Spec
 	ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	result, err := a.backend.Execute(ctx, backend.NewRequest(g, command, spec))
+	result, err := a.backend.Execute(ctx, request)
 	if err != nil {
 		a.writeClusterError(w, err, spec.Kind)
 		return

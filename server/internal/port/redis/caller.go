@@ -62,11 +62,12 @@ func (c *connection) notifyDisconnectIn(ctx context.Context, db databaseRef) err
 	group, setting := db.group, c.settingFor(c.onDisconnect)
 	setting.Database = db.database
 	command := wire.AppendCommandWith(nil, setting, c.onDisconnect.Name, nil)
-	if err := c.backend.CheckSupported(c.onDisconnect, command); err != nil {
+	request, err := c.backend.Admit(backend.Input{Command: command, Spec: c.onDisconnect, Group: group}, nil)
+	if err != nil {
 		return err
 	}
 	for {
-		_, err := c.backend.Execute(ctx, backend.NewRequest(group, command, c.onDisconnect))
+		_, err := c.backend.Execute(ctx, request)
 		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
 			return err
 		}

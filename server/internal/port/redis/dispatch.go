@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 const (
@@ -39,46 +40,52 @@ func (c *connection) dispatch(argv [][]byte) {
 		c.changeState(spec, argv)
 		return
 	}
-	payload, err := c.admit(spec, argv)
+	r, err := c.admit(spec, argv)
 	if err != nil {
 		c.pipeline.refuse(err.Error())
 		return
 	}
 	if c.isSharded() {
-		c.startOnShard(spec, payload)
+		// Unlike submit, start never batches commands into a transaction, which matters because their shards may differ. As in Redis
+		// Cluster, pipelined commands keep their order only within a shard.
+		c.pipeline.start(r.Group, r.Command, r.Kind, replyFormat{version: c.client.version, spec: spec})
 		return
 	}
 	if spec.Waits {
-		c.handleBlocking(spec, payload)
+		c.handleBlocking(spec, r.Command)
 		return
 	}
-	c.pipeline.submit(blockPart{spec: spec, command: payload, receivers: c.receiversOf(spec, argv)})
+	c.pipeline.submit(blockPart{spec: spec, command: r.Command, receivers: c.receiversOf(spec, argv)})
 }
 
-// admit checks a command and returns it encoded for the log. The error is in RESP form.
-func (c *connection) admit(spec *commands.Spec, argv [][]byte) ([]byte, error) {
+// admit checks a command, encodes it for the log and routes it. The error is in RESP form.
+func (c *connection) admit(spec *commands.Spec, argv [][]byte) (backend.Request, error) {
 	if !spec.Accepts(len(argv)) {
-		return nil, errors.New(spec.WrongArity())
+		return backend.Request{}, errors.New(spec.WrongArity())
 	}
 	if err := c.permit(spec); err != nil {
-		return nil, err
+		return backend.Request{}, err
 	}
 	if !c.layout.IsDecided() {
 		if err := c.awaitLayout(spec); err != nil {
-			return nil, err
+			return backend.Request{}, err
 		}
 	}
 	args := argv[spec.NameArgs():]
 	if spec.Check != nil {
-		if err := spec.CheckArguments(commands.Request{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
-			return nil, err
+		call := commands.Request{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}
+		if err := spec.CheckArguments(call); err != nil {
+			return backend.Request{}, err
 		}
 	}
 	payload, err := c.encode(spec, args)
 	if err != nil {
-		return nil, errors.New(commands.ValidationErrorText(err))
+		return backend.Request{}, errors.New(commands.ValidationErrorText(err))
 	}
-	return payload, c.backend.CheckSupported(spec, payload)
+	if c.isSharded() {
+		return c.backend.Admit(backend.Input{Command: payload, Spec: spec, GroupID: c.client.group.ID()}, nil)
+	}
+	return c.backend.Admit(backend.Input{Command: payload, Spec: spec, Group: c.client.group}, nil)
 }
 
 // setting returns the connection settings that are passed to the state machine with each command.

@@ -128,13 +128,11 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 	case spec.Kind != commands.Read:
 		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be watched", spec.Name)
 	}
-	ch := &channel{name: string(name), declaration: spec.Declaration}
-	if ch.query, err = c.admit(spec, argv); err != nil {
+	r, err := c.admit(spec, argv)
+	if err != nil {
 		return nil, err
 	}
-	if ch.group, err = c.groupFor(spec, ch.query); err != nil {
-		return nil, err
-	}
+	ch := &channel{name: string(name), declaration: spec.Declaration, query: r.Command, group: r.Group}
 	if old := c.subscriptions.byName[ch.name]; old != nil && old.group != ch.group {
 		return nil, fmt.Errorf("ERR this connection is already watching the read in group %d", old.group.ID())
 	}

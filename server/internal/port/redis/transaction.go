@@ -157,7 +157,8 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 		if q.spec = spec; len(words) > 1 && (spec == c.publish || spec == c.shardPublish) {
 			q.words = [][]byte{nil, bytes.Clone(words[1])}
 		}
-		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
+		r, err := c.admit(spec, words)
+		if q.command = r.Command; err == nil && spec.Kind == commands.Read {
 			err = c.backend.CheckSupportedInLog(spec, q.command)
 		}
 		c.transaction.roles.Record(spec.Declaration, &c.client.grant)

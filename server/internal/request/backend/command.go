@@ -14,20 +14,53 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Validate validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a
-// bad request cannot stop a state machine. If a RESP request names a typed command, Validate converts it to the typed
-// encoding.
+// Input is a command as a port or an in-process call has received it.
+type Input struct {
+	Command []byte
+	// Spec is set if this process has encoded the command, which is then valid. Otherwise Admit validates it with Kind and Caller.
+	Spec   *commands.Spec
+	Kind   commands.Kind
+	Caller typed.Identity
+	// Group is set if the port has already selected the group. Otherwise Admit routes the command, which the client sent to GroupID.
+	Group   *node.Group
+	GroupID uint64
+}
+
+// RoutingError reports that a command is acceptable, but no group can run it as addressed.
+type RoutingError struct {
+	error
+	MissingGroup uint64 // if not 0, the command belongs to this group, which does not run on this node
+}
+
+// Admit validates a command, checks that every member can apply it, and routes it, so that a bad request cannot stop a state
+// machine. permit, if not nil, checks the user's role before routing, for a port that cannot identify the command earlier.
 //
-// Validation and routing errors are sent to clients unchanged, so each starts with an error code.
-func (b *Backend) Validate(payload []byte, kind commands.Kind, caller typed.Identity) (a commands.Validated, err error) {
+// The errors are sent to clients unchanged, so each starts with an error code.
+func (b *Backend) Admit(in Input, permit func(*commands.Spec) error) (r Request, err error) {
+	r.Command, r.Spec, r.Group = in.Command, in.Spec, in.Group
+	if r.Spec == nil {
+		if r.Validated, err = b.validate(in.Command, in.Kind, in.Caller); err != nil {
+			return r, err
+		}
+	}
+	r.Kind = r.Spec.Kind
+	err = b.checkSupported(r.Spec, r.Command)
+	if err == nil && permit != nil {
+		err = permit(r.Spec)
+	}
+	if err == nil && r.Group == nil {
+		r.Group, err = b.GroupFor(in.GroupID, r.Spec, r.Command)
+	}
+	return r, err
+}
+
+// validate checks an encoded command. If a RESP request names a typed command, validate converts it to the typed encoding.
+func (b *Backend) validate(payload []byte, kind commands.Kind, caller typed.Identity) (a commands.Validated, err error) {
 	if a, err = b.decode(payload, caller); err != nil && typed.Is(payload) {
 		err = b.upgradingErrorOr(payload, err)
 	}
 	if err == nil && a.Spec.Kind != kind {
 		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
-	}
-	if err == nil {
-		err = b.CheckSupported(a.Spec, a.Command)
 	}
 	return a, err
 }
@@ -74,9 +107,9 @@ func (b *Backend) CheckFeature(feature, description string) error {
 	return nil
 }
 
-// CheckSupported returns an error if a member could not apply a command. Reads do not enter the log, so for a read it
+// checkSupported returns an error if a member could not apply a command. Reads do not enter the log, so for a read it
 // checks only the connection state that the command carries, such as the selected database and the RESP version.
-func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
+func (b *Backend) checkSupported(spec *commands.Spec, command []byte) error {
 	hasConnOptions, hasConnState := wire.HasSetting(command)
 	if hasConnOptions {
 		if err := b.CheckFeature(commands.SettingFeature, "databases and RESP3"); err != nil {
@@ -145,9 +178,9 @@ func (b *Backend) IsSupported(feature string) bool {
 	return len(private.Of(b.Node).CommandMismatches(b.noWait, feature)) == 0
 }
 
-// Route returns the ID of the group that must run a validated command. On a sharded cluster, a request for group 0 or 1 goes to
+// route returns the ID of the group that must run a validated command. On a sharded cluster, a request for group 0 or 1 goes to
 // the shard that owns the command's key, and any other requested group must be that shard.
-func (b *Backend) Route(requested uint64, spec *commands.Spec, command []byte) (uint64, error) {
+func (b *Backend) route(requested uint64, spec *commands.Spec, command []byte) (uint64, error) {
 	count, d := b.ShardCount(), spec.Declaration
 	switch {
 	case count == 0:
@@ -171,16 +204,16 @@ func (b *Backend) Route(requested uint64, spec *commands.Spec, command []byte) (
 	return owner, nil
 }
 
-// GroupFor is like Route, but returns the group itself.
+// GroupFor is like route, but returns the group itself. The error is a *RoutingError.
 func (b *Backend) GroupFor(requested uint64, spec *commands.Spec, command []byte) (*node.Group, error) {
-	id, err := b.Route(requested, spec, command)
+	id, err := b.route(requested, spec, command)
 	if err != nil {
-		return nil, err
+		return nil, &RoutingError{error: err}
 	}
 	if g := b.Group(id); g != nil {
 		return g, nil
 	}
-	return nil, errors.New(NoGroup(id))
+	return nil, &RoutingError{error: errors.New(NoGroup(id)), MissingGroup: id}
 }
 
 // Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
@@ -208,7 +241,7 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 	if group == FirstGroup {
 		return false // the sender's file lacks [shards], and the sender has not applied the catalog yet
 	}
-	_, err = b.Route(group, spec, command)
+	_, err = b.route(group, spec, command)
 	return err == nil
 }
 

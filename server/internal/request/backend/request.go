@@ -20,25 +20,26 @@ var spanErrors = []error{node.ErrUnknown, node.ErrNoLeader, node.ErrBehind, node
 	node.ErrTooLarge, node.ErrClosed, node.ErrGroupFailed, node.ErrQueryPanic, node.ErrSessionExpired,
 	context.DeadlineExceeded, context.Canceled}
 
-// Request is a command that has been validated and routed; see command.go. Every port and in-process call then takes the same
+// Request is a command that Admit has validated and routed. Every port and in-process call then takes the same
 // steps: StartSpan, Do or Start, and exactly one Finish. Execute takes all three. One goroutine uses a request at a time.
 type Request struct {
 	commands.Validated // Spec is nil for a Redis transaction
 	Kind               commands.Kind
 	Group              *node.Group
-	Started            time.Time
+	Started            time.Time  // set by Execute or the port; Admit does not read the clock
 	Span               trace.Span // nil if tracing is off, or the port has skipped StartSpan
 	// MinIndex, if not 0, lets Do run a read without a ReadIndex round, as soon as this node has applied that index.
 	MinIndex uint64
 }
 
-// NewRequest returns a request that starts now.
+// NewRequest returns another request for a command that has already been admitted.
 func NewRequest(g *node.Group, command []byte, spec *commands.Spec) Request {
-	return Request{Validated: commands.Validated{Command: command, Spec: spec}, Kind: spec.Kind, Group: g, Started: time.Now()}
+	return Request{Validated: commands.Validated{Command: command, Spec: spec}, Kind: spec.Kind, Group: g}
 }
 
 // Execute runs a request with Do, and records its metrics and its span.
 func (b *Backend) Execute(ctx context.Context, r Request) (node.Result, error) {
+	r.Started = time.Now()
 	ctx = b.StartSpan(ctx, &r)
 	result, err := r.Do(ctx)
 	b.Finish(&r, result.Answer, err)
