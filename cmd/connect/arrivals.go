@@ -48,7 +48,7 @@ func (c *cluster) await(ctx context.Context, addresses []string, start string,
 			if admin.Dialable(self.Admin, self.Peer) != self.Admin {
 				self.Admin = address // it listens on every address, and this is one of them
 			}
-			if isEmpty(s) && !remote.IsMember(c.members, self.ID) {
+			if isEmpty(s) && !c.members.Has(self.ID) {
 				self.Incarnation = 0 // the node draws a new incarnation if the cluster has had its id before
 			}
 			arrived <- arrival{at: i, node: self}
@@ -118,7 +118,7 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 
 // fitToJoin accepts a node that waits to be added or has a new log, or is a member already.
 func (c *cluster) fitToJoin(s *admin.Status) error {
-	if s.State == admin.StateWaiting || hasNewLog(s) || remote.IsMember(c.members, s.Self.ID) {
+	if s.State == admin.StateWaiting || hasNewLog(s) || c.members.Has(s.Self.ID) {
 		return nil
 	}
 	return fmt.Errorf("not waiting to be added: %s", cmp.Or(s.NotReady, "already serving"))
@@ -129,7 +129,7 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 // earlier may have been added by then.
 func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
 	for _, n := range nodes {
-		if group > remote.FirstGroup && !remote.IsMember(c.members, n.ID) {
+		if group > remote.FirstGroup && !c.members.Has(n.ID) {
 			return cli.Failf("node %d must be a member of group %d before it can join group %d; omit --group to add it to all groups, "+
 				"or first add it with --group %d", n.ID, remote.FirstGroup, group, remote.FirstGroup)
 		}

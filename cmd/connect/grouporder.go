@@ -62,7 +62,7 @@ func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	unknown := slices.DeleteFunc(slices.Clone(list), func(id uint64) bool { return has(m, id) })
 	if len(unknown) > 0 && group == 0 {
 		err = c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
-			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return remote.IsMember(&g.Membership, id) })
+			unknown = slices.DeleteFunc(unknown, func(id uint64) bool { return g.Membership.Has(id) })
 		})
 	}
 	switch {
@@ -79,7 +79,7 @@ func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 // wasMember reports whether a group has or had a member. It is true for any id if the node is of a release that does
 // not list removed members.
 func wasMember(m *admin.Membership, id uint64) bool {
-	return remote.IsMember(m, id) || m.Removed == nil || slices.Contains(m.Removed, id)
+	return m.Has(id) || m.Removed == nil || slices.Contains(m.Removed, id)
 }
 
 func memberIDs(m *admin.Membership) []uint64 {
@@ -97,7 +97,7 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 		return err
 	}
 	for _, id := range order.named {
-		if !slices.ContainsFunc(results, func(m *admin.Membership) bool { return remote.IsMember(m, id) }) {
+		if !slices.ContainsFunc(results, func(m *admin.Membership) bool { return m.Has(id) }) {
 			return cli.Failf("no group has member %d: see connect member list", id)
 		}
 	}

@@ -50,7 +50,7 @@ Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcom
 		var errs []error
 		for i := range responses {
 			a := &responses[i]
-			wasRemoved := a.Err != nil && members != nil && a.Member.ID != 0 && !remote.IsMember(members, a.Member.ID)
+			wasRemoved := a.Err != nil && members != nil && a.Member.ID != 0 && !members.Has(a.Member.ID)
 			if slices.Contains(only, a.Member.ID) || len(only) == 0 && !wasRemoved {
 				errs = append(errs, c.logLevel(ctx, a, wanted))
 			}

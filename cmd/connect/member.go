@@ -130,13 +130,13 @@ func newMemberPromote() *cobra.Command {
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		list, err := parseIDs(args)
 		if err == nil {
-			err = c.checkMembers(ctx, group, list, remote.IsMember)
+			err = c.checkMembers(ctx, group, list, (*admin.Membership).Has)
 		}
 		if err != nil {
 			return err
 		}
 		promote := func(m *admin.Membership) (admin.ChangeRequest, error) {
-			isStranger := func(id uint64) bool { return !remote.IsMember(m, id) }
+			isStranger := func(id uint64) bool { return !m.Has(id) }
 			return admin.ChangeRequest{Promote: slices.DeleteFunc(slices.Clone(list), isStranger)}, nil
 		}
 		return c.changeGroups(ctx, group, groupOrder{first: promote, rest: promote, named: list})

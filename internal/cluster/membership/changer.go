@@ -273,7 +273,8 @@ func (c *Changer) propose(step ConfStep) error {
 		clear(c.caughtUpAt) // start the wait again: their disks may still be busy with the snapshot
 	}
 	// ErrClosed and ErrGroupFailed are not rejections: the leader may have stopped after the step.
-	if !drive.IsAny(err, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, drive.ErrChangePending, drive.ErrNoQuorum, drive.ErrInvalidChange) {
+	if !drive.IsAny(err, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, drive.ErrChangePending,
+		drive.ErrNoQuorum, drive.ErrInvalidChange) {
 		c.Begun = true
 	}
 	return err
@@ -370,8 +371,8 @@ func (c *Changer) hasRemovedSelf() bool {
 // isRetryable reports whether an error is temporary, or specific to the node that returned it.
 func (c *Changer) isRetryable(err error) bool {
 	isPeerClosed := errors.Is(err, drive.ErrClosed) && !c.group.Node.Closing.Load()
-	return isPeerClosed || drive.IsAny(err, errReplan, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning, drive.ErrChangePending,
-		drive.ErrUnknown, drive.ErrNoLeader, drive.ErrGroupFailed)
+	return isPeerClosed || drive.IsAny(err, errReplan, drive.ErrNotLeader, drive.ErrNewVoters, drive.ErrBusy, drive.ErrGroupNotRunning,
+		drive.ErrChangePending, drive.ErrUnknown, drive.ErrNoLeader, drive.ErrGroupFailed)
 }
 
 func (c *Changer) pause() error { return cmp.Or(c.env.Sleep(), RetryError(c.group)) }

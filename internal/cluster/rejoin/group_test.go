@@ -23,7 +23,8 @@ func (k *rejoiner) after(ticks int64, l leaderView) string {
 	r := k.rejoin
 	report := &membership.GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
 	for _, id := range drive.AllIDs(l.Members) {
-		report.Progress = append(report.Progress, membership.Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
+		report.Progress = append(report.Progress,
+			membership.Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
 		if l.Dialled(id) {
 			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.now
 		}

@@ -377,7 +377,8 @@ func (r *Rejoin) stepResetting() State {
 		r.writeDisk(func() error { return reset.run(n) })
 		return Resetting
 	}
-	n.logger.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.reusesSnapshots)
+	n.logger.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData,
+		"snapshots_used", reset.reusesSnapshots)
 	if reset.retirement != nil {
 		n.Process.Emit(drive.Notification{Kind: drive.LogReset, Detail: reset.retirement.Cause.Error()})
 	}

@@ -44,6 +44,12 @@ func (m *Membership) Find(id uint64) (found *Member, votes bool) {
 	return nil, false
 }
 
+// Has reports whether a node is a member.
+func (m *Membership) Has(id uint64) bool {
+	member, _ := m.Find(id)
+	return member != nil
+}
+
 // ChangeRequest is the body of POST /v1/members: everything that is to become different in one group, as
 // one step. Group 0 is the first group. Version is the membership it was decided on, 0 = any.
 type ChangeRequest struct {

@@ -33,7 +33,7 @@ func divergencesOf(responses []Response, group uint64, membership *admin.Members
 		}
 		self := responses[i].Status.Self.ID
 		for _, d := range g.Differences {
-			if isMember(membership, self) && isMember(membership, d.Member) {
+			if membership.Has(self) && membership.Has(d.Member) {
 				add(self, d.Member, d)
 				add(d.Member, self, d)
 			}

@@ -118,8 +118,3 @@ func CurrentHistory(responses []Response) string {
 		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), a.Status.Created.Compare(b.Status.Created))
 	}).Status.History()
 }
-
-func isMember(membership *admin.Membership, id uint64) bool {
-	m, _ := membership.Find(id)
-	return m != nil
-}

@@ -166,7 +166,7 @@ func Rows(responses []Response, group uint64) []Row {
 	var rows []Row
 	for i := range responses {
 		r := rowOf(&responses[i], group, commits)
-		r.member = membership == nil || r.hasConflict || isMember(membership, r.ID)
+		r.member = membership == nil || r.hasConflict || membership.Has(r.ID)
 		if !r.member && r.Role == RoleNone && responses[i].Status.Sharding != nil {
 			continue // the shard is placed on other nodes
 		}

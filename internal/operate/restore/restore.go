@@ -152,7 +152,8 @@ func discard(dir, temp string) error {
 // CheckEmpty returns [ErrNotEmpty] if dir contains anything other than an unfinished restore.
 func CheckEmpty(dir string) error {
 	unpublished := isPublishing(filepath.Join(dir, datadir.Restoring))
-	for _, level := range []struct{ dir, except string }{{dir, datadir.State}, {filepath.Join(dir, datadir.State), filepath.Base(datadir.Restoring)}} {
+	for _, level := range []struct{ dir, except string }{{dir, datadir.State},
+		{filepath.Join(dir, datadir.State), filepath.Base(datadir.Restoring)}} {
 		entries, err := os.ReadDir(level.dir)
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
@@ -161,7 +162,8 @@ func CheckEmpty(dir string) error {
 			return err
 		}
 		for _, e := range entries {
-			if level.dir == dir && (unpublished && slices.Contains(movedBeforeLog, e.Name()) || e.Name() == datadir.WAL && isLogFree(dir, unpublished)) {
+			if level.dir == dir && (unpublished && slices.Contains(movedBeforeLog, e.Name()) ||
+				e.Name() == datadir.WAL && isLogFree(dir, unpublished)) {
 				continue
 			}
 			if e.Name() != level.except && e.Name() != "lost+found" {

@@ -30,7 +30,8 @@ func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
 func newDamaged(t *testing.T, damaged uint64) (*fake, *Driver) {
 	t.Helper()
 	f, d := newFake(t, 1, 2, 3)
-	updates := []wal.Update{{Group: 1, State: &wal.State{Term: 1, Commit: 1}, Mark: &wal.Mark{Index: 1, Term: 1, ConfState: d.Startup.initialVoters()}}}
+	updates := []wal.Update{{Group: 1, State: &wal.State{Term: 1, Commit: 1},
+		Mark: &wal.Mark{Index: 1, Term: 1, ConfState: d.Startup.initialVoters()}}}
 	for i := uint64(2); i <= 8; i++ {
 		updates = append(updates, wal.Update{Group: 1, State: &wal.State{Term: 1, Commit: i},
 			Entries: []*pb.Entry{{Index: &i, Term: new(uint64(1)), Type: pb.EntryNormal.Enum(), Data: []byte("command")}}})

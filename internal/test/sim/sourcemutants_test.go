@@ -273,19 +273,22 @@ var sourceMutants = []sourceMutant{
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
 		{"internal/cluster/rejoin/group.go", "step.Add(pb.ConfChangeAddLearnerNode, self)", "step.Add(pb.ConfChangeAddNode, self)"},
-		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go",
+			"		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
 		{"internal/cluster/rejoin/group.go", "case state == learning && !report.ProgressOf(self).IsCaughtUp():", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
-		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go",
+			"		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica of a learner gets a vote", []mutanttest.Edit{
 		{"internal/cluster/rejoin/group.go", "case !votes(self) && slices.ContainsFunc(others, votes):", "case !votes(self):"},
-		{"internal/cluster/rejoin/group.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
+		{"internal/cluster/rejoin/group.go",
+			"		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			"		remove = nil\n"}},
 		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
 	{"other replicas not removed", []mutanttest.Edit{
@@ -354,7 +357,8 @@ var sourceMutants = []sourceMutant{
 			"if true || !isJoint && drive.IsQuorum(newest.conf, hasApplied) {"}},
 		sharded},
 	{"shards: eviction needs no quorum", []mutanttest.Edit{
-		{"internal/cluster/shards/eviction.go", "drive.IsQuorum(newest.conf, hasApplied)", "slices.ContainsFunc(newest.conf.GetVoters(), hasApplied)"}},
+		{"internal/cluster/shards/eviction.go", "drive.IsQuorum(newest.conf, hasApplied)",
+			"slices.ContainsFunc(newest.conf.GetVoters(), hasApplied)"}},
 		sharded},
 	{"shards: eviction is not confirmed after the stop", []mutanttest.Edit{
 		{"internal/cluster/shards/replicas.go", "r.check.Store(newRemovalCheck(n)) // responses", "// responses"}},

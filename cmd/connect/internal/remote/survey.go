@@ -246,7 +246,7 @@ func NoAnswer(answers []overview.Response) error {
 func LeaderOf(answers []overview.Response, group uint64) (address string, leads bool) {
 	for i := range answers {
 		g := answers[i].Group(group)
-		if g == nil || !IsMember(&g.Membership, answers[i].Member.ID) {
+		if g == nil || !g.Membership.Has(answers[i].Member.ID) {
 			continue
 		}
 		if g.Role == "leader" {
@@ -263,9 +263,4 @@ func IDsOf(members []admin.Member) []uint64 {
 		list = append(list, m.ID)
 	}
 	return list
-}
-
-func IsMember(membership *admin.Membership, id uint64) bool {
-	m, _ := membership.Find(id)
-	return m != nil
 }
