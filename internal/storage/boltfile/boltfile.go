@@ -87,7 +87,10 @@ func View(path string, read func(*bbolt.Tx) error) error {
 func Guard(access func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if v := recover(); v != nil {
+		v := recover()
+		if cause, _ := v.(error); errors.Is(cause, statemachine.ErrCorrupt) {
+			err = cause
+		} else if v != nil {
 			err = fmt.Errorf("%w: %v", statemachine.ErrCorrupt, v)
 		}
 	}()
@@ -95,7 +98,18 @@ func Guard(access func() error) (err error) {
 }
 
 // MarkSuspect makes the next Open verify the entire file. If the marker cannot be written, only that verification is skipped.
-func MarkSuspect(dir string) { _ = os.WriteFile(filepath.Join(dir, suspectFile), nil, 0o600) }
+func MarkSuspect(dir string) {
+	if marker, err := os.OpenFile(filepath.Join(dir, suspectFile), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+		_ = marker.Close()
+	}
+}
+
+// MarkCorrupt makes Open reject the file, for corruption that verification would miss. It makes the marker of MarkSuspect nonempty,
+// without using a disk block.
+func MarkCorrupt(dir string) {
+	MarkSuspect(dir)
+	_ = os.Truncate(filepath.Join(dir, suspectFile), 1)
+}
 
 func open(path string, options bbolt.Options) (db *bbolt.DB, err error) {
 	var file *os.File
@@ -148,8 +162,11 @@ func check(db *bbolt.DB, path string, readAll func(*bbolt.Tx) error) error {
 		if tx.Size() > info.Size() {
 			return fmt.Errorf("bolt: %w: %s is truncated to %d of %d bytes", statemachine.ErrCorrupt, path, info.Size(), tx.Size())
 		}
-		if _, err := os.Stat(marker); err != nil {
+		switch mark, err := os.Stat(marker); {
+		case err != nil:
 			return nil
+		case mark.Size() > 0:
+			return corrupt(path, errors.New("an earlier run has marked the file as corrupt"))
 		}
 		// tx.Check reads the pages in its own goroutine, where a fault would crash the process at every start.
 		err := Guard(func() error { return readAll(tx) })

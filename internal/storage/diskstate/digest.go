@@ -3,6 +3,7 @@ package diskstate
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
@@ -11,9 +12,10 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/statemachine"
 )
 
-const digestMismatch = "the entries of a table do not match its digest"
+var errDigestMismatch = fmt.Errorf("%w: the entries of a table do not match its digest", statemachine.ErrCorrupt)
 
 // scrambler is an odd multiplier that spreads the bits of an integer.
 const scrambler = 0x9e3779b97f4a7c15
@@ -50,7 +52,7 @@ func (d digests) add(bucket string, change digest) {
 // verify panics if the bucket is known to have another digest.
 func (d digests) verify(bucket []byte, found digest) {
 	if d != nil && d[string(bucket)] != found {
-		panic(digestMismatch)
+		panic(errDigestMismatch)
 	}
 }
 

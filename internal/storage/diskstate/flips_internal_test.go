@@ -304,7 +304,7 @@ func TestLostPageWriteNeverReachesASnapshot(t *testing.T) {
 			m.overwrite(t, at, current...)
 		}
 	}
-	for _, reason := range []string{digestMismatch, "do not match the last transaction", "the last transaction is missing"} {
+	for _, reason := range []string{errDigestMismatch.Error(), "do not match the last transaction", "the last transaction is missing"} {
 		if !strings.Contains(reasons.String(), reason) {
 			t.Errorf("no snapshot has failed with %q", reason)
 		}

@@ -79,7 +79,7 @@ func (in *integrity) finishScrub(v *view) error {
 	found := in.scrub.found
 	in.scrub = scrub{}
 	if in.digests != nil && !maps.Equal(in.digests, found) {
-		panic(digestMismatch)
+		panic(errDigestMismatch)
 	}
 	r, _, err := readCommit(v.tx)
 	if r == nil || r.journal != nil { // the recorded lengths include the journal

@@ -160,6 +160,18 @@ func TestLostWriteIsDetectedAfterItWasOverwritten(t *testing.T) {
 	}
 }
 
+func TestRestartRemembersALostWrite(t *testing.T) {
+	for _, isHeld := range []bool{false, true} {
+		m := openRelease05(t, isHeld)
+		check(t, m.finishScrub())
+		m.loseWrite(t)
+		wantCorrupt(t, "scrub", m.finishScrub())
+		check(t, m.Close())
+		_, err := m.Open(m.dir)
+		wantCorrupt(t, fmt.Sprintf("open, held: %t", isHeld), err)
+	}
+}
+
 func TestReadDuringACommitDetectsACorruptMetaPage(t *testing.T) {
 	m := openHosted(t, t.TempDir(), 10, 1)
 	check(t, m.write(func(s *texts) { s.A.Set(1, "new") }))
