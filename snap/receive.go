@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Resumer is an optional interface of the body given to [Store.Receive]. It lets the sender skip the bytes that
@@ -91,20 +93,28 @@ func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (duplica
 	}
 	growing := &growingFile{File: f, lengths: make(chan int64, 1)}
 	awaitDigest := growing.startHash(m.Size - footerBytes)
-	err = copyBody(growing, from, m.Size, body)
+	var syncing errgroup.Group
+	syncing.SetLimit(1)
+	err = copyBody(growing, from, m.Size, body, func() { syncing.TryGo(f.Sync) })
 	close(growing.lengths)
+	if err := syncing.Wait(); err != nil { // takes precedence, because the file must not be resumed
+		return false, &WriteError{Op: "sync", File: f.Name(), Err: err}
+	}
 	if err != nil {
 		return false, err
 	}
 	return false, syncAndVerify(f, m, awaitDigest)
 }
 
+// receiveSyncBytes is the interval of the fsyncs during a transfer, which leave little data for the final one.
+const receiveSyncBytes = 16 << 20
+
 // idleReadsMax is how many reads in a row may return neither bytes nor an error.
 const idleReadsMax = 100
 
 // copyBody copies the byte range [at, size) of the snapshot from body to f. It returns a *bodyError for a failed read
-// and a *WriteError for a failed write.
-func copyBody(f *growingFile, at, size int64, body io.Reader) error {
+// and a *WriteError for a failed write. It calls startSync after every receiveSyncBytes.
+func copyBody(f *growingFile, at, size int64, body io.Reader, startSync func()) error {
 	buffer := make([]byte, hashBytes)
 	for idle := 0; idle <= idleReadsMax; {
 		n, err := body.Read(buffer)
@@ -121,6 +131,9 @@ func copyBody(f *growingFile, at, size int64, body io.Reader) error {
 		}
 		at += int64(n)
 		f.advance(at)
+		if at%receiveSyncBytes < int64(n) {
+			startSync()
+		}
 		if err == io.EOF && at < size {
 			return fmt.Errorf("%w: received only %d of %d bytes", ErrMismatch, at, size)
 		}

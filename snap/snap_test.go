@@ -311,3 +311,30 @@ func TestClosedStore(t *testing.T) {
 		t.Errorf("files: %q", got)
 	}
 }
+
+// The last batch replaces none, some or all of the placeholders.
+func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
+	const chunk, batch = 256 << 10, 4 << 20
+	all := content(1, 4*batch)
+	for _, rest := range []int{0, 1, 3 * chunk} {
+		s, stream := open(t, t.TempDir()), all[:3*batch+rest]
+		w, err := s.Create(meta(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.SyncWithoutPauses()
+		if _, err := w.Write(stream); err != nil {
+			t.Fatal(err)
+		}
+		m, err := w.Commit()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, got := load(t, s, m.Group, m.Index); !bytes.Equal(got, stream) {
+			t.Errorf("the stream of %d bytes differs", len(stream))
+		}
+		if m.Size > int64(len(stream)+3*chunk) { // removing the placeholders may copy one leaf
+			t.Errorf("a stream of %d bytes needs a file of %d", len(stream), m.Size)
+		}
+	}
+}
