@@ -138,7 +138,7 @@ func (s *store) transact(write func(*writeTx) error) error {
 	if err != nil {
 		return err
 	}
-	if err := tx.Commit(); err != nil {
+	if err := boltfile.Commit(tx.Tx, s.file); err != nil {
 		return err
 	}
 	in.digests, in.scrub = tx.digests, tx.scrub
