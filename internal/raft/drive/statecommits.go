@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -18,6 +19,8 @@ const (
 	// arrive.
 	commitTime     = time.Second
 	commitIdleTime = 200 * time.Millisecond
+	// largeCommitBytes is the size from which periodic commits are staggered; see sinceCommitSlot.
+	largeCommitBytes = 4 << 20
 )
 
 // dropTimeouts is the number of election timeouts after which an unused snapshot for followers is removed.
@@ -33,6 +36,7 @@ type stateCommits struct {
 	attempted     atomic.Int64  // the tick at which the last commit ended, or was postponed
 	backlog       atomic.Int64  // the last result of Applier.backlog
 	isPaused      atomic.Bool   // see pauseCommands
+	isLarge       atomic.Bool   // bytes had reached largeCommitBytes at the last entry
 	bytes         int64         // applied since the last commit
 	tail          uint64        // the log is truncated up to here next
 	trimmedTo     uint64        // the last argument of trimTo
@@ -68,6 +72,7 @@ func (a *Applier) recordApplied(bytes int) error {
 	}
 	c, now := &a.stateCommits, max(1, a.group.Node.Peers.Ticks())
 	c.bytes += int64(bytes)
+	c.isLarge.Store(c.bytes >= largeCommitBytes)
 	c.last.Store(now)
 	if c.first.Load() == 0 {
 		c.first.Store(now)
@@ -279,6 +284,9 @@ func (d *Driver) tickDiskState() {
 		isDue = true // any task resumes the paused entries
 	case first != 0:
 		isDue = isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)
+		if !isDue && c.isLarge.Load() { // the margin prevents a second commit in the same slot
+			isDue = isOver(first, d.sinceCommitSlot()+commitIdleTime)
+		}
 	}
 	if isDue && c.requested.CompareAndSwap(false, true) {
 		d.ApplyStage.Enqueue(Task{commit: true})
@@ -290,6 +298,18 @@ func (d *Driver) tickDiskState() {
 		s.lastUsed.Store(now) // so that the next tick does not ask again
 		d.ApplyStage.Enqueue(Task{dropSnapshot: true})
 	}
+}
+
+// sinceCommitSlot returns the time since this member's last slot for a periodic commit. A large commit delays the fsyncs of the WAL, so the
+// slots of the voters, and of a node's groups, are spread over commitTime. Clock skew only makes slots overlap.
+func (d *Driver) sinceCommitSlot() time.Duration {
+	voters := d.conf.Load().GetVoters()
+	rank := slices.Index(voters, d.Node.ID())
+	if rank < 0 || len(voters) == 1 {
+		return commitTime
+	}
+	offset := commitTime*time.Duration(rank)/time.Duration(len(voters)) + time.Duration(d.ID)*d.Node.Tick
+	return (time.Duration(d.Node.Clock.Now().Wall) + offset).Abs() % commitTime
 }
 
 // dropSnapshot removes the snapshot that was taken for peers. If a peer has asked for it meanwhile, it stays until a

@@ -3,10 +3,12 @@ package drive
 import (
 	"slices"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -224,5 +226,41 @@ func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
 	d.Applier.Do(Task{dropSnapshot: true})
 	if files.before <= 40 {
 		t.Error("the file is not removed after the transfer has ended")
+	}
+}
+
+func TestLargeCommitsAreStaggered(t *testing.T) {
+	const ticksPerSecond = 1000
+	var lastCommits []int64
+	for _, voters := range [][]uint64{{1, 2, 3}, {2, 1, 3}, {2, 3, 1}} {
+		d, s := newCounted(t, []uint64{1, 2, 3}, 1)
+		d.conf.Store(&pb.ConfState{Voters: voters})
+		d.Node.Clock = clocks.New(func() clocks.Reading {
+			now := d.Node.Peers.Ticks() * int64(time.Millisecond)
+			return clocks.Reading{Wall: now, Mono: now}
+		})
+		var commits []int64
+		for tick := int64(10); tick < 4*ticksPerSecond; tick += 10 {
+			d.Node.Peers.now.Store(tick)
+			size := 0
+			if d.Applier.stateCommits.bytes == 0 {
+				size = largeCommitBytes
+			}
+			if err := d.Applier.recordApplied(size); err != nil {
+				t.Fatal(err)
+			}
+			if d.tickDiskState(); d.Applier.stateCommits.requested.Swap(false) {
+				commits = append(commits, tick)
+				d.Applier.resetCommits(s.index)
+			}
+		}
+		if len(commits) < 3 || len(commits) > 4 {
+			t.Fatalf("voters %v: commits at ticks %v, want one per second", voters, commits)
+		}
+		lastCommits = append(lastCommits, commits[len(commits)-1])
+	}
+	slices.Sort(lastCommits)
+	if min(lastCommits[1]-lastCommits[0], lastCommits[2]-lastCommits[1]) < ticksPerSecond/4 {
+		t.Errorf("the members commit at ticks %v", lastCommits)
 	}
 }
