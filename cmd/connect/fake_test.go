@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // fake is a cluster of admin listeners with one state between them. It does what it is asked at
@@ -94,7 +96,13 @@ func newFake(t testing.TB, size int, groups ...uint64) *fake {
 func (f *fake) add(t testing.TB, id uint64, state string) *fakeNode {
 	t.Helper()
 	n := &fakeNode{fake: f, state: state}
-	n.server = httptest.NewServer(n)
+	// The port stays reserved after a test closes the server, so no other listener can respond in place of the node.
+	listener, err := net.Listen("tcp", porttest.Address(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: n}}
+	n.server.Start()
 	t.Cleanup(n.server.Close)
 	f.mu.Lock()
 	defer f.mu.Unlock()
