@@ -101,13 +101,18 @@ func (g *Group) sizes() (size groupSizes) {
 	if c := g.lastDryRun.Load(); c != nil && c.index > size.index {
 		base, added = c.size, max(0, log-c.log)
 	}
-	size.next = base + added + added/7 // see snapshotFileSize
+	size.next = base + added + pageOverhead(added)
 	return size
 }
 
-// snapshotFileSize returns a little more than the size of the file for a stream of that many bytes. The file has about 13 % more
-// than the stream, mostly pages that bbolt has freed and cannot reuse.
-func snapshotFileSize(stream int64) int64 { return stream + stream/7 + min(stream, 512<<10) + 64<<10 }
+// snapshotFileSize returns a little more than the size of the file for a stream of that many bytes. The last transaction may copy
+// one leaf, whose old pages stay in the file.
+func snapshotFileSize(stream int64) int64 {
+	return stream + pageOverhead(stream) + min(stream, 512<<10) + 64<<10
+}
+
+// pageOverhead bounds the bytes that bbolt's headers and branch pages add to a part of a snapshot.
+func pageOverhead(stream int64) int64 { return stream / 32 }
 
 // logUpTo estimates the bytes of the group's log up to index from the number of entries.
 func (g *Group) logUpTo(index uint64) int64 {

@@ -51,7 +51,7 @@ func TestSnapshotFileSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	for i, stream := range []int64{0, 100 << 10, 1 << 20, 5 << 20, 21 << 20} {
+	for i, stream := range []int64{0, 100 << 10, 1 << 20, 4 << 20, 4<<20 + 1, 4<<20 + 300<<10, 5 << 20, 8 << 20, 21 << 20} {
 		w, err := store.Create(snap.Meta{Group: 1, Index: uint64(i + 1), Term: 1, ConfState: &pb.ConfState{Voters: []uint64{1}}})
 		if err != nil {
 			t.Fatal(err)
