@@ -123,7 +123,8 @@ func (d *Driver) tickRebuild() {
 // unblockElection lets this replica campaign, because it may have the only complete log. Raft does not campaign until all committed
 // membership changes are acknowledged as applied. So the replica skips the committed entries, and needs a snapshot that includes them.
 func (d *Driver) unblockElection(r *rebuild) {
-	wanted, commit := r.wanted.Load(), d.Commit.Load()
+	// NextConfChange would mistake a committed entry that is not written yet for a membership change.
+	wanted, commit := r.wanted.Load(), min(d.Commit.Load(), d.RaftLog().LastIndex())
 	if wanted == 0 || wanted >= commit || !d.LeaderIsOverdue() {
 		return
 	}
@@ -157,7 +158,9 @@ func (a *Applier) continueRebuild(r *rebuild, t *Task) error {
 	a.hold(r, t)
 	index, wanted := r.stored.Load(), r.wanted.Load()
 	if index != 0 && index < wanted { // wanted was raised during the transfer
-		a.group.Snapshots.removeUnused(index) // the next one may need its space
+		// The file is kept, because it may be the last intact copy of the state. A restart can use it.
+		a.group.Logger.Warn("received snapshot is too old, requesting another; restart this node if no member has an intact state",
+			"index", index, "wanted", wanted)
 		r.stored.Store(0)
 		r.isAccepted.Store(false)
 	}
@@ -176,19 +179,6 @@ func (a *Applier) continueRebuild(r *rebuild, t *Task) error {
 		return nil
 	}
 	return a.replaceState(index)
-}
-
-// removeUnused deletes a received snapshot, unless the log continues from it.
-func (s *Snapshots) removeUnused(index uint64) {
-	keep := []uint64{s.group.RaftLog().Mark().Index}
-	for _, m := range s.Store.List() {
-		if m.Index != index {
-			keep = append(keep, m.Index)
-		}
-	}
-	if err := s.Store.RemoveBefore(index+1, keep...); err != nil {
-		s.group.Logger.Warn("cannot remove an outdated snapshot", "index", index, "error", err)
-	}
 }
 
 // hold fails all waiting calls, and retains the rest of t until the rebuild ends.

@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -46,8 +45,8 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	files := &keptFiles{}
 	c.Snapshots.Store = files
 	c.work()
-	if files.before != last || slices.Contains(files.except, last-1) {
-		t.Errorf("the outdated snapshot is kept: removed before %d, except %v", files.before, files.except)
+	if files.before != 0 {
+		t.Errorf("snapshots before %d were removed, although no other member may have an intact state", files.before)
 	}
 	save := func() error { return nil }
 	if c.Failure() != nil || c.Rebuilder.ReceiveReplacement(last-1, save) == nil {
@@ -55,5 +54,26 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	}
 	if err := c.Rebuilder.ReceiveReplacement(last, save); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestStalledLogDoesNotOutdateAReplacementSnapshot(t *testing.T) {
+	c := newTestMember(t)
+	c.DiskState = &fullStage{}
+	c.Driver.Fail(statemachine.ErrCorrupt)
+	c.work()
+
+	// Entry 2 is committed, but the WAL does not write it. Then the leader falls silent.
+	entry := &pb.Entry{Index: new(uint64(2)), Term: new(uint64(5))}
+	message := &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: entry.Term,
+		Index: new(uint64(1)), LogTerm: new(uint64(1)), Entries: []*pb.Entry{entry}, Commit: entry.Index}
+	c.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{message}})
+	c.work()
+	c.tick(60 * c.Node.ElectionTicks)
+	if c.Commit.Load() != 2 || c.RaftLog().LastIndex() != 1 || !c.LeaderIsOverdue() {
+		t.Fatalf("commit %d, last index %d, leader %d", c.Commit.Load(), c.RaftLog().LastIndex(), c.Leader.Load())
+	}
+	if err := c.Rebuilder.ReceiveReplacement(1, func() error { return nil }); err != nil {
+		t.Errorf("a snapshot with everything that was applied is rejected: %v", err)
 	}
 }
