@@ -71,7 +71,7 @@ func (d dataDir) moveAside(subdir string) error {
 	if renameDir(dir, sibling) {
 		return errors.Join(files.SyncName(sibling), files.MkdirAll(dir))
 	}
-	moving := nested + ".part" // after a crash the next call moves the rest
+	moving := nested + datadir.Moving // after a crash the next call moves the rest
 	if err := files.MkdirAll(moving); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (d dataDir) statesOnDisk() (groups []uint64) {
 // removeState removes the state of a group that was removed.
 func (d dataDir) removeState(group uint64) error {
 	path := datadir.StatePath(string(d), group)
-	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+datadir.SetAside), os.RemoveAll(path+clusterFile))
+	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+datadir.SetAside), os.RemoveAll(path+datadir.StateCluster))
 }
 
 // withOperatorHint adds what to do to an error that the wrong data directory, or wrong permissions in it, have caused. It returns

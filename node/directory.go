@@ -76,7 +76,7 @@ func (d *directory) unlock() (err error) {
 func (d *directory) Contents() drive.Contents {
 	sibling, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	return drive.Contents{Snapshots: d.node.snaps.Groups(), States: d.statesOnDisk(),
-		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + ".part"}, exists)}
+		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + datadir.Moving}, exists)}
 }
 
 func exists(path string) bool {
@@ -96,7 +96,7 @@ func (d *directory) RetireLog() error {
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
 	_, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
-	isHalfMoved := exists(nested + ".part")
+	isHalfMoved := exists(nested + datadir.Moving)
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
 		return d.removeFiles(datadir.WAL)

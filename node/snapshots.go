@@ -279,7 +279,9 @@ type snapshotWriter struct {
 	release      func() // ends the reservation; nil if there is none
 }
 
-// SyncIncrementally is called before a snapshot is written in the background.
+var _ drive.IncrementalSyncer = (*snapshotWriter)(nil)
+
+// SyncIncrementally implements drive.IncrementalSyncer.
 func (w *snapshotWriter) SyncIncrementally() {
 	w.isBackground = true
 	if w.isUnlimited {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -17,11 +18,6 @@ import (
 // the state machine has exclusive use of its directory, and because releases up to 0.4 reject unknown records in a state.
 //
 // The file is written after a commit. A state without it, or with one from before a recovery, is trusted only together with a log.
-const (
-	clusterFile = ".cluster"
-	// foreignState is the suffix, followed by a random number, of a state that may belong to another cluster. It is never deleted.
-	foreignState = ".foreign-"
-)
 
 // checkCluster reports whether the open state belongs to this node's cluster. If not, it replaces the state with an empty one.
 // A node without peers returns an error instead, because it may have the wrong WAL.
@@ -31,7 +27,7 @@ func (s *diskState) checkCluster() (isOwn bool, err error) {
 	if own.UUID == "" {
 		return true, nil // no group starts on this log, and the WAL reset decides what happens to the state
 	}
-	content, err := os.ReadFile(s.dir + clusterFile)
+	content, err := os.ReadFile(s.dir + datadir.StateCluster)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
@@ -52,7 +48,7 @@ func (s *diskState) checkCluster() (isOwn bool, err error) {
 	if !n.HasConfiguredPeers && !isNewReplica {
 		return false, fmt.Errorf("%w: mount the volumes of one cluster, or move this state away", cause)
 	}
-	aside := fmt.Sprintf("%s%s%08x", s.dir, foreignState, rand.Uint32())
+	aside := fmt.Sprintf("%s%s%08x", s.dir, datadir.Foreign, rand.Uint32())
 	s.group.Logger.Error("on-disk state may belong to another cluster, rebuilding it", "error", cause, "moved_to", aside)
 	return false, s.replace(aside)
 }
@@ -61,7 +57,7 @@ func (s *diskState) checkCluster() (isOwn bool, err error) {
 func (s *diskState) writeClusterFile() error {
 	own := s.group.Node.AdvertisedIdentity().Cluster
 	record := clusterid.Record{UUID: own.UUID, Generation: own.Generation}
-	if err := vfs.ReplaceFile(vfs.OS{}, s.dir+clusterFile, record.Encode()); err != nil {
+	if err := vfs.ReplaceFile(vfs.OS{}, s.dir+datadir.StateCluster, record.Encode()); err != nil {
 		return fmt.Errorf("store the cluster UUID of the state: %w", err)
 	}
 	s.hasClusterFile = true

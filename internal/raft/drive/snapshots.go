@@ -51,6 +51,12 @@ type SnapshotWriter interface {
 	IsDryRun() bool
 }
 
+// IncrementalSyncer is an optional interface of a SnapshotWriter.
+type IncrementalSyncer interface {
+	// SyncIncrementally is called before a snapshot is written in the background.
+	SyncIncrementally()
+}
+
 // Snapshots is the snapshot state that the stages of a group share.
 //
 // Invariant: the log is compacted only up to an index that a durable snapshot, or a commit of an on-disk state machine,
@@ -201,7 +207,7 @@ func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
 // commitSnapshot writes the frozen view, if there is one, and makes the file durable. It runs in the background.
 func (s *Snapshots) commitSnapshot(w SnapshotWriter, writeView func(io.Writer) error) (snap.Manifest, error) {
 	if writeView != nil {
-		if syncer, ok := w.(interface{ SyncIncrementally() }); ok {
+		if syncer, ok := w.(IncrementalSyncer); ok {
 			syncer.SyncIncrementally()
 		}
 		if err := s.writeState(writeView, cancelableWriter{s.group, w}); err != nil {

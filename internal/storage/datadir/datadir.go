@@ -15,8 +15,14 @@ const (
 	// renamed with the suffix SetAside, and kept until the group has committed a new state.
 	State    = "state"
 	SetAside = ".damaged"
+	// StateCluster is the suffix of the file that stores which cluster a state belongs to.
+	StateCluster = ".cluster"
+	// Foreign is the suffix, followed by a random number, of a state that may belong to another cluster. It is never deleted.
+	Foreign = ".foreign-"
 	// Retired marks the files of a retired replica; see RetiredPaths. The node cannot reuse their space.
 	Retired = "ended"
+	// Moving is the suffix of a nested retired directory until all files have moved into it.
+	Moving = ".part"
 	// DeletedWAL is the name of an empty WAL while it is being deleted. It differs from the name of a retired WAL, whose presence
 	// shows that the node had data and must not bootstrap a new cluster.
 	DeletedWAL = "wal.deleted"
