@@ -19,7 +19,7 @@ import (
 //  3. The node records those key declarations of its program that the catalog lacks.
 //
 // A node whose configuration or program contradicts the catalog stops. The compared values never change once they are recorded, so even
-// an outdated catalog proves the contradiction.
+// an outdated catalog proves the contradiction. The driver compares [shards] itself, as it applies entries (drive/shardview.go).
 
 // registrar checks the catalog, and records what it lacks. Only the first event loop uses mayServe.
 type registrar struct {

@@ -1,4 +1,4 @@
-// Package offline reads the log and the snapshots in a data directory without starting a node.
+// Package offline reads the log and the snapshots in a data directory without Raft: for tools, and for a node's startup checks.
 package offline
 
 import (
