@@ -21,7 +21,8 @@ const (
 	keyCopies         = 4
 )
 
-var errNoDigests = errors.New("the file still has the format of release 0.5")
+// downgradeIDGap separates the ID of a copy from those that release 0.5 assigns next. That release does not delete an unfinished copy.
+const downgradeIDGap = 1 << 40
 
 // limitTombstones accounts for a delete, and writes the tombstones to the file if those of all tables would need half of the
 // runtime's memory limit. They stay in memory if the disk has no space for that.
@@ -39,7 +40,7 @@ func (t *table) limitTombstones(key string) {
 		return
 	}
 	t.tombstoneBytes = 0
-	if err := t.store.guard(t.writeTombstones); errors.Is(err, ErrNoSpace) || errors.Is(err, errNoDigests) {
+	if err := t.store.guard(t.writeTombstones); errors.Is(err, ErrNoSpace) {
 		t.store.logger.Warn("a large delete cannot use the disk, and may exceed the memory limit", "error", err)
 	} else if err != nil {
 		t.store.scope.Abort(err)
@@ -66,15 +67,15 @@ func (t *table) writeTombstones() error {
 	if t.isStaged {
 		return s.writeInSteps(tombstones)
 	}
-	if !s.integrity.isStored.Load() { // release 0.5 can open the file, and would reuse the ID of an unfinished copy
-		return errNoDigests
-	}
 	if s.hasJournal { // it refers to the current bucket, and remains only while space is short
 		return ErrNoSpace
 	}
 	// The copy needs at most the used pages, and takes free pages first.
 	if growth := s.tx.Size() - 2*s.reusableBytes(); growth > 0 && s.host.FreeBytes() < growth+undoReserveBytes {
 		return ErrNoSpace
+	}
+	if !s.integrity.isStored.Load() { // release 0.5 can open the file
+		s.lastID += downgradeIDGap
 	}
 	staged := s.newTable()
 	if err := t.copyUndeleted(staged); err != nil {

@@ -1,13 +1,19 @@
 package diskstate_test
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"path/filepath"
 	"runtime/debug"
 	"testing"
 
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/typed/backing"
 	sm "github.com/connectraft/connect/statemachine"
@@ -34,23 +40,40 @@ func deleteMost(s *longKeys) {
 	s.M.Set(paddedKey(11), -1)
 }
 
-func TestLargeDeleteIsStaged(t *testing.T) {
-	dir := t.TempDir()
+func fillLongKeys(s *longKeys) {
+	for i := range stagingKeys {
+		s.M.Set(paddedKey(i), i)
+	}
+}
+
+// openLongKeys returns a committed state with stagingKeys entries.
+func openLongKeys(t *testing.T, dir string, isHeld bool) scripted[longKeys] {
 	m := openScripted[longKeys](t, dir, diskstate.Options{NoSync: true})
+	m.SetHost(&host{free: ample, isHeld: isHeld})
+	check(t, m.Close())
+	must(m.Open(dir))
+	check(t, m.write(fillLongKeys))
+	check(t, m.Commit(nil))
+	return m
+}
+
+func TestLargeDeleteIsStaged(t *testing.T) {
+	t.Run("with digests", func(t *testing.T) { testStaging(t, false) })
+	t.Run("during a hold", func(t *testing.T) { testStaging(t, true) })
+}
+
+func testStaging(t *testing.T, isHeld bool) {
+	dir := t.TempDir()
+	m := openLongKeys(t, dir, isHeld)
 	reopen := func() {
 		check(t, m.Close())
 		must(m.Open(dir))
 		_, _, err := m.Scrub(1 << 30)
 		check(t, err)
 	}
-	fill := func(s *longKeys) {
-		for i := range stagingKeys {
-			s.M.Set(paddedKey(i), i)
-		}
-	}
 	memory := inMemory[longKeys]()
 	model := memory.(backing.Machine).State().(*longKeys)
-	fill(model)
+	fillLongKeys(model)
 	before := checksumOf(t, memory.Snapshot)
 	deleteMost(model)
 	after := checksumOf(t, memory.Snapshot)
@@ -68,8 +91,6 @@ func TestLargeDeleteIsStaged(t *testing.T) {
 		}
 	}
 
-	check(t, m.write(fill))
-	check(t, m.Commit(nil))
 	committedBytes, _, err := m.Scrub(1 << 30)
 	check(t, err)
 	check(t, m.write(func(s *longKeys) { s.M.Set(paddedKey(12), 12) }))
@@ -97,6 +118,30 @@ func TestLargeDeleteIsStaged(t *testing.T) {
 	reopen()
 	if size, _, err := m.Scrub(1 << 30); size != 0 || err != nil {
 		t.Errorf("unused buckets hold %d bytes; error %v", size, err)
+	}
+}
+
+// Release 0.5 does not delete an unfinished copy, and would take its entries for those of a new table with the same ID.
+func TestUnfinishedCopyAllowsDowngrade(t *testing.T) {
+	dir := t.TempDir()
+	m := openLongKeys(t, dir, true)
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(stagingLimit))
+	check(t, m.write(deleteMost))
+	check(t, m.Close())
+	var ids []uint64
+	check(t, boltfile.View(filepath.Join(dir, boltfile.MapsFile), func(tx *bbolt.Tx) error {
+		if tx.Bucket([]byte("digests")) != nil {
+			t.Error("the file has gained digests")
+		}
+		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
+			if id, isTable := bytes.CutPrefix(name, []byte("map")); isTable {
+				ids = append(ids, binary.BigEndian.Uint64(id))
+			}
+			return nil
+		})
+	}))
+	if len(ids) != 2 || ids[1]-ids[0] < 1<<40 {
+		t.Errorf("the tables have the IDs %v, want two that are far apart", ids)
 	}
 }
 
