@@ -57,6 +57,7 @@ func (s *store) startCommit(contents commitContents) (write func()) {
 	s.endRead()
 	s.db.MaxSize, s.db.AllocSize = 0, allocBytes
 	s.background, s.changedBytes = b, 0
+	s.setTombstoneBytes(0)
 	return func() { _ = b.write() }
 }
 

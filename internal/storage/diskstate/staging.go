@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"runtime/debug"
+	"runtime/metrics"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/typed/backing"
 )
@@ -24,8 +25,26 @@ const (
 // downgradeIDGap separates the ID of a copy from those that release 0.5 assigns next. That release does not delete an unfinished copy.
 const downgradeIDGap = 1 << 40
 
-// limitTombstones accounts for a delete, and writes the tombstones to the file if those of all tables would need half of the
-// runtime's memory limit. They stay in memory if the disk has no space for that.
+// processTombstoneBytes is the sum of store.tombstoneBytes. The memory limit applies to the process, whose groups may delete concurrently.
+var processTombstoneBytes atomic.Int64
+
+// tombstoneBudget returns the limit of processTombstoneBytes, which is half of the unused memory. Its minimum keeps ordinary deletes from
+// copying a table when memory is nearly full.
+func tombstoneBudget() int64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gomemlimit:bytes"}}
+	metrics.Read(samples)
+	heap, limit := int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64())
+	return max((limit-heap)/2, limit/8)
+}
+
+// setTombstoneBytes updates the store's part of processTombstoneBytes.
+func (s *store) setTombstoneBytes(size int64) {
+	processTombstoneBytes.Add(size - s.tombstoneBytes)
+	s.tombstoneBytes = size
+}
+
+// limitTombstones accounts for a delete, and writes the table's tombstones to the file if those of the process exceed their budget.
+// They stay in memory if the disk has no space for that.
 func (t *table) limitTombstones(key string) {
 	before := t.tombstoneBytes
 	t.tombstoneBytes += int64(tombstoneOverhead + keyCopies*len(key))
@@ -36,9 +55,11 @@ func (t *table) limitTombstones(key string) {
 	for _, other := range t.store.tables {
 		total += other.tombstoneBytes
 	}
-	if !t.isStaged && total < debug.SetMemoryLimit(-1)/2 {
+	t.store.setTombstoneBytes(total)
+	if !t.isStaged && processTombstoneBytes.Load() < tombstoneBudget() {
 		return
 	}
+	defer t.store.setTombstoneBytes(total - t.tombstoneBytes)
 	t.tombstoneBytes = 0
 	if err := t.store.guard(t.writeTombstones); errors.Is(err, ErrNoSpace) {
 		t.store.logger.Warn("a large delete cannot use the disk, and may exceed the memory limit", "error", err)

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"testing"
 
@@ -142,6 +143,49 @@ func TestUnfinishedCopyAllowsDowngrade(t *testing.T) {
 	}))
 	if len(ids) != 2 || ids[1]-ids[0] < 1<<40 {
 		t.Errorf("the tables have the IDs %v, want two that are far apart", ids)
+	}
+}
+
+// stagesHalf deletes half of the keys, whose tombstones are estimated at 47 MiB, and reports whether they were moved to the file.
+func stagesHalf(t *testing.T, m scripted[longKeys]) bool {
+	runtime.GC() // updates the size of the live heap
+	check(t, m.write(func(s *longKeys) {
+		for i := range stagingKeys / 2 {
+			s.M.Delete(paddedKey(i))
+		}
+	}))
+	return m.UncommittedBytes() < 4<<20
+}
+
+func TestGroupsShareTheBudgetForTombstones(t *testing.T) {
+	var groups [4]scripted[longKeys]
+	for i := range groups {
+		groups[i] = openLongKeys(t, t.TempDir(), false)
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 150<<20))
+	if stagesHalf(t, groups[0]) {
+		t.Error("a delete that fits in memory was staged")
+	}
+	if !stagesHalf(t, groups[1]) {
+		t.Error("the tombstones of two groups exceed the budget")
+	}
+	check(t, groups[0].Commit(nil))
+	if stagesHalf(t, groups[2]) {
+		t.Error("a commit has not released its part of the budget")
+	}
+	check(t, groups[2].Close())
+	if stagesHalf(t, groups[3]) {
+		t.Error("Close has not released its part of the budget")
+	}
+}
+
+func TestLargeDeleteIsStagedEarlierIfMemoryIsShort(t *testing.T) {
+	m := openLongKeys(t, t.TempDir(), false)
+	ballast := make([]byte, 128<<20)
+	defer runtime.KeepAlive(ballast)
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 40<<20))
+	if !stagesHalf(t, m) {
+		t.Error("the tombstones exceed the free memory")
 	}
 }
 

@@ -49,6 +49,7 @@ func addedBytes(edits []edit) (size int) {
 
 // commit atomically stores the changes of all tables, the root and the changed records. r is nil during a restore.
 func (s *store) commit(r *root, changed []statemachine.Record) error {
+	defer s.setTombstoneBytes(0)
 	for {
 		err := s.guard(func() error { return s.tryCommit(r, changed) })
 		isFull := errors.Is(err, ErrNoSpace)
