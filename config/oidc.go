@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // OIDC configures authentication with the tokens of an OpenID Connect provider.
 type OIDC struct {
+	access[*privateOIDC]
+
 	// Issuer is the provider's URL, exactly as it appears in the iss claim. It must use HTTPS, except on loopback.
 	Issuer string
 	// Audience must appear in AudienceClaim.
@@ -29,7 +32,20 @@ type OIDC struct {
 	Refresh time.Duration
 	// TokenFile, if set, contains a bearer token for a provider that does not serve its keys anonymously. Each fetch reads it again.
 	TokenFile string
+
+	refreshPadding string // the white space around the refresh setting, which the server warns of
 }
+
+// These types hold the methods that only Connect's own packages call, through [private.Of].
+type (
+	access[V any] = private.Access[V]
+	privateOIDC   OIDC
+)
+
+func (*privateOIDC) Wrap(o *OIDC) *privateOIDC { return (*privateOIDC)(o) }
+
+// RefreshText returns Refresh as text, followed by any white space that surrounded the setting.
+func (o *privateOIDC) RefreshText() string { return shortDuration(o.Refresh) + o.refreshPadding }
 
 const oidcTable = accessTable + ".oidc"
 
@@ -41,19 +57,19 @@ func (o *OIDC) settings() []setting {
 		{"user_claim", nonempty{&o.UserClaim, `the name of a claim, such as "sub"`}},
 		{"roles_claim", nonempty{&o.RolesClaim, `the name of a claim, such as "groups"`}},
 		{"roles", roleMapping{&o.Roles}},
-		{"refresh", optionalDuration{duration{&o.Refresh, time.Second, 24 * time.Hour}}},
+		{"refresh", optionalDuration{duration{&o.Refresh, time.Second, 24 * time.Hour}, &o.refreshPadding}},
 		{"token_file", optionalText{nonempty{&o.TokenFile, "the path of a file with a bearer token"}}},
 	}
 }
 
 // oidc reads [access.oidc], and removes it from the tree.
 func (l *loader) oidc(tree map[string]any) {
-	access, _ := tree[accessTable].(map[string]any)
-	table, ok := access["oidc"].(map[string]any)
+	parent, _ := tree[accessTable].(map[string]any)
+	table, ok := parent["oidc"].(map[string]any)
 	if !ok {
 		return
 	}
-	delete(access, "oidc")
+	delete(parent, "oidc")
 	l.config.Access.OIDC = new(OIDC)
 	settings := l.config.Access.OIDC.settings()
 	for _, s := range settings {
@@ -64,13 +80,20 @@ func (l *loader) oidc(tree map[string]any) {
 	l.table(oidcTable, table, settings)
 }
 
-// optionalDuration is omitted while it is zero.
-type optionalDuration struct{ duration }
+// optionalDuration is omitted while it is zero. It may be surrounded by white space.
+type optionalDuration struct {
+	duration
+	padding *string
+}
 
 func (d optionalDuration) set(v any) bool {
 	s, _ := v.(string)
-	return d.duration.set(input.TrimSpace(s))
+	trimmed := input.TrimSpace(s)
+	*d.padding = strings.Replace(s, trimmed, "", 1)
+	return d.duration.set(trimmed)
 }
+
+func (d optionalDuration) String() string { return quote(shortDuration(*d.field) + *d.padding) }
 
 // optionalText is omitted while it is empty.
 type optionalText struct{ nonempty }

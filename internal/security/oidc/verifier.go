@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/system/dial"
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 var (
@@ -54,6 +55,7 @@ func trimSettings(c config.OIDC, logger *slog.Logger) *config.OIDC {
 	c.Issuer, c.TokenFile = trim("issuer", c.Issuer), trim("token_file", c.TokenFile)
 	c.Audience, c.AudienceClaim = trim("audience", c.Audience), trim("audience_claim", c.AudienceClaim)
 	c.UserClaim, c.RolesClaim = trim("user_claim", c.UserClaim), trim("roles_claim", c.RolesClaim)
+	trim("refresh", private.Of(&c).RefreshText()) // only warns, because the duration is already parsed
 	mapping := make(map[string][]string)
 	for value, roles := range c.Roles {
 		for _, role := range roles { // the untrimmed key stays, because a group's name may really end with a space

@@ -156,3 +156,20 @@ func TestSettingsAreTrimmed(t *testing.T) {
 		t.Errorf("got %q, and the log:\n%s", got, &log)
 	}
 }
+
+func TestPaddedRefreshWarns(t *testing.T) {
+	const file = `cluster.id = "c"
+node = { id = 1, data = "d" }
+member = [{ id = 1, peer = "127.0.0.1:1", client = "127.0.0.1:2", admin = "127.0.0.1:3" }]
+access.oidc = { issuer = %q, audience = "bank", user_claim = "sub", roles_claim = "groups", roles = { staff = ["read"] }, refresh = %q }
+`
+	for refresh, wantWarning := range map[string]bool{"60s": false, " 60s": true, "1m\t": true} {
+		c, err := config.Parse("f", fmt.Appendf(nil, file, testIssuer, refresh), config.Overrides{})
+		check(t, err)
+		var log strings.Builder
+		v := New(c.Access.OIDC, nil, slog.New(slog.NewTextHandler(&log, nil)))
+		if v.config.Refresh != time.Minute || strings.Contains(log.String(), "access.oidc.refresh") != wantWarning {
+			t.Errorf("%q: got %v, and the log:\n%s", refresh, v.config.Refresh, &log)
+		}
+	}
+}
