@@ -91,15 +91,30 @@ func (s *scan) read(store backup.Store, f backup.File) error {
 	return nil
 }
 
-// findGaps sets afterGap. If checked shows that log backups are missing, any unused number may belong to one of them.
+// findGaps sets afterGap. An unused number belongs either to a failed full backup or to a missing log backup. Unless the count in
+// checked rules out the latter, an idle group is covered after that number only if its next snapshot or log range shows that it
+// had no writes.
+//
+// After the latest full backup, an idle group has no such evidence, so an unused number counts only if checked shows that log
+// backups are missing.
 func (s *scan) findGaps(files []backup.File, checked *backup.Header) {
-	if !checked.LacksLogs(files) {
-		return
+	var latestFull uint64
+	for _, f := range files {
+		if f.IsFull {
+			latestFull = f.Number
+		}
 	}
+	if checked == nil {
+		checked = new(backup.Header)
+	}
+	lacksFiles := checked.Base > latestFull || checked.LacksLogs(files)
+	hasCount := !lacksFiles && checked.Base >= files[0].Number
 	s.afterGap = map[uint64]bool{}
 	for i, f := range files[1:] {
-		if f.Number > checked.Base && f.Number > files[i].Number+1 {
-			s.afterGap[f.Number] = true
+		isConsecutive := f.Number <= files[i].Number+1
+		isCounted := hasCount && checked.Base < f.Number && f.Number <= checked.Follows
+		if !isConsecutive && !isCounted {
+			s.afterGap[f.Number] = lacksFiles || f.Number < latestFull
 		}
 	}
 }

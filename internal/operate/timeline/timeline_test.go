@@ -436,3 +436,35 @@ func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 		t.Errorf("a plan without the write to group 2: %v", err)
 	}
 }
+
+// The checked file counts only the logs after the latest full backup, and releases up to 0.5 wrote no count.
+func TestUnusedNumberBeforeTheLatestFullBackup(t *testing.T) {
+	missingLog := func(w *world) {
+		w.write(2)
+		w.must(os.Remove(w.poll()))
+	}
+	failedFull := func(w *world) { w.now, w.number = w.now+2, w.number+1 }
+	for _, test := range []struct {
+		name, want string
+		gap        func(*world)
+		lastWrite  uint64 // the group that is written just before the latest full backup
+	}{
+		{"missing log of an idle group", "[[2 2] [4 9]]", missingLog, 1}, // the next snapshot covers the time since the write
+		{"missing log of a group that is written again", "[[2 2] [8 9]]", missingLog, 2},
+		{"failed full backup and an idle group", "[[2 9]]", failedFull, 1},
+		{"failed full backup and a group that is written again", "[[2 9]]", failedFull, 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.create(2)
+			w.whole() // 2
+			test.gap(w)
+			w.write(1) // 5
+			w.poll()
+			w.write(test.lastWrite)
+			w.whole() // 8
+			w.poll()
+			w.keeps(test.want)
+		})
+	}
+}
