@@ -3,6 +3,8 @@ package snap
 import (
 	"io"
 	"os"
+	"sync"
+	"sync/atomic"
 )
 
 // growingFile lets one goroutine read a file while another one writes it. The writer must close lengths.
@@ -12,6 +14,8 @@ type growingFile struct {
 	lengths chan int64
 	// readable is the last length that the reader has received.
 	readable int64
+	// isCanceled makes further reads fail.
+	isCanceled atomic.Bool
 }
 
 // advance makes the first length bytes readable. It does not block.
@@ -25,6 +29,9 @@ func (f *growingFile) advance(length int64) {
 
 // ReadAt waits until the requested bytes are readable.
 func (f *growingFile) ReadAt(p []byte, offset int64) (int, error) {
+	if f.isCanceled.Load() {
+		return 0, os.ErrClosed
+	}
 	for f.readable < offset+int64(len(p)) {
 		var isOpen bool
 		if f.readable, isOpen = <-f.lengths; !isOpen {
@@ -34,18 +41,14 @@ func (f *growingFile) ReadAt(p []byte, offset int64) (int, error) {
 	return f.File.ReadAt(p, offset)
 }
 
-// startHash runs hashFile in the background, and returns a function that waits for the result. Closing both lengths and the file
-// cancels it.
+// startHash runs hashFile in the background, and returns a function that waits for the result. It may be called repeatedly.
 func (f *growingFile) startHash(size int64) (wait func() ([32]byte, error)) {
 	var digest [32]byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		digest, err = hashFile(f, size)
-		done <- err
-	}()
+	var err error
+	var hashing sync.WaitGroup
+	hashing.Go(func() { digest, err = hashFile(f, size) })
 	return func() ([32]byte, error) {
-		err := <-done
+		hashing.Wait()
 		return digest, err
 	}
 }

@@ -93,6 +93,10 @@ func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (duplica
 	}
 	growing := &growingFile{File: f, lengths: make(chan int64, 1)}
 	awaitDigest := growing.startHash(m.Size - footerBytes)
+	defer func() { // A read in progress would keep the file open, and its space in use after it is removed.
+		growing.isCanceled.Store(true)
+		_, _ = awaitDigest()
+	}()
 	var syncing errgroup.Group
 	syncing.SetLimit(1)
 	err = copyBody(growing, from, m.Size, body, func() { syncing.TryGo(f.Sync) })
