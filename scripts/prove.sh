@@ -111,7 +111,7 @@ random_scripts() {
 helm_chart() {
 	packages "busybox-static iproute2 openssl" || return 1
 	conda_install etcd kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm seaweedfs=4.18 || return 1
-	tests ./example/deploy -count=1 -run 'TestKubernetes$' -kubernetes
+	tests ./example/deploy -run 'TestKubernetes$' -kubernetes
 }
 
 # release_archives [OS/ARCH...] builds a release from two checkouts with different settings, and runs this machine's binary.
@@ -130,7 +130,7 @@ object_store() { conda_install seaweedfs=4.18 && tests ./cmd/connect/internal/s3
 oidc_provider() {
 	install npm npm && install jq jq && install redis-cli redis-tools || return 1
 	npm install --prefix "$work/oidc" --engine-strict --no-package-lock --no-audit --no-fund --ignore-scripts oidc-provider@8.8.1 || return 1
-	go test ./example/bank -v -count=1 -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
+	go test ./example/bank -v -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
 }
 
 # kubestore_adapter checks a module that is too large for .ci/run. With -trimpath, it shares the build cache with the example's scripts.
@@ -181,7 +181,7 @@ real_processes() {
 integrations() {
 	prove_by "backups in SeaweedFS" object_store
 	prove_by "OpenID Connect, with oidc-provider" oidc_provider
-	module=internal/test/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
+	module=internal/test/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod ./...
 	prove_by "benchmarks, smoke test" trimmed benchmarks
 	prove_by "Helm chart on a Kubernetes control plane" helm_chart
 }

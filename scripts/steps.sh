@@ -84,7 +84,8 @@ prepare() {
 	# An older Go fetches the version that go.mod names by itself.
 	install go golang-go && install gcc "gcc libc6-dev" && go version && go mod download || return 1
 	# No step needs debug information, and .ci/run runs vet separately. GOGC applies only to the toolchain, not to the tests.
-	GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=/usr/bin/env GOGC=400'"
+	# -count=1 disables the test cache, which does not track the programs that a test builds, or the variables that they read.
+	GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w -vet=off -count=1 '-toolexec=/usr/bin/env GOGC=400'"
 	export GOFLAGS
 	install curl curl && install strace strace || return 1
 	command -v promtool >/dev/null || fetch_promtool
