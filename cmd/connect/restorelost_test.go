@@ -76,6 +76,34 @@ func TestLostLogDatesTheState(t *testing.T) {
 	}
 }
 
+func TestIncompleteDirectoryIsRejected(t *testing.T) {
+	t.Parallel()
+	config := filepath.Join(t.TempDir(), "cluster.toml")
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	for name, missing := range map[string]string{"full backup": "0000000002.whole", "middle log": "0000000003.log", "last log": "0000000004.log"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			followedFile(t, dir, 1, map[uint64]uint64{1: 10, 2: 10})
+			must(os.Rename(followedFile(t, dir, 2, map[uint64]uint64{1: 10, 2: 11}), filepath.Join(dir, backup.FileName(2, true))))
+			followedFile(t, dir, 3, map[uint64]uint64{2: 12})
+			followedFile(t, dir, 4, map[uint64]uint64{1: 11})
+			checked, err := backup.Checked(backup.Header{Cluster: "test", Taken: time.Now(), Base: 2, Logs: 2}, 4)
+			must(errors.Join(err, os.WriteFile(filepath.Join(dir, backup.CheckedName), checked, 0o600)))
+			expect(t, 0, "backup", "verify", dir, "--age-only")
+
+			must(os.Remove(filepath.Join(dir, missing)))
+			restore := []string{"restore", dir, "--config", config, "--data", t.TempDir()}
+			for _, command := range [][]string{{"backup", "verify", dir}, {"backup", "verify", dir, "--age-only"}, restore} {
+				if output := expect(t, 1, command...).stderr; !strings.Contains(output, "INCOMPLETE") {
+					t.Errorf("%v: %s", command, output)
+				}
+			}
+			must(os.Remove(filepath.Join(dir, backup.CheckedName)))
+			expect(t, 0, restore...)
+		})
+	}
+}
+
 // A file that only says that a log was lost has no state, so no cluster begins with it.
 func TestRestoreOfALostLogAlone(t *testing.T) {
 	t.Parallel()

@@ -38,7 +38,8 @@ With --until, the restored state contains every write acknowledged before the gi
 after it. Use the same time for every member. Run connect backup log to list writes with their timestamps,
 and connect backup verify to list the time ranges that can be restored.
 
-Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does not cover --until; 2 usage error or no backup found.`}
+Exit codes: 0 success; 1 the restore failed, or the backup is corrupted, incomplete or does not cover --until;
+2 usage error or no backup found.`}
 	f := command.Flags()
 	f.StringVar(&file, "config", "", "cluster `file` of the new cluster (default $CONNECT_CONFIG or cluster.toml)")
 	f.StringVar(&id, "id", "",
