@@ -47,6 +47,7 @@ type connection struct {
 
 		waitingBytes int  // total size of the requests that the node has not answered
 		silence      int  // steps without a byte from the node; see silence.go
+		grace        int  // graceLocked at the time of the last probe
 		watched      bool // the watcher is running
 	}
 }

@@ -48,14 +48,11 @@ func (c *connection) checkSilence() {
 	c.mu.silence++
 	isProbe := c.mu.silence == silenceProbe
 	if isProbe {
+		c.mu.grace = c.graceLocked()
 		c.mu.nextID++ // no caller waits for the reply
 		c.mu.out = wire.AppendFrame(c.mu.out, wire.Probe(c.mu.nextID))
 	}
-	limit := silenceMax + 4*int(c.latency/silenceStep) + c.mu.waitingBytes/(slowestLink/10)
-	if len(c.mu.waiting) > serverWindow {
-		limit = max(limit, silenceBusy)
-	}
-	isSilent := c.mu.silence >= limit
+	isSilent := c.mu.silence >= silenceMax+c.mu.grace
 	c.mu.Unlock()
 	if isSilent {
 		c.fail(errSilent)
@@ -65,6 +62,16 @@ func (c *connection) checkSilence() {
 		c.kickWriter()
 	}
 	c.watcher.Reset(silenceStep)
+}
+
+// graceLocked returns the additional steps that a healthy node may need to respond to a probe that is sent now. Requests that are
+// sent later queue behind the probe, and cannot delay it.
+func (c *connection) graceLocked() int {
+	steps := 4*int(c.latency/silenceStep) + c.mu.waitingBytes/(slowestLink/10)
+	if len(c.mu.waiting) > serverWindow {
+		return max(steps, silenceBusy-silenceMax)
+	}
+	return steps
 }
 
 // activityReader reads from the socket and sets heard when bytes arrive.

@@ -86,3 +86,27 @@ func TestNodeThatWaitsIsNotSilent(t *testing.T) {
 		served.Wait()
 	})
 }
+
+// Requests that are queued behind the probe cannot delay its response, so neither their size nor their number extends the wait.
+func TestLaterRequestsDoNotHideASilentNode(t *testing.T) {
+	for name, load := range map[string]struct {
+		bytes    int
+		interval time.Duration
+	}{"large": {1024, 10 * time.Millisecond}, "many": {0, time.Millisecond}} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				silent, healthy := nettest.Listen(t), serve(t, echo)
+				defer silent.Close()
+				c := openWith(t, client.Options{Addresses: []string{silent.Addr().String(), healthy.address}, Inflight: 1 << 16})
+				var writers sync.WaitGroup
+				defer writers.Wait()
+				for begun := time.Now(); len(healthy.requests()) == 0; time.Sleep(load.interval) {
+					if time.Since(begun) > 2500*time.Millisecond {
+						t.Fatal("the client still uses the silent node")
+					}
+					writers.Go(func() { _, _ = c.Write(t.Context(), make([]byte, load.bytes)) })
+				}
+			})
+		})
+	}
+}
