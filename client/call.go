@@ -154,7 +154,7 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 		a.picker.failOver(address)
 		return Result{}, false, nil
 	}
-	reply, err := a.roundTrip(ctx, g, p)
+	reply, err := a.roundTrip(ctx, g, p, flight{})
 	return g.handleResult(a, address, reply, err)
 }
 
@@ -187,18 +187,18 @@ func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err 
 	return a.handleStatus(picker, address, reply)
 }
 
-// roundTrip sends the request to a node. A repeatable request waits at most Options.Timeout, because TCP can take many minutes to
-// detect a frozen or partitioned node.
-func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame, error) {
+// roundTrip returns a node's reply to the request. f is zero unless Start has already sent it. A repeatable request waits at most
+// Options.Timeout, because TCP can take many minutes to detect a frozen or partitioned node.
+func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer, f flight) (wire.Frame, error) {
 	if !a.isRepeatable() {
-		return p.roundTrip(ctx, a.request)
+		return p.complete(ctx, a.request, f)
 	}
 	if !deadline.EndsWithin(ctx, p.options.Timeout) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, p.options.Timeout)
 		defer cancel()
 	}
-	return g.hedged(ctx, a, p)
+	return g.hedged(ctx, a, p, f)
 }
 
 // isRepeatable reports whether the request may be sent again after any outcome.

@@ -25,6 +25,9 @@ const waitMax = time.Minute
 // hangUp is the status of an answer that is none: the connection breaks.
 const hangUp wire.Status = 255
 
+// noReply is the status with which a node leaves a request unanswered, and continues with the next one.
+const noReply wire.Status = 254
+
 // node is a server that answers each request with what answer returns, and counts them.
 type node struct {
 	address string
@@ -84,6 +87,9 @@ func (n *node) converse(conn net.Conn, answer func(int, wire.Frame) wire.Frame) 
 		reply := answer(number, request)
 		if reply.Status == hangUp {
 			return
+		}
+		if reply.Status == noReply {
+			continue
 		}
 		reply.ID, reply.Kind = request.ID, wire.Reply
 		if _, err := conn.Write(wire.AppendFrame(nil, reply)); err != nil {

@@ -147,6 +147,7 @@ type flight struct {
 	conn  *connection
 	id    uint64
 	reply chan wire.Frame
+	late  <-chan struct{} // closed when it is time to hedge the request
 }
 
 // send queues a request, for which the caller has put a token into window. The token is released when the node answers
@@ -160,7 +161,7 @@ func (c *connection) send(ctx context.Context, request wire.Frame, window chan s
 	if err != nil {
 		return flight{}, fmt.Errorf("%w: %w", errNotSent, err)
 	}
-	return flight{c, id, reply}, nil
+	return flight{conn: c, id: id, reply: reply}, nil
 }
 
 // errLate: the reply is not there yet.
@@ -208,6 +209,20 @@ func (c *connection) abandon(id uint64) bool {
 		c.mu.waiting[id] = request
 	}
 	return ok
+}
+
+// keepTicket prevents the reply from releasing the request's sequence number, which a second copy of the request is about to use.
+// It reports false if the reply has already arrived.
+func (f flight) keepTicket() bool {
+	f.conn.mu.Lock()
+	defer f.conn.mu.Unlock()
+	request := f.conn.mu.waiting[f.id]
+	if request.reply == nil {
+		return false
+	}
+	request.ticket = nil
+	f.conn.mu.waiting[f.id] = request
+	return true
 }
 
 // reason returns why the connection broke.

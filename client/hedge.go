@@ -20,20 +20,27 @@ const hedgeAfter = 3 * time.Second
 var errOvertaken = errors.New("another node responded first")
 
 // hedged sends a repeatable request to p and, if p is slow, to a second node as well. When p refuses a write, the
-// second node may still have applied it: hedged then sets a.maybeApplied.
-func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, error) {
+// second node may still have applied it: hedged then sets a.maybeApplied. f is zero unless the request was already sent to p.
+func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wire.Frame, error) {
 	picker, request := a.picker, a.request
 	second := picker.other(p.address)
 	if second == "" {
-		return p.roundTrip(ctx, request)
+		return p.complete(ctx, request, f)
 	}
-	delay, first := hedgeAfter, func(ctx context.Context) (wire.Frame, error) { return p.roundTrip(ctx, request) }
-	if f, ok := p.trySend(request); ok { // the usual case: a node that answers soon costs no timer
-		reply, err := p.wait(ctx, f, g.client.hedges.Context().Done())
+	if f.conn == nil {
+		f = p.trySend(request)
+		f.late = g.client.hedges.Context().Done()
+	}
+	delay := hedgeAfter
+	if f.conn != nil { // the usual case: a node that answers soon costs no timer
+		reply, err := p.wait(ctx, f, f.late)
 		if !errors.Is(err, errLate) {
 			return reply, err
 		}
-		delay, first = 0, func(ctx context.Context) (wire.Frame, error) { return p.wait(ctx, f, nil) }
+		if !f.keepTicket() {
+			return p.wait(ctx, f, nil)
+		}
+		delay = 0
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -54,7 +61,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 			cancel(errOvertaken)
 		}
 	})
-	reply, err := first(ctx)
+	reply, err := p.complete(ctx, request, f)
 	if timer.Stop() {
 		return reply, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // open opens a client on the network of the test, until the test ends.
@@ -83,6 +84,36 @@ func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
 		defer cancel()
 		if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {
 			t.Errorf("%v, want ErrUnknown: the second node may have applied it", err)
+		}
+	})
+}
+
+// The first node rejects a started write that the second node has received too. The retry must reuse the sequence number without
+// acknowledging it, or the cluster could not return the stored response.
+func TestHedgedStartKeepsItsSequenceNumber(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		hedged, isRejected := make(chan wire.Frame, 1), false
+		first := answerOne(t, func(conn net.Conn, f wire.Frame) {
+			reply := wire.Frame{ID: f.ID, Kind: wire.Reply, Payload: wire.AppendSession(nil, 1)}
+			switch {
+			case f.Kind != wire.Write:
+			case !isRejected:
+				time.Sleep(10 * time.Millisecond)
+				reply.Status, isRejected = wire.Overloaded, true
+			case len(hedged) == 0:
+				t.Error("the write was not hedged")
+			default:
+				if sent := <-hedged; f.Sequence != sent.Sequence || f.Acked >= f.Sequence {
+					t.Errorf("the retry is %+v, after %+v", f.Request, sent.Request)
+				}
+			}
+			_, _ = conn.Write(wire.AppendFrame(nil, reply))
+		})
+		second := answerOne(t, func(_ net.Conn, f wire.Frame) { hedged <- f })
+		c := open(t, Options{Addresses: []string{first, second}})
+		c.hedges = deadline.Between(0, 3*time.Millisecond)
+		if _, err := c.Start(t.Context(), statemachine.Request{Command: []byte("x")}).Wait(t.Context()); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // TestNodeThatIsCutOffFromTheOthers asks a node that lives and answers nothing that needs the others: reads and
@@ -57,5 +58,31 @@ func TestNodeThatIsCutOffFromTheOthers(t *testing.T) {
 		if _, err := c.Read(ctx, []byte("x")); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// The first node responds to probes but completes no write. All started writes move to the second node after one hedging delay.
+func TestStartIsHedged(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		g := newTable(nil)
+		cutOff := serve(t, func(number int, request wire.Frame) wire.Frame {
+			if request.Kind == wire.Write {
+				return wire.Frame{Status: noReply}
+			}
+			return g.serve(number, request)
+		})
+		c := open(t, cutOff, serve(t, g.serve))
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		var started []statemachine.Pending
+		for i := range 10 {
+			started = append(started, c.Start(ctx, command(i)))
+		}
+		for i, p := range started {
+			if _, err := p.Wait(ctx); err != nil {
+				t.Fatalf("write %d: %v", i, err)
+			}
+		}
+		g.want(t, 10, 1, 1)
 	})
 }

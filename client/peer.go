@@ -63,22 +63,30 @@ func (p *peer) roundTrip(ctx context.Context, request wire.Frame) (wire.Frame, e
 	return p.wait(ctx, f, nil)
 }
 
-// trySend sends a request if that is possible without waiting.
-func (p *peer) trySend(request wire.Frame) (flight, bool) {
+// complete waits for the reply to f. If f is zero, it sends the request first.
+func (p *peer) complete(ctx context.Context, request wire.Frame, f flight) (wire.Frame, error) {
+	if f.conn == nil {
+		return p.roundTrip(ctx, request)
+	}
+	return p.wait(ctx, f, nil)
+}
+
+// trySend sends a request if that is possible without waiting. Otherwise it returns the zero flight.
+func (p *peer) trySend(request wire.Frame) flight {
 	conn, err := p.current()
 	if conn == nil || err != nil {
-		return flight{}, false
+		return flight{}
 	}
 	select {
 	case p.window <- struct{}{}:
 	default:
-		return flight{}, false
+		return flight{}
 	}
 	f, err := conn.send(canceledContext, request, p.window, nil)
 	if err != nil {
 		<-p.window
 	}
-	return f, err == nil
+	return f
 }
 
 // canceledContext makes a call return instead of waiting.

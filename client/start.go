@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -64,6 +63,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	p.peer, p.err = g.client.peerAt(p.attempts.picker.next())
 	if p.peer != nil {
 		p.flight, p.unsent = p.peer.send(ctx, p.attempts.request, p.attempts.once.ticket)
+		p.flight.late = g.client.hedges.Context().Done() // not in Wait, or each of several Waits would take that long
 	}
 	if p.peer == nil || p.unsent != nil {
 		p.attempts.leaveSession()
@@ -101,12 +101,7 @@ func (p *pending) finishFirstAttempt(ctx context.Context, a *attempts) (_ Result
 	if p.unsent != nil {
 		return p.group.handleResult(a, p.peer.address, wire.Frame{}, p.unsent)
 	}
-	if a.isRepeatable() && !deadline.EndsWithin(ctx, p.peer.options.Timeout) { // see attempts.roundTrip
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, p.peer.options.Timeout)
-		defer cancel()
-	}
-	reply, err := p.peer.wait(ctx, p.flight, nil)
+	reply, err := a.roundTrip(ctx, p.group, p.peer, p.flight)
 	return p.group.handleResult(a, p.peer.address, reply, err)
 }
 
