@@ -76,11 +76,11 @@ func TestLostLogDatesTheState(t *testing.T) {
 	}
 }
 
-func TestIncompleteDirectoryIsRejected(t *testing.T) {
+func TestDirectoryWithAGapIsRejected(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
-	for name, missing := range map[string]string{"full backup": "0000000002.whole", "middle log": "0000000003.log", "last log": "0000000004.log"} {
+	for name, missing := range map[string]string{"full backup": "0000000002.whole", "middle log": "0000000003.log"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			followedFile(t, dir, 1, map[uint64]uint64{1: 10, 2: 10})

@@ -163,21 +163,26 @@ func listChain(store backup.Store, path string) (files []string, checked *backup
 	if err != nil || files[0] == path {
 		return files, nil, err
 	}
-	// A local directory may be a copy that was made while files were added. It remains usable, with a warning.
-	if _, isLocal := store.(backup.Local); !isLocal && lacksFiles(files, checked) {
-		return nil, nil, cli.Failf("%s is INCOMPLETE: some of its files up to number %d are missing; to accept an older state, use "+
-			"restore --until, or delete %s", path, checked.Follows, store.Join(path, backup.CheckedName))
+	// A local directory that lacks the newest files may have been copied while they were added. It remains usable, with a warning.
+	_, isLocal := store.(backup.Local)
+	mayBeLiveCopy := isLocal && checked != nil && checked.Follows > fileNumber(files[len(files)-1])
+	if lacksFiles(files, checked) && !mayBeLiveCopy {
+		return nil, nil, cli.Failf("%s is INCOMPLETE: some of its files up to number %d are missing; use restore --until for an earlier "+
+			"state, or delete %s to accept that writes may be missing", path, checked.Follows, store.Join(path, backup.CheckedName))
 	}
 	return files, checked, checkedErr
 }
 
 // lacksFiles reports whether a chain lacks files that existed when checked was written.
 func lacksFiles(chain []string, checked *backup.Header) bool {
+	if checked == nil {
+		return false
+	}
 	files := make([]backup.File, len(chain))
 	for i, path := range chain {
 		files[i] = backup.File{Path: path, Number: fileNumber(path), IsFull: i == 0}
 	}
-	return checked != nil && checked.Follows > files[len(files)-1].Number || checked.LacksLogs(files)
+	return checked.Base > files[0].Number || checked.Follows > files[len(files)-1].Number || checked.LacksLogs(files)
 }
 
 func fileNumber(path string) uint64 {
