@@ -48,11 +48,11 @@ func awaitDirectories(t *testing.T, c *proctest.Cluster) {
 }
 
 // copyFile returns a cluster with the id of another one and addresses of its own, but for those that keep takes over.
-func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []*proctest.Node)) *proctest.Cluster {
+func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []harness.Member)) *proctest.Cluster {
 	t.Helper()
-	copied := proctest.New(t, "", len(of.Nodes), "") // only for its addresses
-	keep(copied.Nodes, of.Nodes)
-	return proctest.NewWith(t, proctest.Self(t), "test", copied.Members(), "")
+	members := proctest.New(t, "", len(of.Nodes), "").Members() // only for their addresses
+	keep(members, of.Members())
+	return proctest.NewWith(t, proctest.Self(t), "test", members, "")
 }
 
 // TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still has addresses of a cluster that serves.
@@ -64,10 +64,10 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	production.StartAll()
 	production.Ready()
 	awaitDirectories(t, production)
-	for name, keep := range map[string]func(copied, original []*proctest.Node){
-		"one member":  func(copied, original []*proctest.Node) { copied[2] = original[2] },
-		"two members": func(copied, original []*proctest.Node) { copy(copied[1:], original[1:]) },
-		"its own peer address too": func(copied, original []*proctest.Node) {
+	for name, keep := range map[string]func(copied, original []harness.Member){
+		"one member":  func(copied, original []harness.Member) { copied[2] = original[2] },
+		"two members": func(copied, original []harness.Member) { copy(copied[1:], original[1:]) },
+		"its own peer address too": func(copied, original []harness.Member) {
 			copy(copied[1:], original[1:])
 			copied[0].ListenPeer, copied[0].Peer = copied[0].Peer, original[0].Peer
 		},

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -26,7 +27,7 @@ func TestAllMachinesMove(t *testing.T) {
 	old.Ready()
 	replyOf(t, old.Nodes[0], "INCR writes")
 
-	moved := copyFile(t, old, func(copied, _ []*proctest.Node) { copied[1].Join, copied[2].Join = true, true })
+	moved := copyFile(t, old, func(copied, _ []harness.Member) { copied[1].Join, copied[2].Join = true, true })
 	for i, n := range old.Nodes {
 		old.Kill(n)
 		if err := os.CopyFS(moved.Nodes[i].Dir, os.DirFS(n.Dir)); err != nil {
