@@ -99,10 +99,15 @@ func kill(t *testing.T, s *server.Server) {
 // leaveAlone kills all servers but the one at an index, and waits until that one knows no leader.
 func leaveAlone(t *testing.T, servers []*server.Server, stays int) {
 	t.Helper()
+	// The leader is killed last. Otherwise the others start an election, which can succeed after the wait below has ended.
+	leader := int(servers[stays].Node().Group(1).Leader()) - 1
 	for i, s := range servers {
-		if i != stays {
+		if i != stays && i != leader {
 			kill(t, s)
 		}
+	}
+	if leader >= 0 && leader != stays {
+		kill(t, servers[leader])
 	}
 	await(t, "there is no leader", func() bool { return servers[stays].Node().Group(1).Leader() == 0 })
 }
