@@ -22,7 +22,10 @@ func memoryRows() []row {
 // fillMemory fills the memory of the third node only.
 func fillMemory(d *drill) {
 	d.must(os.WriteFile(d.Nodes[2].Dir+hoards, nil, 0o600))
-	d.write()
+	// The write that fills the memory may end with an unknown outcome, and all retries are then rejected.
+	d.await("a write is applied", func() bool {
+		return d.Nodes[2].Report().Memory.Full || strings.HasPrefix(d.send(d.Nodes[2], "incr"), ":")
+	})
 	d.Await("the member is full", func() bool { return d.Nodes[2].Report().Memory.Full })
 	if reply := d.send(d.Nodes[2], "incr"); !strings.HasPrefix(reply, "-MEMORYFULL") {
 		d.t.Fatalf("the full member responds to a write with %q", reply)
