@@ -100,8 +100,8 @@ func TestLaterRequestsDoNotHideASilentNode(t *testing.T) {
 				c := openWith(t, client.Options{Addresses: []string{silent.Addr().String(), healthy.address}, Inflight: 1 << 16})
 				var writers sync.WaitGroup
 				defer writers.Wait()
-				for begun := time.Now(); len(healthy.requests()) == 0; time.Sleep(load.interval) {
-					if time.Since(begun) > 2500*time.Millisecond {
+				for start := time.Now(); len(healthy.requests()) == 0; time.Sleep(load.interval) {
+					if time.Since(start) > 2500*time.Millisecond {
 						t.Fatal("the client still uses the silent node")
 					}
 					writers.Go(func() { _, _ = c.Write(t.Context(), make([]byte, load.bytes)) })
