@@ -14,7 +14,7 @@ import (
 
 // OIDC configures authentication with the tokens of an OpenID Connect provider.
 type OIDC struct {
-	access[*privateOIDC]
+	access[*privateOIDC] //lint:ignore U1000 used by private.Of
 
 	// Issuer is the provider's URL, exactly as it appears in the iss claim. It must use HTTPS, except on loopback.
 	Issuer string
