@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/storage/datadir"
@@ -26,7 +27,10 @@ type mapsState struct {
 	scrubbedAt time.Time
 }
 
-var _ drive.RetryingStore = (*mapsState)(nil)
+var (
+	_ drive.RetryingStore = (*mapsState)(nil)
+	_ diskspace.MapsState = (*mapsState)(nil)
+)
 
 func (s *mapsState) Commit() error {
 	err := s.diskState.Commit()
@@ -43,6 +47,11 @@ func (s *mapsState) Commit() error {
 func (s *mapsState) LacksSpace() bool { return s.maps.LacksSpace() }
 
 func (s *mapsState) ReusableBytes() int64 { return s.maps.ReusableBytes() }
+
+func (s *mapsState) GrowthBytes() int64 { return s.maps.GrowthBytes() }
+
+// RecordGrowth implements diskstate.Host.
+func (s *mapsState) RecordGrowth(bytes int) { s.node.space.RecordWrite(bytes) }
 
 // FreeBytes implements diskstate.Host.
 func (s *mapsState) FreeBytes() int64 {

@@ -20,6 +20,14 @@ type Host interface {
 	PendingSize() int64
 }
 
+// MapsState is an on-disk state that keeps Maps. Any goroutine may call its methods.
+type MapsState interface {
+	// GrowthBytes returns how much data the next commit adds. A small command can add much more than its own size.
+	GrowthBytes() int64
+	// ReusableBytes returns the free space inside the state's files.
+	ReusableBytes() int64
+}
+
 // Group tracks the disk usage of one Raft group.
 type Group struct {
 	manager  *Manager
@@ -63,13 +71,13 @@ func (g *Group) addTo(u *usage) {
 	}
 }
 
-// addStateTo adds an on-disk state to a measurement. A drive.RetryingStore needs no budget for the pages that a commit copies, because
+// addStateTo adds an on-disk state to a measurement. A MapsState needs no budget for the pages that a commit copies, because
 // it adapts its transactions to the free space.
 func (g *Group) addStateTo(u *usage) {
 	d := g.drive
 	growth := 2 * max(0, d.RaftLog().Bytes()-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
-	if s, ok := d.DiskState.(drive.RetryingStore); ok {
-		growth -= s.ReusableBytes()
+	if s, ok := d.DiskState.(MapsState); ok {
+		growth = max(growth, 2*s.GrowthBytes()) - s.ReusableBytes()
 		u.hasMaps = true
 	}
 	u.growth += max(0, growth)

@@ -44,7 +44,7 @@ type Manager struct {
 	options                  Options
 	node                     *drive.Node
 	wakeMonitor, wakeReclaim chan struct{}
-	// written counts the bytes of entries appended since startup. The disk is measured when it exceeds measureAt.
+	// written is the sum of RecordWrite since startup. The disk is measured when it exceeds measureAt.
 	written, measureAt atomic.Int64
 	// last is the latest measurement. Invariant: it is set before wakeReclaim is signaled.
 	last atomic.Pointer[usage]
@@ -89,6 +89,11 @@ func (m *Manager) RecordAppend(updates []wal.Update) {
 			bytes += len(e.GetData())
 		}
 	}
+	m.RecordWrite(bytes)
+}
+
+// RecordWrite counts bytes that were added to the log or to an on-disk state, and starts a measurement if one is due.
+func (m *Manager) RecordWrite(bytes int) {
 	if m.written.Add(int64(bytes)) > m.measureAt.Load() {
 		signal(m.wakeMonitor)
 	}

@@ -78,7 +78,7 @@ func (u *usage) headroom() int64 {
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
 
-// measureAfter returns how many bytes the log may grow before the next measurement. A measurement may stat every file, so
+// measureAfter returns how many bytes the log and the states may grow before the next measurement. A measurement may stat every file, so
 // the rate stops increasing once the headroom is below the reserve: a shared disk may remain in that state under full load.
 func (u *usage) measureAfter() int64 { return max(u.headroom()/16, u.reserve()/16, 64<<10) }
 

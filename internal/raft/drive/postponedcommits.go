@@ -22,13 +22,11 @@ const (
 // ErrCommitPostponed is the error of a RetryingStore whose commit did not fit on the disk.
 var ErrCommitPostponed = errors.New("commit postponed")
 
-// RetryingStore is a StateStore that remains usable after ErrCommitPostponed. Any goroutine may call its additional methods.
+// RetryingStore is a StateStore that remains usable after ErrCommitPostponed. Any goroutine may call its additional method.
 type RetryingStore interface {
 	StateStore
 	// LacksSpace reports whether the last commit, even a successful one, has left changes in memory.
 	LacksSpace() bool
-	// ReusableBytes returns the free space inside the state's files.
-	ReusableBytes() int64
 }
 
 // StateLacksSpace reports whether the group's on-disk state is waiting for space.

@@ -20,8 +20,7 @@ type fullStage struct {
 	attempts           int
 }
 
-func (s *fullStage) LacksSpace() bool     { return s.lacksSpace }
-func (s *fullStage) ReusableBytes() int64 { return 0 }
+func (s *fullStage) LacksSpace() bool { return s.lacksSpace }
 
 func (s *fullStage) Commit() error {
 	s.attempts++

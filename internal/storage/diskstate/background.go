@@ -20,6 +20,8 @@ const copiedPerChangedByte = 5
 //   - The store has a read transaction only within store.read, because bbolt waits for all of them when it grows the mapping.
 type backgroundCommit struct {
 	commitContents
+	// growthBytes is its part of store.growthBytes.
+	growthBytes int64
 	// write runs the transaction. Further calls wait for its result.
 	write func() error
 }
@@ -46,7 +48,7 @@ func (m *Machine) StartCommit(changed []statemachine.Record) (write func(), err 
 }
 
 func (s *store) startCommit(contents commitContents) (write func()) {
-	b := &backgroundCommit{commitContents: contents}
+	b := &backgroundCommit{commitContents: contents, growthBytes: s.growthBytes.Load()}
 	put := func(tx *writeTx) error { return s.writeCommit(tx, &b.commitContents) }
 	b.write = sync.OnceValue(func() error {
 		return s.guard(func() error { return s.transact(put) })
@@ -83,6 +85,7 @@ func (s *store) finishCommit() (isDurable bool, err error) {
 	case err == nil:
 		s.dropped, s.recordsSum, s.unwritten = s.dropped[len(b.dropped):], b.recordsSum, nil
 		s.releaseChanges(b.edits)
+		s.growthBytes.Add(-b.growthBytes)
 		return true, nil
 	case errors.Is(err, ErrNoSpace):
 		s.unwritten = b.records

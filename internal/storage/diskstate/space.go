@@ -27,12 +27,16 @@ const (
 	anyGrowth = ampleBytes
 	// allocBytes is the step in which the file grows while space is ample. It is bbolt's default.
 	allocBytes = 16 << 20
+	// leafElementBytes is bbolt's header for each entry.
+	leafElementBytes = 16
 )
 
 // Host is the node that runs a Machine.
 type Host interface {
 	// FreeBytes returns the free space of the state's file system, or math.MaxInt64 if it is unknown.
 	FreeBytes() int64
+	// RecordGrowth is called with each increase of Machine.GrowthBytes.
+	RecordGrowth(bytes int)
 	// MayJournal reports whether a commit may use a journal, which release 0.5 cannot read.
 	MayJournal() bool
 	// MayDigest reports whether the file may gain digests, after which release 0.5 rejects it.
@@ -47,6 +51,7 @@ type Host interface {
 type noHost struct{}
 
 func (noHost) FreeBytes() int64             { return math.MaxInt64 }
+func (noHost) RecordGrowth(int)             {}
 func (noHost) MayJournal() bool             { return true }
 func (noHost) MayDigest() bool              { return true }
 func (noHost) RecordDigests()               {}
@@ -60,6 +65,30 @@ func (m *Machine) SetHost(h Host) { m.host = h }
 func (m *Machine) LacksSpace() bool {
 	s := m.store.Load()
 	return s != nil && s.lacksSpace.Load()
+}
+
+// GrowthBytes returns how much data the uncommitted changes add. Deletes do not reduce it, because they may free no page. It may be
+// called from any goroutine.
+func (m *Machine) GrowthBytes() int64 {
+	if s := m.store.Load(); s != nil {
+		return s.growthBytes.Load()
+	}
+	return 0
+}
+
+func (s *store) recordGrowth(bytes int) {
+	if bytes > 0 {
+		s.growthBytes.Add(int64(bytes))
+		s.host.RecordGrowth(bytes)
+	}
+}
+
+// entryBytes returns the size of an entry in a leaf page, or 0 if it has no encoding.
+func entryBytes(key string, encodedBytes int) int {
+	if encodedBytes == 0 {
+		return 0
+	}
+	return leafElementBytes + len(key) + entryHeaderBytes + encodedBytes
 }
 
 // ReusableBytes returns the size of the file's free pages. It may be called from any goroutine.

@@ -29,6 +29,7 @@ type host struct {
 }
 
 func (h *host) FreeBytes() int64             { return h.free() }
+func (h *host) RecordGrowth(int)             {}
 func (h *host) MayJournal() bool             { return !h.isHeld }
 func (h *host) MayDigest() bool              { return !h.isHeld }
 func (h *host) RecordDigests()               { h.hasDigests = true }

@@ -126,6 +126,7 @@ func (s *store) commitDirectly(r *root, changed []statemachine.Record, edits []e
 		*t = table{store: s, id: t.id, length: t.length}
 	}
 	s.changedBytes = 0
+	s.growthBytes.Store(0)
 	return nil
 }
 

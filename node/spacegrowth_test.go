@@ -1,0 +1,77 @@
+package node_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/node"
+	sm "github.com/connectraft/connect/statemachine"
+)
+
+type texts struct{ ByID sm.Map[int, string] }
+
+var (
+	addTexts = sm.Write("add", func(s *texts, _ sm.Meta, count int) (int, error) {
+		for range count {
+			s.ByID.Set(s.ByID.Len(), strings.Repeat("x", 100))
+		}
+		return s.ByID.Len(), nil
+	})
+	deleteTexts = sm.Write("delete", func(s *texts, _ sm.Meta, _ bool) (int, error) {
+		s.ByID.DeleteFunc(func(int, string) bool { return true })
+		return s.ByID.Len(), nil
+	})
+)
+
+// The log does not show how much these commands add to an on-disk state.
+func TestSmallCommandsThatAddMuchDataLeaveSpaceForDeletes(t *testing.T) {
+	const diskBytes = 8 << 20
+	add, err := addTexts.With(500)
+	remove, err2 := deleteTexts.With(true)
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	virtual(t, func(t *testing.T) {
+		c := &smallDisks{testCluster: newTestCluster(t, 0, func(o *node.Options) {
+			o.Members = []node.Member{{ID: 1, Address: network.Address()}}
+			o.SegmentBytes = 128 << 10
+			node.OnDiskOf(o, func(string) int64 { return diskBytes })
+			private.Of(o).SetDiskExemptions(func(command []byte) bool { return string(command) == string(remove.Command) }, nil)
+		})}
+		typed, err := sm.NewMachine(func() *texts { return new(texts) }, addTexts, deleteTexts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		machine, err := diskstate.New(typed, diskstate.Options{NoSync: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.groups[1], err = c.open(1).StartGroup(1, machine); err != nil {
+			t.Fatal(err)
+		}
+		c.ready()
+
+		for rejected := 0; rejected < 5; {
+			if !c.accepts(add.Command) {
+				rejected++
+				time.Sleep(time.Second) // virtual: for commits and measurements
+			}
+		}
+		synctest.Wait()
+		if machine.LacksSpace() {
+			t.Error("the accepted commands do not fit on the disk")
+		}
+		if used := node.FilesSize(c.nodeOptions(1).Dir); used < diskBytes/2 || used > diskBytes {
+			t.Errorf("the files have %d of %d bytes", used, diskBytes)
+		}
+		if !c.accepts(remove.Command) {
+			t.Fatal("the command that deletes data is rejected")
+		}
+		c.within("data can be added again", func() bool { return c.accepts(add.Command) })
+	})
+}
