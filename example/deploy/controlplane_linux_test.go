@@ -69,7 +69,7 @@ func startCluster(t *testing.T, dir string) *cluster {
 		kubectl config use-context test`)
 	c.await(t, "kubectl get --raw /readyz && kubectl get namespace default")
 	c.run(t, `
-		kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --controllers \
+		kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --use-service-account-credentials --controllers \
 			statefulset,deployment,replicaset,job,endpoint,disruption,serviceaccount,garbagecollector,pvc-protection \
 			&>logs/kube-controller-manager &
 		kubectl label namespace default pod-security.kubernetes.io/enforce=restricted

@@ -134,6 +134,7 @@ func (c *cluster) testDefaults(t *testing.T) {
 	c.wantVoters(t, "kv", 1)
 	c.run(t, "helm rollback kv 1 --wait")
 	c.wantVoters(t, "kv", 3)
+	c.checkUpdateWaitsForFirstPod(t)
 
 	t.Log("without a quorum, scaling down fails, but a rollback succeeds")
 	const typo = `helm upgrade kv "$CHART" --reuse-values --set replicas=4,config.state.storage=dsk`
@@ -147,6 +148,26 @@ func (c *cluster) testDefaults(t *testing.T) {
 	c.wantVoters(t, "kv", 3)
 	c.run(t, "helm uninstall kv")
 	c.rejects(t, `helm install kv "$CHART" --set image=kv,initialMembers=1`, "fixed at installation")
+}
+
+// checkUpdateWaitsForFirstPod starts a rolling update while the pod that it would replace last is unreachable.
+func (c *cluster) checkUpdateWaitsForFirstPod(t *testing.T) {
+	const (
+		setLink = `ip link set "pod$(kubectl get pod kv-1 -o jsonpath={.status.podIP} | cut -d . -f 4)" `
+		lastPod = "kubectl get pod kv-3 -o jsonpath={.metadata.uid}{.metadata.deletionTimestamp}"
+	)
+	before := c.run(t, lastPod)
+	c.run(t, setLink+"down\nkubectl wait --for condition=Ready=False --timeout 5m pod/kv-1")
+	c.run(t, `helm upgrade kv "$CHART" --reuse-values --set podAnnotations.restarted=once`)
+	c.await(t, "kubectl get events --field-selector involvedObject.name=kv | grep 'the update waits until kv-1 is ready'")
+	if c.run(t, lastPod) != before {
+		t.Error("the update has stopped a second member")
+	}
+	c.run(t, setLink+"up")
+	c.wantVoters(t, "kv", 3)
+	if c.run(t, lastPod) == before {
+		t.Error("the update has not continued")
+	}
 }
 
 // testRendered scales a cluster with kubectl apply, which does not wait for hooks.
