@@ -221,6 +221,9 @@ func (a *Applier) replaceState(index uint64) error {
 	g, r := a.group, a.group.Rebuilder.current.Load()
 	var err error
 	if r != nil {
+		if err := g.Snapshots.Store.RemoveBefore(index); err != nil { // the new state may need their space
+			g.Logger.Warn("failed to remove outdated snapshots", "error", err)
+		}
 		err = g.DiskState.Replace()
 	}
 	if err == nil {

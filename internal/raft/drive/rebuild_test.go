@@ -55,6 +55,9 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	if err := c.Rebuilder.ReceiveReplacement(last, save); err != nil {
 		t.Fatal(err)
 	}
+	if c.work(); files.before != last {
+		t.Errorf("snapshots before %d were removed, want those before the replacement at %d", files.before, last)
+	}
 }
 
 func TestStalledLogDoesNotOutdateAReplacementSnapshot(t *testing.T) {
