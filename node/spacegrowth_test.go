@@ -30,8 +30,13 @@ var (
 
 // The log does not show how much these commands add to an on-disk state.
 func TestSmallCommandsThatAddMuchDataLeaveSpaceForDeletes(t *testing.T) {
+	t.Run("many commands", func(t *testing.T) { testGrowth(t, 500, true) })
+	t.Run("each larger than the reserve", func(t *testing.T) { testGrowth(t, 9000, false) })
+}
+
+func testGrowth(t *testing.T, textsPerCommand int, mustFit bool) {
 	const diskBytes = 8 << 20
-	add, err := addTexts.With(500)
+	add, err := addTexts.With(textsPerCommand)
 	remove, err2 := deleteTexts.With(true)
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
@@ -63,7 +68,7 @@ func TestSmallCommandsThatAddMuchDataLeaveSpaceForDeletes(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if machine.LacksSpace() {
+		if mustFit && machine.LacksSpace() {
 			t.Error("the accepted commands do not fit on the disk")
 		}
 		if used := node.FilesSize(c.nodeOptions(1).Dir); used < diskBytes/2 || used > diskBytes {

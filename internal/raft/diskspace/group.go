@@ -77,7 +77,9 @@ func (g *Group) addStateTo(u *usage) {
 	d := g.drive
 	growth := 2 * max(0, d.RaftLog().Bytes()-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
 	if s, ok := d.DiskState.(MapsState); ok {
-		growth = max(growth, 2*s.GrowthBytes()) - s.ReusableBytes()
+		unlogged := max(0, 2*s.GrowthBytes()-growth)
+		growth += unlogged - s.ReusableBytes()
+		u.unlogged += min(unlogged, max(0, growth))
 		u.hasMaps = true
 	}
 	u.growth += max(0, growth)

@@ -33,6 +33,8 @@ type usage struct {
 	growth  int64 // how much larger the next snapshots or commits of all groups may be
 	live    int64 // the entries in the log, without covered
 	covered int64 // the entries that a new snapshot has just made unnecessary
+	// unlogged is the part of growth that applied commands have added to Maps beyond their own size.
+	unlogged int64
 	// reusable is the size of the free pages in on-disk states that their next commits do not need.
 	reusable int64
 	// excess is the size of the segments beyond their entries and logSegmentsMin: spare segments, and compacted entries in
@@ -75,6 +77,10 @@ func (u *usage) headroom() int64 {
 	log := max(0, u.live-u.retainedLog()) + logSegmentsMin*u.segment
 	return u.free + reusable + u.files - u.newest - u.largest - u.growth - log
 }
+
+// exemptHeadroom is the headroom for the commands that may free space. It ignores unlogged growth until that is committed, because a
+// command that is still being applied would otherwise use up their share.
+func (u *usage) exemptHeadroom() int64 { return u.headroom() + u.unlogged }
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
 
@@ -144,7 +150,7 @@ func (p *plan) allowance(u *usage) int64 {
 
 // exemptAllowance is like allowance, for the commands that may free space. Call shortage first.
 func (p *plan) exemptAllowance(u *usage) int64 {
-	spare := u.headroom() - p.exemptFloor
+	spare := u.exemptHeadroom() - p.exemptFloor
 	if !p.rejecting || spare < 0 {
 		return 0
 	}
@@ -166,8 +172,8 @@ func (p *plan) shortage(u *usage) drive.Shortage {
 		p.exemptFloor = p.floor
 	}
 	if headroom < p.floor {
-		if p.exemptFloor == p.floor {
-			p.exemptFloor = headroom - max(headroom/2, u.reserve()/8)
+		if left := u.exemptHeadroom(); p.exemptFloor == p.floor && left < p.floor {
+			p.exemptFloor = left - max(left/2, u.reserve()/8)
 		}
 		return drive.NoCommands
 	}

@@ -54,6 +54,9 @@ func (s *store) commit(r *root, changed []statemachine.Record) error {
 		err := s.guard(func() error { return s.tryCommit(r, changed) })
 		isFull := errors.Is(err, ErrNoSpace)
 		s.lacksSpace.Store(isFull || s.hasJournal)
+		if !s.lacksSpace.Load() {
+			s.growthBytes.Store(0)
+		}
 		if !isFull || s.hasRoot {
 			return err
 		}
@@ -126,7 +129,6 @@ func (s *store) commitDirectly(r *root, changed []statemachine.Record, edits []e
 		*t = table{store: s, id: t.id, length: t.length}
 	}
 	s.changedBytes = 0
-	s.growthBytes.Store(0)
 	return nil
 }
 
