@@ -8,7 +8,7 @@ replicas: 3
 # The first pods bootstrap the cluster, and the others join it. Fixed at installation.
 initialMembers: 3
 # Rejects any change of the replica count that would stop members without removing them. Without it, only the hook is safe.
-# Also pauses a rolling update while any member is unready.
+# Also keeps a rolling update from stopping a ready pod while another is unready.
 # Needs cluster-wide permission to create ValidatingAdmissionPolicies and to read pods.
 scaleGuard: true
 

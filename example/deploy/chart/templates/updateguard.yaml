@@ -20,7 +20,9 @@ spec:
     # Maintenance stops all members.
     - {name: serving, expression: {{ not .Values.maintenance | quote }}}
   validations:
+    # The pod of a removed member may never finish terminating.
     - expression: >-
+        int(params.metadata.labels['apps.kubernetes.io/pod-index']) > {{ int .Values.replicas }} ||
         !has(params.metadata.deletionTimestamp) &&
         params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
       messageExpression: "'the update waits until ' + params.metadata.name + ' is ready; delete that pod if it needs the update'"
