@@ -93,7 +93,7 @@ func (d *directory) RetireLog() error {
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
+	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), datadir.Superblock) }
 	_, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
 	isHalfMoved := exists(nested + datadir.Moving)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -38,7 +39,7 @@ const (
 	sectorBytes   = 512
 	segmentMagic  = "connwal\n"
 	formatVersion = 1
-	segmentSuffix = ".wal"
+	segmentSuffix = datadir.Segment
 	tempSuffix    = ".tmp"
 )
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -47,7 +48,7 @@ const (
 	superblockClean = 1
 )
 
-var superblockNames = [2]string{"superblock.a", "superblock.b"}
+var superblockNames = [2]string{datadir.Superblock + "a", datadir.Superblock + "b"}
 
 type superblock struct {
 	counter  uint64

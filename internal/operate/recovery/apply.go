@@ -135,7 +135,7 @@ func (t *target) rewriteGroups(v *Verdict) error {
 
 // segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.
 func segmentBytes(dir string) (size int64) {
-	files, err := filepath.Glob(filepath.Join(dir, datadir.WAL, "*.wal"))
+	files, err := filepath.Glob(filepath.Join(dir, datadir.WAL, "*"+datadir.Segment))
 	if err != nil {
 		return 0
 	}

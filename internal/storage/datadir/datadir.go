@@ -11,6 +11,9 @@ const (
 	// WAL and Snap hold the log and the snapshots of all groups.
 	WAL  = "wal"
 	Snap = "snap"
+	// Segment is the suffix of the WAL's segments, and Superblock is the prefix of the two copies of its superblock.
+	Segment    = ".wal"
+	Superblock = "superblock."
 	// State has a directory for each group whose machine keeps its state on disk, named by the group. An unusable state is
 	// renamed with the suffix SetAside, and kept until the group has committed a new state.
 	State    = "state"

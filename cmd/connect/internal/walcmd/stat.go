@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -84,7 +85,7 @@ func otherFiles(dir string) ([]otherFile, error) {
 	}
 	others := []otherFile{}
 	for _, entry := range entries {
-		if strings.HasSuffix(entry.Name(), ".wal") {
+		if strings.HasSuffix(entry.Name(), datadir.Segment) {
 			continue
 		}
 		info, err := entry.Info()

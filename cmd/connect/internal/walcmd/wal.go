@@ -75,8 +75,8 @@ func logDir(dir string) (string, error) {
 		}
 		for _, entry := range entries {
 			name := entry.Name()
-			if !entry.IsDir() && (strings.HasSuffix(name, ".wal") ||
-				strings.HasPrefix(name, "superblock.")) {
+			if !entry.IsDir() && (strings.HasSuffix(name, datadir.Segment) ||
+				strings.HasPrefix(name, datadir.Superblock)) {
 				return d, nil
 			}
 		}
