@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -174,9 +175,11 @@ func closeServer(t testing.TB, s *server.Server) {
 	}
 }
 
-// rawClient is a connection that speaks bytes.
+// rawClient wraps a resptest.Conn, and fails the test on any error.
 type rawClient struct {
-	t    testing.TB
+	t      testing.TB
+	client *resptest.Conn
+	// conn and in are for tests that bypass the client.
 	conn net.Conn
 	in   *bufio.Reader
 }
@@ -193,7 +196,8 @@ func dialAt(t testing.TB, address string) *rawClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &rawClient{t: t, conn: conn, in: bufio.NewReader(watchedConn{conn})}
+	c := resptest.New(watchedConn{conn})
+	return &rawClient{t: t, client: c, conn: conn, in: c.In}
 }
 
 // watchedConn fails when nothing arrives for waitMax, however long the whole test takes.
@@ -206,8 +210,7 @@ func (c watchedConn) Read(b []byte) (int, error) {
 
 func (c *rawClient) send(text string) {
 	c.t.Helper()
-	_ = c.conn.SetWriteDeadline(time.Now().Add(waitMax)) // the write tells when the connection is closed
-	if _, err := io.WriteString(c.conn, text); err != nil {
+	if err := c.client.SendRaw(waitMax, text); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -223,11 +226,11 @@ func (c *rawClient) closeWrite() {
 // line reads one line without its end.
 func (c *rawClient) line() string {
 	c.t.Helper()
-	line, err := c.in.ReadString('\n')
+	line, err := c.client.ReadLine()
 	if err != nil {
 		c.t.Fatalf("read: %q, %v", line, err)
 	}
-	return strings.TrimSuffix(line, "\r\n")
+	return line
 }
 
 func (c *rawClient) expect(send string, want ...string) {
