@@ -11,9 +11,12 @@ func TestWriteOfAClientThatHasLeftIsWithdrawn(t *testing.T) {
 	configs := threeConfigs(t)
 	cfg := configs[0]
 	cfg.Limits.RequestTimeout = 10 * waitMax // only the end of the connection ends the write
-	leaveAlone(t, serveAll(t, configs, counterService), 0)
+	servers := serveAll(t, configs, counterService)
+	leaveAlone(t, servers, 0)
 	c := dial(t, cfg)
 	c.send("incr\r\n")
+	// After a stall of the process, a write whose client has already left would be rejected before it is counted.
+	await(t, "the write is admitted", func() bool { return servers[0].Node().Group(1).Status().Inflight > 0 })
 	if err := c.conn.Close(); err != nil {
 		t.Fatal(err)
 	}
