@@ -162,8 +162,9 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err error) (_ Result, done bool, _ error) {
 	picker := a.picker
 	if err != nil {
-		// Neither a canceled request nor a retired connection indicates a node failure.
-		if !errors.Is(err, context.Canceled) && !errors.Is(err, errRetired) {
+		if to, ok := errors.AsType[movedTo](err); ok {
+			picker.move(address, string(to))
+		} else if !errors.Is(err, context.Canceled) && !errors.Is(err, errRetired) { // neither indicates a node failure
 			picker.failOver(address)
 		}
 		if rejected, ok := errors.AsType[*refusedError](err); ok { // authentication failed
@@ -190,7 +191,7 @@ func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err 
 // roundTrip returns a node's reply to the request. f is zero unless Start has already sent it. A repeatable request waits at most
 // Options.Timeout, because TCP can take many minutes to detect a frozen or partitioned node.
 func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer, f flight) (wire.Frame, error) {
-	if !a.isRepeatable() {
+	if !isRepeatable(&a.request) {
 		return p.complete(ctx, a.request, f)
 	}
 	if !deadline.EndsWithin(ctx, p.options.Timeout) {
@@ -201,18 +202,26 @@ func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer, f flight) (
 	return g.hedged(ctx, a, p, f)
 }
 
-// isRepeatable reports whether the request may be sent again after any outcome.
-func (a *attempts) isRepeatable() bool { return !a.changesState() || a.request.Session != 0 }
+// isRepeatable reports whether a request may be sent again after any outcome.
+func isRepeatable(request *wire.Frame) bool { return !changesState(request) || request.Session != 0 }
 
-// changesState reports whether the request is a write that a node may apply.
-func (a *attempts) changesState() bool {
-	return a.request.Kind == wire.Write && a.request.Group != wire.LookupGroup
+// changesState reports whether a request is a write that a node may apply.
+func changesState(request *wire.Frame) bool {
+	return request.Kind == wire.Write && request.Group != wire.LookupGroup
+}
+
+// groupOf returns the group whose leader is monitored for a request. That is group 1 if the node selects the shard.
+func groupOf(request *wire.Frame) uint64 {
+	if request.Group == 0 || request.Group == wire.LookupGroup {
+		return 1
+	}
+	return request.Group
 }
 
 // failed records a failed attempt. The request is retried, unless it is a write outside a session that may have been
 // applied.
 func (a *attempts) failed(err error, mayBeApplied bool) (_ Result, done bool, _ error) {
-	if mayBeApplied && a.changesState() {
+	if mayBeApplied && changesState(&a.request) {
 		if a.request.Session == 0 {
 			return Result{}, true, &requestError{ErrUnknown, err}
 		}

@@ -198,7 +198,7 @@ func (c *Client) peerAt(address string) (*peer, error) {
 		c.dropIdlePeersLocked()
 	}
 	if p == nil && len(c.mu.nodes) < len(c.options.Addresses)+hintsMax {
-		p = newPeer(c.closing, address, c.options, &c.names)
+		p = newPeer(c, address, c.options)
 		c.mu.nodes[address] = p
 	}
 	return p, nil

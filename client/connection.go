@@ -32,6 +32,9 @@ type connection struct {
 	heard      atomic.Bool   // bytes have arrived since the last checkSilence
 	replies    sync.Pool     // empty channels that no request uses any more
 
+	setupTime    time.Duration // how long the dial and the login took
+	startMonitor func(*leaderMonitor)
+
 	mu struct {
 		sync.Mutex
 		out     []byte        // frames that were not written yet
@@ -49,6 +52,12 @@ type connection struct {
 		silence      int  // steps without a byte from the node; see silence.go
 		grace        int  // graceLocked at the time of the last probe
 		watched      bool // the watcher is running
+		hasProbed    bool
+
+		views    map[uint64]wire.View      // the node's latest view of each group that was probed
+		lastView wire.View                 // the latest of these; zero for an earlier release
+		monitors map[uint64]*leaderMonitor // by group
+		lateID   uint64                    // requests up to this ID are late at the next step
 	}
 }
 
@@ -58,6 +67,9 @@ type unanswered struct {
 	window chan struct{}   // the window in which the request holds a token; nil = released
 	ticket *ticket         // is told of the reply, even if the caller does not wait yet; may be nil
 	bytes  int
+
+	group        uint64 // never 0
+	isRepeatable bool
 }
 
 // release frees the request's place in the window. Further calls do nothing.
@@ -68,15 +80,16 @@ func (o *unanswered) release() {
 	}
 }
 
-func newConnection(socket net.Conn, o Options, latency time.Duration) *connection {
+func newConnection(socket net.Conn, o Options, latency time.Duration, startMonitor func(*leaderMonitor)) *connection {
 	c := &connection{socket: socket, options: o, kick: make(chan struct{}, 1),
-		down: make(chan struct{}), latency: latency}
+		down: make(chan struct{}), latency: latency, startMonitor: startMonitor}
 	c.watcher = time.AfterFunc(time.Hour, c.checkSilence)
 	c.watcher.Stop()
 	if !o.needsHandshake() { // otherwise logIn has sent the preamble
 		c.mu.out = wire.AppendPreamble(nil)
 	}
 	c.mu.waiting = make(map[uint64]unanswered)
+	c.mu.views, c.mu.monitors = make(map[uint64]wire.View), make(map[uint64]*leaderMonitor)
 	c.goroutines.Go(c.read)
 	c.goroutines.Go(c.write)
 	return c
@@ -187,6 +200,9 @@ func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, err
 		reply = <-f.reply // the reader is delivering it
 	}
 	c.replies.Put(f.reply)
+	if reply.Kind == moved {
+		return wire.Frame{}, fmt.Errorf("%s: %w", c.socket.RemoteAddr(), movedTo(reply.Leader))
+	}
 	if reply.Kind == lost {
 		err := fmt.Errorf("%s: %w", c.socket.RemoteAddr(), c.reason())
 		if _, unread := errors.AsType[turnedAway](err); unread {
@@ -204,11 +220,15 @@ func (c *connection) abandon(id uint64) bool {
 	defer c.mu.Unlock()
 	request, ok := c.mu.waiting[id]
 	if ok {
-		request.reply, request.ticket = nil, nil
-		request.release()
-		c.mu.waiting[id] = request
+		c.abandonLocked(id, request)
 	}
 	return ok
+}
+
+func (c *connection) abandonLocked(id uint64, request unanswered) {
+	request.reply, request.ticket = nil, nil
+	request.release()
+	c.mu.waiting[id] = request
 }
 
 // keepTicket prevents the reply from releasing the request's sequence number, which a second copy of the request is about to use.
@@ -245,6 +265,7 @@ func (c *connection) enqueue(ctx context.Context, request wire.Frame, o unanswer
 		c.mu.silence = 0 // a write gets its whole time, however long subscribers have heard nothing
 	}
 	id, o.bytes = c.appendLocked(&request)
+	o.group, o.isRepeatable = groupOf(&request), isRepeatable(&request)
 	c.mu.waiting[id] = o
 	c.mu.Unlock()
 	c.kickWriter()
@@ -285,9 +306,8 @@ func (c *connection) appendLocked(request *wire.Frame) (id uint64, bytes int) {
 	c.mu.out = wire.AppendRequest(c.mu.out, request)
 	bytes = len(c.mu.out) - before
 	c.mu.waitingBytes += bytes
-	c.mu.silence = max(c.mu.silence, 0) // see silenceIdle
 	if !c.mu.watched {
-		c.mu.watched, c.mu.silence = true, 0
+		c.mu.watched, c.mu.silence, c.mu.lateID = true, 0, request.ID
 		c.watcher.Reset(silenceStep)
 	}
 	return request.ID, bytes
@@ -350,6 +370,7 @@ func (c *connection) writeBlocking(b []byte) error {
 // Kinds of replies that no node sends.
 const (
 	skipped wire.Kind = 0   // the reply was too large and was discarded
+	moved   wire.Kind = 254 // the request must continue at the address in Leader
 	lost    wire.Kind = 255 // the connection broke, so no reply will come
 )
 
@@ -405,7 +426,11 @@ func (c *connection) read() {
 		f.Shards = shards
 		c.mu.Lock()
 		request, isWaiting := c.mu.waiting[f.ID]
-		if !isWaiting {
+		if f.ID == probeID {
+			if v, ok := wire.ParseView(&f); ok {
+				c.mu.views[v.Group], c.mu.lastView = v, v
+			}
+		} else if !isWaiting {
 			err = c.deliverLocked(&f)
 		}
 		delete(c.mu.waiting, f.ID)

@@ -50,7 +50,7 @@ func (c *halfBroken) Close() error {
 // request as not sent.
 func TestNothingIsSentAfterAFailedWrite(t *testing.T) {
 	socket := newHalfBroken()
-	c := newConnection(socket, Options{Timeout: time.Minute, ReplyBytes: 1 << 20}, 0)
+	c := newConnection(socket, Options{Timeout: time.Minute, ReplyBytes: 1 << 20}, 0, func(*leaderMonitor) {})
 	defer c.close()
 	if _, err := c.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil); err != nil {
 		t.Fatal(err)

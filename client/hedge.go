@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// A running node may be unable to answer requests that need a quorum, such as a leader that is partitioned from its
-// followers. So a repeatable request is hedged: it is also sent to a second node when the first is slow. The request to
-// the first node stays open, because a query may simply take long.
+// Hedging is the fallback for what a leaderMonitor cannot detect: a slow follower, or the replaced leader of an earlier release. A
+// repeatable request is also sent to a second node when the first is slow, unless the first is the confirmed leader. The request
+// to the first node stays open, because a query may simply take long.
 
 // hedgeAfter is the longest wait for the first node before the second is asked.
 const hedgeAfter = 3 * time.Second
@@ -50,6 +50,9 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 	ended.Add(1)
 	timer := time.AfterFunc(delay, func() {
 		defer ended.Done()
+		if conn, _ := p.current(); conn != nil && conn.isConfirmedLeader(groupOf(&request)) {
+			return
+		}
 		q, err := g.client.peerAt(second)
 		if err != nil || q == nil {
 			return
@@ -69,7 +72,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 		cancel(nil)
 	}
 	ended.Wait()
-	a.maybeApplied = a.maybeApplied || secondMayBeApplied && a.changesState()
+	a.maybeApplied = a.maybeApplied || secondMayBeApplied && changesState(&request)
 	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
 		picker.failOver(p.address)
 		picker.prefer(second)

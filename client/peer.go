@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // errNotSent marks an attempt that cannot have been applied: the request was not sent, or the node refused it before it looked
@@ -21,13 +20,14 @@ var errNotSent = errors.New("not sent")
 // peer is a node with at most one connection that takes requests. A request opens a new connection if there is none, or if the
 // last one broke or was retired.
 type peer struct {
+	client  *Client
 	address string
 	options Options
 	name    *nameDialer   // nil unless the client resolves the address itself
 	window  chan struct{} // one token for each request in flight
 
-	dialing chan struct{}   // one token: held while a connection is made
-	closing context.Context // canceled by Client.Close
+	dialing chan struct{} // one token: held while a connection is made
+	misses  atomic.Int32  // consecutive connections that reached a monitored node instead of a witness
 
 	hasBeenSilent atomic.Bool // mu.silent is set
 	mu            struct {
@@ -35,6 +35,7 @@ type peer struct {
 		conn *connection // nil before the first request
 		// retired connections get no new requests, and stay open for the answers that are due.
 		retired []*connection
+		spare   *peer // nil until it is needed; see witness.go
 		closed  bool
 		// failures counts the dials that failed, failure is why the last one did.
 		failures  int
@@ -44,13 +45,13 @@ type peer struct {
 	}
 }
 
-func newPeer(closing context.Context, address string, o Options, names *dial.Names) *peer {
-	name := newNameDialer(&o, names, address)
+func newPeer(c *Client, address string, o Options) *peer {
+	name := newNameDialer(&o, &c.names, address)
 	if name != nil {
 		o.Dialer = name
 	}
-	return &peer{address: address, options: o, name: name, window: make(chan struct{}, o.Inflight),
-		dialing: make(chan struct{}, 1), closing: closing}
+	return &peer{client: c, address: address, options: o, name: name, window: make(chan struct{}, o.Inflight),
+		dialing: make(chan struct{}, 1)}
 }
 
 // roundTrip sends a request and waits for its reply. After an error that does not match errNotSent, the node may have
@@ -176,7 +177,7 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(p.closing, cancel)()
+	defer context.AfterFunc(p.client.closing, cancel)()
 	begun := time.Now()
 	socket, err := p.options.dial(ctx, p.address, dialTime(p.options.Timeout))
 	if err != nil {
@@ -189,7 +190,8 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 		p.recordDialFailure(ctx, err, time.Since(begun))
 		return nil, err
 	}
-	conn := newConnection(socket, p.options, latency)
+	conn := newConnection(socket, p.options, latency, func(m *leaderMonitor) { p.client.startMonitor(m, p.address) })
+	conn.setupTime = time.Since(begun)
 	p.mu.Lock()
 	closed, old := p.mu.closed, p.mu.conn
 	p.mu.conn, p.mu.failure, p.mu.dialledAt = conn, errJustClosed, time.Now()
@@ -289,24 +291,30 @@ func (p *peer) isIdle() bool {
 	return (p.mu.conn == nil || p.mu.conn.broken()) && !slices.ContainsFunc(p.mu.retired, works)
 }
 
-// retire makes the next request open a new connection. Requests in flight stay on the old one.
-func (p *peer) retire(conn *connection) {
+// retire makes the next request open a new connection. Requests in flight stay on the old one. It reports whether conn was
+// the current connection.
+func (p *peer) retire(conn *connection) bool {
 	p.mu.Lock()
-	if p.mu.conn == conn {
+	wasCurrent := p.mu.conn == conn
+	if wasCurrent {
 		p.mu.conn = nil
 		p.mu.retired = append(slices.DeleteFunc(p.mu.retired, (*connection).broken), conn)
 	}
 	p.mu.Unlock()
 	conn.retire()
+	return wasCurrent
 }
 
 func (p *peer) close() {
 	p.mu.Lock()
-	conn, retired := p.mu.conn, p.mu.retired
+	conn, retired, spare := p.mu.conn, p.mu.retired, p.mu.spare
 	p.mu.closed, p.mu.retired = true, nil
 	p.mu.Unlock()
 	if conn != nil {
 		conn.close()
+	}
+	if spare != nil {
+		spare.close()
 	}
 	for _, conn := range retired {
 		conn.close()

@@ -64,6 +64,16 @@ func (r *picker) prefer(address string) {
 	r.mu.preferred = address
 }
 
+// move switches to the node at to, unless another request has already switched away from the node at from.
+func (r *picker) move(from, to string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.preferred == from {
+		r.mu.preferred, r.mu.switchedAt = to, time.Now()
+		r.mu.index = max(0, slices.Index(r.addresses, to))
+	}
+}
+
 // failOver switches to the next node, unless another request has already switched away from address.
 func (r *picker) failOver(address string) {
 	r.mu.Lock()

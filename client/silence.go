@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"io"
+	"math"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -14,9 +15,9 @@ import (
 // against the node.
 const (
 	silenceStep  = 100 * time.Millisecond
-	silenceProbe = 4  // silent steps before the probe
-	silenceMax   = 12 // silent steps before giving up; by then followers are about to replace a silent leader
-	silenceIdle  = 6  // further steps before the probe if there are only subscribers, for whom silence is normal
+	silenceProbe = 3  // silent steps before the probe
+	silenceMove  = 5  // silent steps before requests move to a witness that has another leader; see leaderMonitor
+	silenceMax   = 12 // silent steps before giving up
 
 	// A server with more than serverWindow unanswered requests may stop reading until it has answered some, which takes
 	// up to 10 s while there is no leader. The limit is then silenceBusy steps.
@@ -31,37 +32,65 @@ const (
 // errSilent: the node has sent nothing, not even the answer to a probe.
 var errSilent = errors.New("node is not responding")
 
-// checkSilence counts a silent step, and probes or gives up when it is time. It runs while requests are unanswered
-// or reads are followed.
+// checkSilence counts a silent step, and probes, starts monitors or gives up when it is time. It runs while requests are unanswered
+// or reads are watched.
 func (c *connection) checkSilence() {
 	c.mu.Lock()
+	if !c.mu.hasProbed { // identify the node while it still responds
+		c.probeLocked(1)
+	}
 	if c.mu.err != nil || len(c.mu.waiting)+len(c.mu.watchers) == 0 {
 		c.mu.watched = false
+		clear(c.mu.monitors)
 		c.mu.Unlock()
 		return
 	}
 	if c.heard.Swap(false) {
-		if c.mu.silence = 0; len(c.mu.waiting) == 0 {
-			c.mu.silence = -silenceIdle
-		}
+		c.mu.silence = 0
 	}
 	c.mu.silence++
-	isProbe := c.mu.silence == silenceProbe
-	if isProbe {
+	if c.mu.silence == silenceProbe {
 		c.mu.grace = c.graceLocked()
-		c.mu.nextID++ // no caller waits for the reply
-		c.mu.out = wire.AppendFrame(c.mu.out, wire.Probe(c.mu.nextID))
+		c.probeLocked(c.anyWatchedGroupLocked())
 	}
 	isSilent := c.mu.silence >= silenceMax+c.mu.grace
+	monitors := c.updateMonitorsLocked()
 	c.mu.Unlock()
 	if isSilent {
 		c.fail(errSilent)
 		return
 	}
-	if isProbe {
-		c.kickWriter()
+	for _, m := range monitors {
+		c.startMonitor(m)
 	}
 	c.watcher.Reset(silenceStep)
+}
+
+func (c *connection) isUnresponsiveLocked() bool {
+	return c.mu.silence >= silenceMove+c.mu.grace && !c.heard.Load()
+}
+
+// probeID is the request ID of the probes that no caller waits for. The reader stores their replies in mu.views.
+const probeID = math.MaxUint64
+
+// probe requests the node's view of a group. The request is small, so it bypasses the send buffer's limit.
+func (c *connection) probe(group uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.probeLocked(group)
+}
+
+func (c *connection) probeLocked(group uint64) {
+	c.mu.out, c.mu.hasProbed = wire.AppendFrame(c.mu.out, wire.LeaderProbe(probeID, group)), true
+	c.kickWriter()
+}
+
+// anyWatchedGroupLocked returns the group of a random watch, or group 1 if there is none.
+func (c *connection) anyWatchedGroupLocked() uint64 {
+	for _, w := range c.mu.watchers {
+		return w.group
+	}
+	return 1
 }
 
 // graceLocked returns the additional steps that a healthy node may need to respond to a probe that is sent now. Requests that are

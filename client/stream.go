@@ -179,6 +179,11 @@ func (s *stream) watchOn(ctx context.Context, p *peer) watchAttempt {
 		v.cause = unavailable // the node is reachable, or the connection would have been closed
 		return v.failed(err)
 	}
+	if end.reply.Kind == moved {
+		s.group.followed.prefer(end.reply.Leader)
+		v.cause, v.isStale = unavailable, true // behind a load balancer, the same address now leads to another node
+		return v.failed(movedTo(end.reply.Leader))
+	}
 	v.isStale = time.Since(end.at) > watchBackoffMax
 	if end.reply.Kind == lost {
 		err = w.conn.reason()
@@ -221,7 +226,7 @@ type watchAttempt struct {
 	cause     cause
 	isFinal   bool // err terminates the stream
 	wasServed bool // the node sent at least one result
-	isStale   bool // the caller was slow to consume err, so the node may have recovered since
+	isStale   bool // err may be outdated, for example because the caller was slow to consume it
 }
 
 // cause classifies why a node cannot serve a watch.

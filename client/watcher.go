@@ -14,6 +14,7 @@ import (
 type watcher struct {
 	conn    *connection
 	id      uint64
+	group   uint64        // never 0
 	changed chan struct{} // signals that notice or end may have changed
 	bytes   int           // size of the request until its first response; guarded by conn.mu
 
@@ -27,7 +28,7 @@ type watcher struct {
 
 // termination records why and when a watch ended.
 type termination struct {
-	reply wire.Frame // has a status other than OK, or the kind skipped or lost
+	reply wire.Frame // has a status other than OK, or the kind skipped, moved or lost
 	at    time.Time
 }
 
@@ -90,7 +91,7 @@ func (c *connection) cancelWatchLocked(s *watcher) {
 
 // watch sends a Watch request, which does not count toward the in-flight limit.
 func (c *connection) watch(ctx context.Context, request wire.Frame) (*watcher, error) {
-	s := &watcher{conn: c, changed: make(chan struct{}, 1)}
+	s := &watcher{conn: c, group: groupOf(&request), changed: make(chan struct{}, 1)}
 	if err := c.lockWithRoom(ctx); err != nil {
 		return nil, err
 	}
@@ -148,20 +149,28 @@ func (c *connection) probeWatchSupport(ctx context.Context) (wire.Frame, error) 
 		q = &watchProbe{replies: make(chan wire.Frame, 1), done: make(chan struct{})}
 		request := wire.CanWatch(0)
 		id, bytes := c.appendLocked(&request)
-		c.mu.watchProbe, c.mu.waiting[id] = q, unanswered{reply: q.replies, bytes: bytes}
+		c.mu.watchProbe, c.mu.waiting[id] = q, unanswered{reply: q.replies, bytes: bytes, group: 1, isRepeatable: true}
 		c.kickWriter()
 	}
 	c.mu.Unlock()
 	select {
 	case reply := <-q.replies:
+		if reply.Kind == moved { // the next watch must probe again
+			c.mu.Lock()
+			c.mu.watchProbe = nil
+			c.mu.Unlock()
+		}
 		q.reply = reply
 		close(q.done)
 	case <-q.done:
 	case <-ctx.Done():
 		return wire.Frame{}, context.Cause(ctx)
 	}
-	if q.reply.Kind == lost {
+	switch q.reply.Kind {
+	case lost:
 		return wire.Frame{}, c.reason()
+	case moved:
+		return wire.Frame{}, movedTo(q.reply.Leader)
 	}
 	return q.reply, nil
 }

@@ -148,6 +148,10 @@ func TestBinaryClientsAuthenticate(t *testing.T) {
 			}
 		}
 
+		if r := frames(t, address).do(wire.LeaderProbe(0, 1)); r.Status != wire.NoGroup {
+			t.Errorf("a leader probe without a login: %v %q", r.Status, r.Payload)
+		}
+
 		// A client that does not wait for the answer to its login is told why everything is refused.
 		f := frames(t, address)
 		for range 5 {

@@ -192,6 +192,8 @@ func (c *connection) readRequests() error {
 			c.watches.Load().cancel(f.ID)
 		case f.IsWatchProbe(): // queries whether this server supports watches
 			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.leaderIfLoggedIn()}}
+		case f.IsLeaderProbe() && c.isLoggedIn():
+			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Payload: wire.AppendView(nil, c.view(f.Bound))}}
 		default: // the normal case: a write, a read, or a session or watch request
 			if status, text := c.startRequest(f); status != wire.OK {
 				c.reject(&f, status, text)

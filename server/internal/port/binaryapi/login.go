@@ -64,7 +64,7 @@ func loginStatus(err error) wire.Status {
 // pipeline requests behind the login.
 func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
-	case c.backend.Auth.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
+	case c.isLoggedIn(), f.Group == wire.ProbeGroup:
 		return wire.OK, ""
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
@@ -73,6 +73,9 @@ func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	return wire.Refused, auth.ErrNoAuth.Error()
 }
 
+// isLoggedIn reports whether the client has a role. Without authentication, every client has one.
+func (c *connection) isLoggedIn() bool { return c.backend.Auth.Role(&c.login.grant) != access.None }
+
 // permit returns an error in RESP form if the client's role does not allow a command.
 func (c *connection) permit(spec *commands.Spec) error {
 	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, spec)
@@ -80,7 +83,7 @@ func (c *connection) permit(spec *commands.Spec) error {
 
 // sizeLimit returns the maximum size of the next frame, which is lower for unauthenticated clients.
 func (c *connection) sizeLimit(limit int) int {
-	if c.backend.Auth.Role(&c.login.grant) == access.None {
+	if !c.isLoggedIn() {
 		return min(limit, clientport.AnonymousBytes)
 	}
 	return limit
@@ -88,7 +91,7 @@ func (c *connection) sizeLimit(limit int) int {
 
 // leaderIfLoggedIn returns the leader hint, or "" for an unauthenticated client.
 func (c *connection) leaderIfLoggedIn() string {
-	if c.backend.Auth.Role(&c.login.grant) == access.None {
+	if !c.isLoggedIn() {
 		return ""
 	}
 	return c.backend.LeaderHint(c.backend.DefaultGroup)

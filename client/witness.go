@@ -1,0 +1,86 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+)
+
+// A load balancer pins each connection to one node. So if the monitored connection is the peer's own, the witness is queried on a
+// spare connection to the same address, which is redialed until it reaches another node.
+
+// maxMisses limits consecutive redials, because an address may lead to only one node.
+const maxMisses = 4
+
+var (
+	errSameNode  = errors.New("the witness is the monitored node")
+	errNoWitness = errors.New("the address has no usable witness")
+)
+
+// queryView returns a witness's view of the monitored group. node is the member ID of the monitored node, or 0 if it is unknown.
+func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wire.View, error) {
+	timeout := p.options.Timeout
+	conn, _ := p.current()
+	isSpare := conn == m.conn
+	if isSpare { // it may reach the silent node too, so do not wait long
+		p, timeout = p.spare(), 2*silenceStep+4*m.conn.setupTime
+	}
+	if err := p.recentDialFailure(); err != nil {
+		return wire.View{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := p.connect(ctx)
+	if err != nil {
+		return wire.View{}, err
+	}
+	reply, err := p.roundTrip(ctx, wire.LeaderProbe(0, m.group))
+	if err != nil {
+		if isSpare {
+			p.retire(conn)
+		}
+		return wire.View{}, err
+	}
+	view, ok := wire.ParseView(&reply)
+	switch {
+	case !ok: // an earlier release
+		return wire.View{}, errNoWitness
+	case view.Node != node:
+		p.misses.Store(0)
+		return view, nil
+	case p.misses.Load() >= maxMisses:
+		return wire.View{}, errNoWitness
+	}
+	if p.retire(conn) { // the monitors of several shards may share the connection
+		p.misses.Add(1)
+	}
+	return wire.View{}, errSameNode
+}
+
+// spare returns the peer that holds the spare connection, and creates it if needed.
+func (p *peer) spare() *peer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.spare == nil {
+		p.mu.spare = newPeer(p.client, p.address, p.options)
+		p.mu.spare.mu.closed = p.mu.closed
+	}
+	return p.mu.spare
+}
+
+// promoteSpare makes the spare connection take new requests instead of old. If it returns true, the caller must retire old.
+func (p *peer) promoteSpare(old *connection) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	spare := p.mu.spare
+	if p.mu.conn != old || old.broken() || spare == nil || p.mu.closed {
+		return false
+	}
+	spare.mu.Lock()
+	defer spare.mu.Unlock()
+	p.mu.conn, spare.mu.conn = spare.mu.conn, nil
+	p.mu.retired = append(slices.DeleteFunc(p.mu.retired, (*connection).broken), old)
+	return true
+}
