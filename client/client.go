@@ -216,6 +216,18 @@ func (c *Client) connectedPeer(preferred string) (found *peer) {
 	return found
 }
 
+// hasConfiguredConnection reports whether the client is connected to one of Options.Addresses.
+func (c *Client) hasConfiguredConnection() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, address := range c.options.Addresses {
+		if p := c.mu.nodes[address]; p != nil && !p.isIdle() {
+			return true
+		}
+	}
+	return false
+}
+
 // avoids reports whether the node at an address was recently found unreachable.
 func (c *Client) avoids(address string) bool {
 	c.mu.Lock()

@@ -367,3 +367,24 @@ func TestIdleClientStopsProbing(t *testing.T) {
 		}
 	})
 }
+
+// The client can reach only the load balancer, and its connection leads to a follower that names the leader in every reply.
+func TestUnreachableLeaderAddressStallsNoRequest(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.backends, m.isHidden = []int{2}, true
+		c, delayed := m.open(balancerAddress), 0
+		for i := range 100 {
+			begun := time.Now()
+			mustCall(t, c, command(i))
+			wantWithin(t, begun, 150*time.Millisecond)
+			if time.Since(begun) > 50*time.Millisecond {
+				delayed++
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+		if delayed > 2 {
+			t.Errorf("%d requests waited for a dial, want one per 30 s", delayed)
+		}
+	})
+}

@@ -29,6 +29,8 @@ type peer struct {
 	dialing chan struct{} // one token: held while a connection is made
 	misses  atomic.Int32  // consecutive connections that reached a monitored node instead of a witness
 
+	dialStarted atomic.Pointer[time.Time] // nil unless a dial is in progress
+
 	hasBeenSilent atomic.Bool // mu.silent is set
 	mu            struct {
 		sync.Mutex
@@ -157,8 +159,41 @@ func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error 
 	return err
 }
 
-// connect returns the connection, a new one when there is none or it broke.
+// hintDialWait is how long a request waits for a connection to a hinted address, if a configured address can serve it instead.
+const hintDialWait = 100 * time.Millisecond
+
+var errSlowDial = errors.New("still connecting to the leader's advertised address")
+
+// connect is like dial, but does not wait long for an address that is known only from a leader hint: a client behind a load
+// balancer may be unable to reach it. The dial then continues in the background.
 func (p *peer) connect(ctx context.Context) (*connection, error) {
+	if conn, err := p.current(); conn != nil || err != nil {
+		return conn, err
+	}
+	if slices.Contains(p.options.Addresses, p.address) || !p.client.hasConfiguredConnection() {
+		return p.dial(ctx)
+	}
+	var conn *connection
+	ended := make(chan error, 1)
+	p.client.goUntilClose(func(ctx context.Context) {
+		var err error
+		conn, err = p.dial(ctx)
+		ended <- err
+	})
+	select {
+	case err := <-ended:
+		return conn, err
+	case <-time.After(hintDialWait):
+		return nil, errSlowDial
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case <-p.client.closing.Done():
+		return nil, ErrClosed
+	}
+}
+
+// dial returns the connection, a new one when there is none or it broke.
+func (p *peer) dial(ctx context.Context) (*connection, error) {
 	if conn, err := p.current(); conn != nil || err != nil {
 		return conn, err
 	}
@@ -179,6 +214,8 @@ func (p *peer) connect(ctx context.Context) (*connection, error) {
 	defer cancel()
 	defer context.AfterFunc(p.client.closing, cancel)()
 	begun := time.Now()
+	p.dialStarted.Store(&begun)
+	defer p.dialStarted.Store(nil)
 	socket, err := p.options.dial(ctx, p.address, dialTime(p.options.Timeout))
 	if err != nil {
 		p.recordDialFailure(ctx, err, time.Since(begun))
@@ -260,7 +297,11 @@ const avoidTime = 30 * time.Second
 // that the caller had little time.
 const silentTime = 100 * time.Millisecond
 
+// avoided reports whether the node was recently silent, or is slow to accept a connection.
 func (p *peer) avoided() bool {
+	if started := p.dialStarted.Load(); started != nil && time.Since(*started) >= hintDialWait {
+		return true
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Since(p.mu.silent) < avoidTime

@@ -32,7 +32,7 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := p.connect(ctx)
+	conn, err := p.dial(ctx)
 	if err != nil {
 		return wire.View{}, err
 	}
