@@ -128,6 +128,8 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 	case request.IsWatchProbe():
 	case state.isStuck, request.Kind == wire.CancelWatch:
 		return nil
+	case state.leader == 0:
+		reply.Status = wire.NoLeader
 	case request.Kind == wire.Watch:
 		answer := fmt.Append(nil, id)
 		return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Answer: answer}), answer...)
@@ -136,7 +138,7 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 			time.Sleep(state.delay)
 		}
 		reply = m.table.serve(0, request)
-		if state.leader != id && state.leader != 0 {
+		if state.leader != id {
 			reply.Leader = m.addresses[state.leader-1]
 		}
 	}
@@ -386,5 +388,16 @@ func TestUnreachableLeaderAddressStallsNoRequest(t *testing.T) {
 		if delayed > 2 {
 			t.Errorf("%d requests waited for a dial, want one per 30 s", delayed)
 		}
+	})
+}
+
+// A node without a leader rejects requests immediately, so none is late. Only a new connection can reach another node.
+func TestLeaderlessNodeBehindABalancerIsLeft(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.backends, m.nodes[2].leader = []int{2, 1}, 0
+		begun := time.Now()
+		mustCall(t, m.open(balancerAddress), command("x"))
+		wantWithin(t, begun, 2*time.Second)
 	})
 }

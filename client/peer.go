@@ -147,7 +147,8 @@ func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error 
 	if err == nil && reply.Status == wire.Closed {
 		p.retire(conn) // the node is stopping, and may not read further requests: their outcome would be unknown
 	}
-	if p.name.claimSwitch(reply, err) {
+	isLeaderless := err == nil && reply.Status == wire.NoLeader
+	if p.name.claimSwitch(reply, err) || (isLeaderless && p.mayReachAnotherNode(conn)) {
 		p.retire(conn)
 	}
 	if err == nil && p.options.hasLogin() && needsLogin(reply) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
@@ -57,6 +58,17 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 		p.misses.Add(1)
 	}
 	return wire.View{}, errSameNode
+}
+
+// mayReachAnotherNode reports whether a new connection is worth trying: the address is not the node's own, so it may belong to a load
+// balancer, and was not dialed within switchPeriod.
+func (p *peer) mayReachAnotherNode(conn *connection) bool {
+	conn.mu.Lock()
+	view := conn.mu.lastView
+	conn.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return view.Node != 0 && view.Address != p.address && time.Since(p.mu.dialledAt) >= switchPeriod
 }
 
 // spare returns the peer that holds the spare connection, and creates it if needed.
