@@ -137,3 +137,9 @@ func (g *Group) serveTransfer(ctx context.Context, to uint64) error {
 	}
 	return g.await(ctx, done)
 }
+
+// IsCutOff reports whether this node has missed several heartbeats from so many voters that the others may have elected a leader.
+func (g *privateGroup) IsCutOff() bool {
+	n := g.node.drive
+	return !drive.IsQuorum(g.drive.Applier.Membership().ConfState, func(id uint64) bool { return id == n.ID() || !n.MissedHeartbeats(id) })
+}

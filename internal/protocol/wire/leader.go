@@ -26,7 +26,7 @@ func (f *Frame) IsLeaderProbe() bool {
 type View struct {
 	Group   uint64
 	Term    uint64 // 0 if the node has no replica of the group
-	Leader  uint64 // member ID; 0 if the node has no leader, or is not ready to serve the group
+	Leader  uint64 // member ID; 0 if the node has no leader, is not ready to serve the group, or does not hear a quorum
 	Node    uint64 // member ID of the responding node
 	Address string // advertised client address of the responding node
 }

@@ -216,6 +216,12 @@ func (p *process) run() {
 func (p *process) tick() {
 	p.lookForRoom()
 	p.node.OnTick(p.node.WAL().Full(), p.writer.syncing())
+	if p.w.plan.config.detectsDown {
+		suspecting := p.node.SuspectSilentLeaders()
+		for _, g := range p.groups {
+			g.hasHint = g.hasHint || slices.Contains(suspecting, g.drive.Group)
+		}
+	}
 	p.notePlan()
 	p.stepShards()
 	p.loop.Tick()
