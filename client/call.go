@@ -46,6 +46,8 @@ func (g *Group) attemptsOf(r statemachine.Request) attempts {
 		routing: routing{isByKey: g.id <= 1, declaration: private.Of(r).Declaration(), owner: private.Of(r).Shard()}}
 	if !r.IsRead {
 		a.request.Kind, a.once.wantsSession = wire.Write, !g.client.options.AtMostOnce
+	} else {
+		a.request.Bound = private.Of(r).MinIndex() // lets the node read a page of a feed without a round trip to its peers
 	}
 	return a
 }

@@ -154,7 +154,7 @@ func (test leaderChange) run(t *testing.T) {
 	// A slow election makes the watch report the outage, and then repeat its result.
 	for got, _ := watch.next(); got != "two"; got, _ = watch.next() {
 	}
-	if delay := time.Since(elected); test.isSilent && delay > 1500*time.Millisecond {
+	if delay := time.Since(elected); delay > 700*time.Millisecond {
 		t.Errorf("the watch continued %v after the election", delay)
 	}
 	t.Logf("after the election: write %v, read %v, watch %v", ended[0].Sub(elected), ended[1].Sub(elected), time.Since(elected))

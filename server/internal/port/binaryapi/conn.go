@@ -349,11 +349,16 @@ func (c *connection) startSpan(r *backend.Request) {
 
 // startRead selects the queue for a read, and starts the read.
 func (c *connection) startRead(f *wire.Frame, r *backend.Request) (wire.Status, string) {
-	if f.Level == wire.Stale || f.Level == wire.AtLeast {
+	hasMinIndex := f.Level == wire.Linearizable && f.Bound != 0 // see feed.Consume
+	if hasMinIndex || f.Level == wire.Stale || f.Level == wire.AtLeast {
 		if status, text := c.admit(f, r); status != wire.OK {
 			return status, text
 		}
-		if r.Spec.Declaration.IsFeed() { // a lagging replica would report a valid cursor as a history reset
+		switch {
+		case !r.Spec.Declaration.IsFeed():
+		case hasMinIndex && r.Group.Applied() >= f.Bound && !private.Of(r.Group).BlockedBySnapshot():
+			f.Level = wire.AtLeast
+		default: // a lagging replica would report a valid cursor as a history reset
 			f.Level, f.Bound = wire.Linearizable, 0
 		}
 	}

@@ -20,7 +20,7 @@ func (c *connection) view(group uint64) wire.View {
 	}
 	status := replica.Status()
 	v.Term = status.Term
-	if replica.Ready() == nil { // otherwise clients should prefer another node
+	if replica.Ready() == nil && !private.Of(replica).IsCutOff() { // otherwise clients should prefer another node
 		v.Leader = status.Leader
 	}
 	return v

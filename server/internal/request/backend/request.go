@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/node"
@@ -66,6 +67,8 @@ func (r *Request) Do(ctx context.Context) (node.Result, error) {
 		return r.Group.Read(ctx, r.Command, node.AtLeast(r.MinIndex))
 	case r.Kind == commands.Read:
 		return r.Group.Read(ctx, r.Command, node.Linearizable)
+	case idempotency.FromContext(ctx) != nil:
+		return r.proposeKeyed(ctx)
 	}
 	return r.Group.Propose(ctx, r.Command)
 }

@@ -1,0 +1,74 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/node"
+)
+
+// leaderCheckInterval is how often a waiting write with an idempotency key checks whether the leader has changed.
+const leaderCheckInterval = 100 * time.Millisecond
+
+var errLeaderChanged = errors.New("the leader has changed")
+
+// proposeKeyed proposes a write with an idempotency key, and repeats it while its outcome is unknown. The key prevents a second application.
+func (r *Request) proposeKeyed(ctx context.Context) (node.Result, error) {
+	var uncertain error // of an earlier attempt that may have been applied
+	backoff := leaderCheckInterval / 4
+	for {
+		attempt, cancel := untilLeaderChange(ctx, r.Group)
+		result, err := r.Group.Propose(attempt, r.Command)
+		isInterrupted := errors.Is(context.Cause(attempt), errLeaderChanged)
+		cancel()
+		switch {
+		case err == nil, errors.Is(err, idempotency.ErrKeyReused), errors.Is(err, idempotency.ErrResponseGone):
+			return result, err
+		case errors.Is(err, node.ErrUnknown):
+			uncertain = err
+		case isInterrupted: // it was not applied
+		case uncertain != nil:
+			return result, fmt.Errorf("%w; the retry has failed: %v", uncertain, err)
+		default:
+			return result, err
+		}
+		if isInterrupted {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return result, err
+		case <-time.After(backoff): // the cause may be an overload instead of a leader change
+			backoff *= 2
+		}
+	}
+}
+
+// untilLeaderChange returns a context that ends soon after another member has become the group's leader. The former leader may never
+// respond, even if it is this node. After a planned transfer it does respond, so it gets one more interval.
+func untilLeaderChange(ctx context.Context, g *node.Group) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	first, hasChanged := g.Leader(), false
+	var check func()
+	check = func() {
+		if hasChanged {
+			cancel(errLeaderChanged)
+		}
+		if ctx.Err() == nil {
+			leader := g.Leader()
+			if first == 0 {
+				first = leader
+			}
+			hasChanged = leader != 0 && leader != first
+			time.AfterFunc(leaderCheckInterval, check)
+		}
+	}
+	timer := time.AfterFunc(leaderCheckInterval, check)
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
+}
