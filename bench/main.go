@@ -72,6 +72,8 @@ func parse() (*options, error) {
 	runDisk := flag.Bool("disk", false, "compare on-disk state with etcd: joining, large writes, and the file size after deletes")
 	baseline := flag.String("baseline", "", "with -disk, also measure the joins of this `commit`")
 	runFailover := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
+	runFaults := flag.Bool("faults", false, "measure silent, cut-off and slow leaders between emulated regions, in Connect and etcd")
+	runDelays := flag.Bool("delays", false, "compare Connect with etcd between emulated zones and regions")
 	runShards := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
 	runRecovery := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
 	runGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
@@ -115,7 +117,8 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-gigabytes %v: want 0.001 or more", *gigabytes)
 	}
 	selected := map[string]bool{"figures": *runComparison, "groups": *runGroups, "failover": *runFailover, "shards": *runShards,
-		"overload": *runOverload, "recovery": *runRecovery, "following": *runWatches, "storage": *runStorage, "disk": *runDisk}
+		"overload": *runOverload, "recovery": *runRecovery, "following": *runWatches, "storage": *runStorage, "disk": *runDisk,
+		"faults": *runFaults, "delays": *runDelays}
 	o.studies = slices.DeleteFunc(allStudies(chosen, *gigabytes, *baseline), func(s *study) bool { return !o.all && !selected[s.name] })
 	if len(o.studies) == 0 {
 		o.studies = []*study{comparison(chosen)}

@@ -15,8 +15,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/report"
@@ -77,21 +80,29 @@ func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info
 	duration := time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1))
 	r := s.report(duration)
 	r.Machine = *info
+	var mu sync.Mutex // guards r
 	for i := range repetitions {
+		var running errgroup.Group
+		running.SetLimit(max(1, s.concurrency))
 		for offset := range s.jobs { // rotate which system goes first
 			j := &s.jobs[(i+offset)%len(s.jobs)]
 			if j.runsOnce && i > 0 {
 				continue
 			}
-			runs, err := j.measure(ctx, duration, binDir, directory)
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			if err != nil { // the other runs are still valid
-				r.Excluded = append(r.Excluded, fmt.Sprintf("%s, run %d: %v", j.title(), i+1, err))
-				fmt.Fprintln(os.Stderr, "left out:", r.Excluded[len(r.Excluded)-1])
-			}
-			r.Runs = append(r.Runs, runs...)
+			running.Go(func() error {
+				runs, err := j.measure(ctx, duration, binDir, fmt.Sprint(directory, offset))
+				mu.Lock()
+				defer mu.Unlock()
+				if err != nil && ctx.Err() == nil { // the other runs are still valid
+					r.Excluded = append(r.Excluded, fmt.Sprintf("%s, run %d: %v", j.title(), i+1, err))
+					fmt.Fprintln(os.Stderr, "left out:", r.Excluded[len(r.Excluded)-1])
+				}
+				r.Runs = append(r.Runs, runs...)
+				return ctx.Err()
+			})
+		}
+		if err := running.Wait(); err != nil {
+			return nil, err
 		}
 		r.Repetitions++
 		if err := o.save(s, r); err != nil {

@@ -83,7 +83,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 // With -all, the "environment" section lists the commit, machine and date once. Results from another run get their own header.
 func (o *options) sections(results map[*study]*report.Report, charts string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
-		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": ""}
+		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

@@ -17,6 +17,8 @@ type study struct {
 	jobs []job
 	// repetitionFactor and durationFactor scale -repetitions and -duration for this study. 0 means 1.
 	repetitionFactor, durationFactor float64
+	// concurrency is how many jobs run at a time, for jobs that mostly wait. 0 means 1.
+	concurrency int
 	// render returns the Markdown sections. charts is the chart directory, relative to the page.
 	render func(r *report.Report, charts string) report.Sections
 	// draw, if set, writes the charts into directory.
@@ -25,8 +27,8 @@ type study struct {
 
 // allStudies lists the most important studies first, in case the run is interrupted.
 func allStudies(chosen []system, gigabytes float64, baseline string) []*study {
-	return []*study{comparison(chosen), groups(), failover(chosen), shards(), overload(), recovery(), watches(), storage(gigabytes),
-		disk(chosen, gigabytes/10, baseline)}
+	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
+		storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
 }
 
 // job is a list of workloads that run on one system, starting from an empty data directory.

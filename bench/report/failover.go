@@ -12,6 +12,7 @@ import (
 const (
 	GoWrites    = "writes, Go client"
 	HTTPWrites  = "writes, HTTP"
+	KeyedWrites = "writes, HTTP with an idempotency key"
 	RedisWrites = "writes, Redis protocol"
 	ShardWrites = "writes to all of 24 shards on six nodes"
 	Reads       = "linearizable reads"
@@ -79,5 +80,5 @@ func (r *Report) FailoverHeadline() string {
 		}
 	}
 	return strings.Join(sentences, " ") +
-		" Both use their default timeouts. Connect starts an election once the leader refuses connections; etcd waits for a timeout.\n"
+		" Both use their default timeouts. Connect starts an election once the leader refuses connections or misses a few heartbeats; etcd waits for a timeout.\n"
 }

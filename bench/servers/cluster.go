@@ -30,6 +30,12 @@ func (g *Group) StartNodes(ctx context.Context, binary string, count int, hasHTT
 	var members []harness.Member
 	for a := range slices.Chunk(addresses, 4) {
 		m := harness.Member{ID: uint64(len(members) + 1), Peer: a[0], Client: a[1], Admin: a[2]}
+		if m.Peer, err = g.AdvertisedAddress(len(members), a[0]); err != nil {
+			return nil, err
+		}
+		if m.Peer != a[0] {
+			m.ListenPeer = a[0]
+		}
 		if hasHTTP {
 			m.HTTP = a[3]
 		}

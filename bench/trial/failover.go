@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -21,6 +22,12 @@ type Failure string
 const (
 	Killed  Failure = "kill -9" // The kernel closes its connections.
 	Stopped Failure = "SIGSTOP" // Its connections stay open, like those of a machine that has lost power.
+
+	// These require delayed links and disks; see package servers.
+	CutOff      Failure = "cut off from its peers"
+	StalledDisk Failure = "stalled disk"
+	SlowDisk    Failure = "300 ms per fsync"
+	SlowLink    Failure = "links 200 ms slower"
 )
 
 // Cluster is a system whose servers run in their own processes.
@@ -45,11 +52,18 @@ const (
 	probeInterval = 2 * time.Millisecond
 	// heartbeatInterval is the default of both Connect and etcd.
 	heartbeatInterval = 100 * time.Millisecond
+	// stopTime exceeds an election timeout. Connect would take a shorter stop for a noisy machine, and wait longer the next time.
+	stopTime = 1500 * time.Millisecond
 )
+
+var failsOnce = flag.Bool("once", false, "measure one failure under a steady load")
 
 // Failovers makes the leader fail repeatedly, and prints each row's failover times. The rows must have the same Failure, because
 // they are measured concurrently.
 func (t *Task) Failovers(ctx context.Context, c Cluster, out io.Writer) error {
+	if *failsOnce {
+		return t.Fault(ctx, c, out)
+	}
 	outcomes := make([]Outcome, len(t.Rows))
 	for range failuresPerRun {
 		pauses, err := failover(ctx, c, t.Rows)
@@ -73,11 +87,7 @@ func (t *Task) Failovers(ctx context.Context, c Cluster, out io.Writer) error {
 func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	var leader int
-	err := Await(ctx, "the cluster is not healthy", func(ctx context.Context) (err error) {
-		leader, err = c.Leader(ctx)
-		return err
-	})
+	leader, err := awaitLeader(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +117,18 @@ func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, erro
 	if err := running.Wait(); err != nil {
 		return nil, err
 	}
+	if rows[0].Failure == Stopped {
+		time.Sleep(stopTime - time.Since(failed))
+	}
 	return pauses, c.Recover(leader, rows[0].Failure)
+}
+
+func awaitLeader(ctx context.Context, c Cluster) (leader int, _ error) {
+	err := Await(ctx, "the cluster is not healthy", func(ctx context.Context) (err error) {
+		leader, err = c.Leader(ctx)
+		return err
+	})
+	return leader, err
 }
 
 // awaitAll returns the time at which the last of the probes first succeeded.

@@ -7,6 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
 )
 
@@ -34,8 +35,13 @@ func (c *cluster) Leader(ctx context.Context) (int, error) {
 	return leader, nil
 }
 
-// Probes implements [trial.Cluster]. The client distributes its writes over all members.
-func (c *cluster) Probes(ctx context.Context, _ trial.Row, _ int) ([]trial.Probe, error) {
+// Probes implements [trial.Cluster]. The client distributes its writes over all members. HTTP uses a surviving member.
+func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]trial.Probe, error) {
+	if row.Name == report.FailoverRow(row.Failure, report.HTTPWrites) {
+		url := c.urls[(leader+1)%len(c.urls)] + "/v3/kv/put"
+		put := func(ctx context.Context) error { return trial.Post(ctx, url, `{"key":"aHR0cA=="}`, nil) }
+		return []trial.Probe{put}, trial.Await(ctx, "the probe fails on a healthy cluster", put)
+	}
 	client, err := dial(slices.Clone(c.urls)...)
 	if err != nil {
 		return nil, err

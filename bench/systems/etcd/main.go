@@ -50,15 +50,19 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 		return nil, err
 	}
 	c := &cluster{Group: servers.New(directory)}
-	var members []string
+	var members, advertised []string
 	for i := range 3 {
-		c.urls = append(c.urls, "http://"+addresses[i])
-		members = append(members, fmt.Sprintf("n%d=http://%s", i, addresses[3+i]))
+		peer, err := c.AdvertisedAddress(i, addresses[3+i])
+		if err != nil {
+			return nil, err
+		}
+		c.urls, advertised = append(c.urls, "http://"+addresses[i]), append(advertised, "http://"+peer)
+		members = append(members, fmt.Sprintf("n%d=http://%s", i, peer))
 	}
 	for i, url := range c.urls {
 		name := fmt.Sprintf("n%d", i)
 		if err := c.Start(name, self, "serve", name, url, "http://"+addresses[3+i],
-			strings.Join(members, ","), "new"); err != nil {
+			strings.Join(members, ","), "new", advertised[i]); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -37,7 +38,11 @@ func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]tria
 	case report.GoWrites:
 		return warm(ctx, write(caller, "go"))
 	case report.HTTPWrites:
-		return warm(ctx, func(ctx context.Context) error { return writeHTTP(ctx, survivor.HTTP) })
+		return warm(ctx, func(ctx context.Context) error { return writeHTTP(ctx, survivor.HTTP, nil) })
+	case report.KeyedWrites:
+		return warm(ctx, func(ctx context.Context) error {
+			return writeHTTP(ctx, survivor.HTTP, http.Header{"Idempotency-Key": {rand.Text()}})
+		})
 	case report.RedisWrites:
 		return warm(ctx, func(ctx context.Context) error { return writeRedis(ctx, survivor.Client) })
 	case report.ShardWrites:
@@ -139,21 +144,8 @@ func receive(ctx context.Context, c <-chan struct{}) error {
 	}
 }
 
-func writeHTTP(ctx context.Context, address string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+"/increment", strings.NewReader(`{"key":"http"}`))
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", response.Status, body)
-	}
-	return err
+func writeHTTP(ctx context.Context, address string, header http.Header) error {
+	return trial.Post(ctx, "http://"+address+"/increment", `{"key":"http"}`, header)
 }
 
 func writeRedis(ctx context.Context, address string) error {

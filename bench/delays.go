@@ -1,0 +1,56 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/connectraft/connect/bench/report"
+	"github.com/connectraft/connect/bench/trial"
+)
+
+// The flags of package servers for two kinds of deployment.
+var (
+	zones   = []string{"-round-trip=1ms", "-fsync=2ms"}
+	regions = []string{"-round-trip=40ms", "-fsync=20ms"}
+)
+
+// delays compares Connect with etcd on delayed links and disks.
+func delays(chosen []system) *study {
+	s := &study{name: "delays", render: func(r *report.Report, _ string) report.Sections { return report.Sections{"delays": r.Delays()} }}
+	add := func(deployment string, flags []string) {
+		rows := slices.DeleteFunc(rows(), func(r trial.Row) bool { return r.Name == write4KiB }) // the proxies would be the limit
+		for i := range rows {
+			rows[i].Name = deployment + ": " + rows[i].Name
+		}
+		for _, each := range chosen {
+			if each.Name == "connect-typed" || each.Name == report.Etcd {
+				each.flags = slices.Concat(each.flags, flags)
+				s.jobs = append(s.jobs, job{system: each, rows: slices.Clone(rows)})
+			}
+		}
+	}
+	add("zones", zones)
+	add("regions", regions)
+	return s
+}
+
+// faults measures leaders that fail without closing their connections, between regions. Each failure gets a new cluster, because a
+// recently slow member would not lead again.
+func faults(chosen []system) *study {
+	s := &study{name: "faults", repetitionFactor: 7, concurrency: 5,
+		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"faults": r.Faults()} }}
+	for _, failure := range []trial.Failure{trial.SlowLink, trial.SlowDisk, trial.StalledDisk, trial.CutOff, trial.Stopped} {
+		add := func(to system, operations ...string) {
+			to.flags = slices.Concat(regions, []string{"-once"})
+			s.jobs = append(s.jobs, failureJob(to, failure, operations...))
+		}
+		for _, each := range chosen {
+			switch each.Name {
+			case "connect-native":
+				add(failoverSystem(), report.GoWrites, report.HTTPWrites, report.KeyedWrites)
+			case report.Etcd:
+				add(each, report.GoWrites, report.HTTPWrites)
+			}
+		}
+	}
+	return s
+}
