@@ -42,7 +42,8 @@ func (s *failover) endPass(o *Options) (warning, final error) {
 	var count [limitReached + 1]int
 	worst := s.pass[0]
 	for _, v := range s.pass {
-		if v.cause != unreachable || slices.Contains(o.Addresses, v.address) { // a hinted address may not be reachable from this client
+		// A hinted address may not be reachable from this client.
+		if v.cause != unreachable || slices.Contains(o.Addresses, v.address) || errors.Is(v.err, errSlowDial) {
 			count[v.cause]++
 		}
 		if v.cause > worst.cause {

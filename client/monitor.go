@@ -16,6 +16,9 @@ const (
 	pollMax = 250 * time.Millisecond
 )
 
+// pollPerGroup lengthens that interval for each monitor of a connection, which bounds the probes of a client with many late shards.
+const pollPerGroup = 3 * time.Millisecond
+
 // leaderMonitor detects that a connection's node has been replaced as the leader of a group, which a silent or partitioned node
 // cannot report itself. It exists while requests of the group are late, or while watches depend on a doubtful node, and polls up
 // to two other nodes, the witnesses. If a witness has a newer leader, the repeatable requests and the watches move to that witness.
@@ -80,7 +83,7 @@ func (c *Client) startMonitor(m *leaderMonitor, address string) {
 	poll := func(witness string) { c.goUntilClose(func(ctx context.Context) { m.poll(ctx, c, address, witness) }) }
 	first := c.first.leader.other(address)
 	if first == "" {
-		if own, _ := m.state(); own.Address != address { // a load balancer, or a name for several nodes
+		if m.conn.view().Address != address { // a load balancer, or a name for several nodes
 			poll(address)
 		}
 		return
@@ -91,29 +94,29 @@ func (c *Client) startMonitor(m *leaderMonitor, address string) {
 	}
 }
 
-// state returns the node's latest view of any group, and reports whether the monitor is still needed.
-func (m *leaderMonitor) state() (_ wire.View, isActive bool) {
+// state returns the number of the connection's monitors, and reports whether this one is still needed.
+func (m *leaderMonitor) state() (monitors int, isActive bool) {
 	c := m.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.lastView, c.mu.err == nil && c.mu.monitors[m.group] == m
+	return len(c.mu.monitors), c.mu.err == nil && c.mu.monitors[m.group] == m
 }
 
 // poll queries one witness until the monitor ends.
 func (m *leaderMonitor) poll(ctx context.Context, c *Client, address, witness string) {
 	for begun := time.Now(); ctx.Err() == nil; {
-		own, isActive := m.state()
+		monitors, isActive := m.state()
 		p, _ := c.peerAt(witness)
 		if !isActive || p == nil {
 			return
 		}
-		view, err := p.queryView(ctx, m, own.Node)
+		view, err := p.queryView(ctx, m, m.conn.view().Node)
 		if _, isRejected := errors.AsType[*refusedError](err); isRejected || errors.Is(err, errNoWitness) {
 			return
 		}
 		// Let the node catch up with the witness before their views are compared.
 		m.conn.probe(m.group)
-		c.sleep(ctx, min(max(pollMin, time.Since(begun)/16), pollMax))
+		c.sleep(ctx, max(pollMin, min(time.Since(begun)/16, pollMax), time.Duration(monitors)*pollPerGroup))
 		if err != nil || !m.shouldMove(view) {
 			continue
 		}
@@ -139,7 +142,8 @@ func (m *leaderMonitor) shouldMove(witness wire.View) bool {
 	defer c.mu.Unlock()
 	own := c.mu.views[m.group] // zero if the node fell silent before its first probe for this group
 	hasTerms := own.Term != 0 && witness.Term != 0
-	isOutdated := hasTerms && witness.Term < own.Term
+	// A witness without a replica has no term, and its shard map may be stale.
+	isOutdated := witness.Term < own.Term && (hasTerms || own.Leader != 0 && !c.isUnresponsiveLocked())
 	if witness.Leader == 0 || isOutdated || c.mu.monitors[m.group] != m {
 		return false
 	}

@@ -9,11 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// A load balancer pins each connection to one node. So if the monitored connection is the peer's own, the witness is queried on a
-// spare connection to the same address, which is redialed until it reaches another node.
+// A load balancer pins each connection to one node. So if the peer's connection leads to the monitored node, the witness is queried on
+// a spare connection to the same address, which is redialed until it reaches another node.
 
-// maxMisses limits consecutive redials, because an address may lead to only one node.
-const maxMisses = 4
+// maxMisses limits consecutive redials, because an address may lead to only one node. They resume after missPause.
+const (
+	maxMisses = 4
+	missPause = time.Minute
+)
 
 var (
 	errSameNode  = errors.New("the witness is the monitored node")
@@ -24,7 +27,7 @@ var (
 func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wire.View, error) {
 	timeout := p.options.Timeout
 	conn, _ := p.current()
-	isSpare := conn == m.conn
+	isSpare := conn == m.conn || conn != nil && node != 0 && conn.view().Node == node
 	if isSpare { // it may reach the silent node too, so do not wait long
 		p, timeout = p.spare(), 2*silenceStep+4*m.conn.setupTime
 	}
@@ -51,7 +54,9 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 	case view.Node != node:
 		p.misses.Store(0)
 		return view, nil
-	case p.misses.Load() >= maxMisses:
+	case !isSpare: // the next poll uses the spare
+		return wire.View{}, errSameNode
+	case p.misses.Load() >= maxMisses && p.sinceDial() < missPause:
 		return wire.View{}, errNoWitness
 	}
 	if p.retire(conn) { // the monitors of several shards may share the connection
@@ -63,12 +68,21 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 // mayReachAnotherNode reports whether a new connection is worth trying: the address is not the node's own, so it may belong to a load
 // balancer, and was not dialed within switchPeriod.
 func (p *peer) mayReachAnotherNode(conn *connection) bool {
-	conn.mu.Lock()
-	view := conn.mu.lastView
-	conn.mu.Unlock()
+	view := conn.view()
+	return view.Node != 0 && view.Address != p.address && p.sinceDial() >= switchPeriod
+}
+
+func (p *peer) sinceDial() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return view.Node != 0 && view.Address != p.address && time.Since(p.mu.dialledAt) >= switchPeriod
+	return time.Since(p.mu.dialledAt)
+}
+
+// view returns the node's latest view of any group.
+func (c *connection) view() wire.View {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.lastView
 }
 
 // spare returns the peer that holds the spare connection, and creates it if needed.

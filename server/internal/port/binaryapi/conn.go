@@ -347,6 +347,11 @@ func (c *connection) startSpan(r *backend.Request) {
 	}
 }
 
+// canServeAt reports whether a replica, which may be nil, can serve a read at an index without waiting.
+func canServeAt(replica *node.Group, index uint64) bool {
+	return replica != nil && replica.Applied() >= index && !private.Of(replica).BlockedBySnapshot()
+}
+
 // startRead selects the queue for a read, and starts the read.
 func (c *connection) startRead(f *wire.Frame, r *backend.Request) (wire.Status, string) {
 	hasMinIndex := f.Level == wire.Linearizable && f.Bound != 0 // see feed.Consume
@@ -356,7 +361,7 @@ func (c *connection) startRead(f *wire.Frame, r *backend.Request) (wire.Status, 
 		}
 		switch {
 		case !r.Spec.Declaration.IsFeed():
-		case hasMinIndex && r.Group.Applied() >= f.Bound && !private.Of(r.Group).BlockedBySnapshot():
+		case hasMinIndex && canServeAt(private.Of(r.Group).Replica(), f.Bound):
 			f.Level = wire.AtLeast
 		default: // a lagging replica would report a valid cursor as a history reset
 			f.Level, f.Bound = wire.Linearizable, 0
