@@ -131,17 +131,14 @@ func (w *slowWatch) checkSync() {
 	if took < slow.LongSync || n.options.DisableFastFailover {
 		return
 	}
-	isWaiting := false
+	isBlocking := false
 	n.groups.each(func(g *Group) {
-		isWaiting = isWaiting || g.drive.IsLeader() && g.drive.Commit.Load() > g.drive.Applier.Applied()
+		isBlocking = isBlocking || g.drive.IsLeader() && g.drive.Commit.Load() > g.drive.Applier.Applied()
 	})
-	if !isWaiting {
-		return
-	}
 	targets := slices.DeleteFunc(slices.Clone(n.drive.Network.Peers()), func(id uint64) bool {
 		return !peers.SyncsWithin(id, slow.FastSync(took)) || peers.AvoidsLeading(id)
 	})
-	moves := w.judge.TransferEarly(n.id(), w.groups(), targets)
+	moves := w.judge.RecordLongSync(n.id(), w.groups(), targets, isBlocking)
 	if len(moves) == 0 {
 		return
 	}

@@ -40,7 +40,7 @@ func slowText(s *admin.Slow) string {
 	case "disk":
 		return fmt.Sprintf("WAL fsync takes %v, compared with %v on other members", own, others)
 	case "network":
-		return fmt.Sprintf("round trips to all peers take %v longer than before", own)
+		return fmt.Sprintf("round trips to its peers take %v longer than before", own)
 	}
 	return fmt.Sprintf("CPU scheduling delay is %v, compared with %v on other members", own, others)
 }

@@ -26,7 +26,7 @@ type peer struct {
 	run       atomic.Uint64
 	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
 	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
-	heardAt   atomic.Int64 // the same, as clocks.Moment.Elapsed
+	heardAt   atomic.Int64 // the same, as clocks.Moment.Mono
 	alive     atomic.Bool
 	link      slow.Link
 	// isFirstRelease is set if its last node heartbeat had the format of release 0.1, which lacks the clock.
@@ -197,7 +197,7 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	for _, peer := range peers {
 		payload := beat
 		if known := (*n.Peers.known.Load())[peer]; known != nil && report != nil {
-			payload = known.link.AppendTimestamps(beat, time.Duration(now.Elapsed))
+			payload = known.link.AppendTimestamps(beat, time.Duration(now.Mono))
 		}
 		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, payload)
 	}
@@ -225,7 +225,7 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	n.Clock.Hear(from, clock)
 	news := n.Peers.recordHeartbeat(from, run)
 	known := (*n.Peers.known.Load())[from]
-	now := n.Clock.Now().Elapsed
+	now := n.Clock.Now().Mono
 	if gap := now - known.heardAt.Swap(now); !news {
 		n.Peers.silence.RecordGap(time.Duration(gap), n.ElectionTimeout())
 	}

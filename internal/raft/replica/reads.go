@@ -55,7 +55,7 @@ type reads struct {
 
 	// open holds the unconfirmed rounds, the oldest first.
 	open []openRound
-	// fastest is the duration of the fastest round with the current leader, or 0.
+	// fastest is the duration of the fastest round with the current leader. It is 0 until a round has needed a peer.
 	fastest time.Duration
 
 	responders responders // of rounds
@@ -167,7 +167,7 @@ func (r *reads) confirm(state raft.ReadState, mono int64) (confirmed ReadRound, 
 	}
 	answered := r.open[at].round
 	answered.index = state.Index
-	if took := time.Duration(mono - answered.began); answered.leader != r.confirmed.leader || took < r.fastest {
+	if took := time.Duration(mono - answered.began); answered.leader != r.confirmed.leader || r.fastest == 0 || took < r.fastest {
 		r.fastest = took
 	}
 	r.confirmed = answered

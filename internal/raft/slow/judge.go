@@ -79,7 +79,7 @@ type Judge struct {
 	avoidFor   int64            // after the latest hand-over; 0 = there was none
 	handed     bool             // it has handed over since it began to avoid leading
 	keepUntil  map[uint64]int64 // by group
-	// isEarly is set if the node avoids leading because of TransferEarly, which was in the period earlyAt.
+	// isEarly is set if the node avoids leading after a transfer of RecordLongSync, which was in the period earlyAt.
 	isEarly bool
 	earlyAt int64
 }
@@ -151,12 +151,12 @@ func (j *Judge) updateAvoidance(in *Input, groups []Group) {
 	if j.now-j.avoidUntil > forget {
 		j.avoidFor = 0
 	}
-	isStillSlow := j.slow || slices.ContainsFunc(groups, func(g Group) bool { return in.Peers[g.Leader].Slow })
-	if hasTransferred := len(in.Began) > 0 || j.isEarly && isStillSlow; hasTransferred && !j.handed {
+	if hasTransferred := len(in.Began) > 0 || j.isEarly && j.slow; hasTransferred && !j.handed {
 		j.handed, j.avoidFor = true, min(max(avoidFirst, 8*j.avoidFor), avoidMax)
 	}
+	hasSlowLeader := func(g Group) bool { return in.Peers[g.Leader].Slow }
 	switch {
-	case j.handed && isStillSlow:
+	case j.handed && (j.slow || slices.ContainsFunc(groups, hasSlowLeader)):
 		j.avoidUntil = j.now + j.avoidFor
 	case j.slow:
 		j.avoidUntil = j.now + avoidFirst

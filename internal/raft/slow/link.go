@@ -20,7 +20,7 @@ type Link struct {
 	hasOffset bool
 	// hasSent prevents the use of a timestamp that an earlier run of this node has sent.
 	hasSent bool
-	// baseline is the shortest round trip to this run of the peer, and shortest is that since TakeDelay. 0 means none.
+	// baseline is the shortest round trip so far, and shortest is that since TakeDelay. 0 means none.
 	baseline, shortest time.Duration
 }
 
@@ -36,17 +36,16 @@ func (l *Link) AppendTimestamps(b []byte, now time.Duration) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, uint64(now)), uint64(echo))
 }
 
-// Receive records the timestamps of a heartbeat. A peer sends none if it has just restarted, possibly elsewhere, or runs release 0.5.
+// Receive records the timestamps of a heartbeat. A peer sends none if it has just restarted, or runs an earlier release.
 func (l *Link) Receive(timestamps []byte, now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.hasOffset = len(timestamps) >= 16; !l.hasOffset {
-		l.baseline, l.shortest = 0, 0
 		return
 	}
 	l.offset = time.Duration(binary.LittleEndian.Uint64(timestamps)) - now
 	echo := time.Duration(binary.LittleEndian.Uint64(timestamps[8:]))
-	if echo == 0 || !l.hasSent {
+	if echo == 0 || echo > now || !l.hasSent {
 		return
 	}
 	roundTrip := min(max(1, now-echo), time.Duration(delayMax))

@@ -12,7 +12,7 @@ const Period = time.Second
 type Sample struct {
 	Sync time.Duration // the mean time of a sync of the log; 0 = there was none
 	Late time.Duration // the mean time by which a sleeping goroutine woke too late
-	Link time.Duration // by how much the round trips to all peers were longer than usual
+	Link time.Duration // by how much the round trips to a quorum were longer than usual
 	// Busy says that the process got plenty of processor time. Late then comes from its own work, which another leader would
 	// have too.
 	Busy bool

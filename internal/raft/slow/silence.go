@@ -39,6 +39,9 @@ func (s *Silence) Tick(now, interval, electionTimeout time.Duration) (limit time
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	gap := now - s.lastTick
+	if s.lastTick == 0 {
+		gap = 0
+	}
 	s.lastTick = now
 	if now >= s.windowEnd {
 		s.current, s.previous, s.windowEnd = 0, s.current, now+gapWindow

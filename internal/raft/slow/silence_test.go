@@ -8,7 +8,7 @@ import (
 func TestSilenceLimitAdapts(t *testing.T) {
 	const interval, timeout = 100 * time.Millisecond, time.Second
 	var s Silence
-	now := time.Hour
+	now := 600 * time.Millisecond // the startup is not a gap
 	limitAfter := func(d time.Duration) (limit time.Duration) {
 		for end := now + d; now < end; {
 			now += interval
@@ -39,7 +39,7 @@ func TestOnlyConfirmedEarlyTransfersLengthenTheAvoidance(t *testing.T) {
 	var j Judge
 	// avoidedFor returns for how many periods the node avoids leading after the given number of slow ones.
 	avoidedFor := func(slowPeriods int) (periods int) {
-		if moves := j.TransferEarly(1, groups, targets); len(moves) != 1 {
+		if moves := j.RecordLongSync(1, groups, targets, true); len(moves) != 1 {
 			t.Fatalf("got the moves %v", moves)
 		}
 		for ; j.avoids(); periods++ {
@@ -51,7 +51,7 @@ func TestOnlyConfirmedEarlyTransfersLengthenTheAvoidance(t *testing.T) {
 		}
 		return periods
 	}
-	if moves := j.TransferEarly(1, groups, targets[:1]); moves != nil {
+	if moves := j.RecordLongSync(1, groups, targets[:1], true); moves != nil {
 		t.Errorf("without a faster majority, got the moves %v", moves)
 	}
 	for range 3 {
@@ -59,6 +59,16 @@ func TestOnlyConfirmedEarlyTransfersLengthenTheAvoidance(t *testing.T) {
 			t.Errorf("after one long fsync, the node avoids leading for %d periods", periods)
 		}
 	}
+	j.RecordLongSync(1, groups, targets, true)
+	for period := range 10 * avoidFirst {
+		if j.Step(Input{Self: 1, Groups: func() []Group { return groups }}); period%30 == 29 {
+			j.RecordLongSync(1, groups, targets, false)
+		}
+		if !j.avoids() {
+			t.Fatalf("a node with a long fsync every 30 periods may lead again after %d", period)
+		}
+	}
+	j = Judge{}
 	if first, second := avoidedFor(samplesUsed), avoidedFor(samplesUsed); first > 2*avoidFirst || second < 8*avoidFirst {
 		t.Errorf("a slow node avoids leading for %d and then %d periods", first, second)
 	}

@@ -219,7 +219,9 @@ func (p *process) tick() {
 	if p.w.plan.config.detectsDown {
 		suspecting := p.node.SuspectSilentLeaders()
 		for _, g := range p.groups {
-			g.hasHint = g.hasHint || slices.Contains(suspecting, g.drive.Group)
+			if slices.Contains(suspecting, g.drive.Group) {
+				g.silenceHint = hintQueued
+			}
 		}
 	}
 	p.notePlan()
