@@ -69,8 +69,9 @@ func (m *Machines) serveFsyncs(listener uintptr) {
 		}
 		go func() {
 			sleepUntil(due)
-			// This fails only if the server has exited.
-			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&response{id: n.id})))
+			for errno := unix.EINTR; errno == unix.EINTR; { // any other error means that the server has exited
+				_, _, errno = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&response{id: n.id})))
+			}
 		}()
 		runtime.Gosched() // the next call blocks this thread, which would delay the new goroutine
 	}
