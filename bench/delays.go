@@ -36,17 +36,17 @@ func delays(chosen []system) *study {
 // faults measures leaders that fail without closing their connections, between regions. Each failure gets a new cluster, because a
 // recently slow member would not lead again.
 func faults(chosen []system) *study {
-	s := &study{name: "faults", repetitionFactor: 7, concurrency: 5,
+	s := &study{name: "faults", repetitionFactor: 7, concurrency: 4,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"faults": r.Faults()} }}
 	for _, failure := range []trial.Failure{trial.SlowLink, trial.SlowDisk, trial.StalledDisk, trial.CutOff, trial.Stopped} {
 		add := func(to system, operations ...string) {
-			to.flags = slices.Concat(regions, []string{"-once"})
+			to.flags = slices.Concat(to.flags, regions, []string{"-once"})
 			s.jobs = append(s.jobs, failureJob(to, failure, operations...))
 		}
 		for _, each := range chosen {
 			switch each.Name {
 			case "connect-native":
-				add(failoverSystem(), report.GoWrites, report.HTTPWrites, report.KeyedWrites)
+				add(failoverSystem("-small-log"), report.GoWrites, report.HTTPWrites, report.KeyedWrites)
 			case report.Etcd:
 				add(each, report.GoWrites, report.HTTPWrites)
 			}

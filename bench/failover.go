@@ -19,7 +19,7 @@ func failover(chosen []system) *study {
 			add(failoverSystem(), trial.Killed, report.GoWrites, report.HTTPWrites, report.RedisWrites,
 				report.Reads, report.Watches, report.Effects)
 			add(failoverSystem(), trial.Killed, report.Timers) // The writes of other rows would fire the timer.
-			add(failoverSystem("-nodes=6", "-shards=24"), trial.Killed, report.ShardWrites)
+			add(failoverSystem("-nodes=6", "-shards=24", "-small-log"), trial.Killed, report.ShardWrites)
 			add(failoverSystem(), trial.Stopped, report.GoWrites, report.HTTPWrites, report.Watches)
 		case report.Etcd:
 			add(system, trial.Killed, report.GoWrites)

@@ -24,8 +24,10 @@ const (
 	// Each probe sends a request every requestInterval. It fails after requestTimeout.
 	requestInterval = 20 * time.Millisecond
 	requestTimeout  = 3 * time.Second
-	// A request is slow if it takes slowMargin longer than the median before the fault.
-	slowMargin = 100 * time.Millisecond
+	// A request is slow if it takes slowMargin longer than the median before the fault. Latency has recovered once no request has been
+	// slow for recoveryTime.
+	slowMargin   = 100 * time.Millisecond
+	recoveryTime = 500 * time.Millisecond
 )
 
 // Durations returns for how long requests are sent before and after a fault.
@@ -113,18 +115,25 @@ func metricsOf(requests []request, after time.Duration) []Metric {
 	}
 	slices.Sort(usual)
 	var pause, recovery, lastSuccess time.Duration
+	var slowStarts []time.Duration
 	failed := 0
 	for _, r := range requests {
 		if r.end < 0 {
 			continue
 		}
 		if r.hasFailed || r.end-r.start > usual[len(usual)/2]+slowMargin {
-			recovery = max(recovery, r.start)
+			slowStarts = append(slowStarts, r.start)
 		}
 		if r.hasFailed {
 			failed++
 		} else {
 			pause, lastSuccess = max(pause, r.end-lastSuccess), r.end
+		}
+	}
+	slices.Sort(slowStarts)
+	for _, start := range slowStarts {
+		if start-recovery <= recoveryTime {
+			recovery = max(recovery, start)
 		}
 	}
 	return []Metric{{PauseMetric, load.Milliseconds(max(pause, after-lastSuccess))}, {RecoveryMetric, load.Milliseconds(recovery)},

@@ -22,6 +22,8 @@ import (
 var (
 	nodes  = flag.Int("nodes", 3, "number of nodes")
 	shards = flag.Int("shards", 0, "number of shards; 0 for an unsharded cluster")
+	// With default segments, the WAL preallocation of many nodes would delay the others on the same machine.
+	hasSmallLog = flag.Bool("small-log", false, "use WAL segments of 4 MiB")
 )
 
 func main() {
@@ -48,9 +50,11 @@ func run(ctx context.Context, t *trial.Task, out io.Writer) (err error) {
 	c := &cluster{Group: servers.New(t.Directory), hasRestarted: true}
 	defer func() { err = errors.Join(err, c.Close()) }()
 	var tables string
+	if *hasSmallLog {
+		tables = "[log]\nsegment = \"4MiB\"\n"
+	}
 	if *shards > 0 {
-		// With default segments, the WAL preallocation of so many nodes would delay fsyncs on their shared disk.
-		tables = fmt.Sprintf("[log]\nsegment = \"4MiB\"\n[shards]\ncount = %d\nreplicas = 3\n", *shards)
+		tables += fmt.Sprintf("[shards]\ncount = %d\nreplicas = 3\n", *shards)
 	}
 	if c.nodes, err = c.StartNodes(ctx, self, *nodes, true, tables); err != nil {
 		return err
