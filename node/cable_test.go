@@ -20,7 +20,6 @@ import (
 type cable struct {
 	*relay.Relay
 	isCut atomic.Bool
-	delay atomic.Int64 // a time.Duration for each direction
 }
 
 func newCable(t *testing.T, target string) *cable {
@@ -30,8 +29,6 @@ func newCable(t *testing.T, target string) *cable {
 }
 
 func (k *cable) carry(ctx context.Context, to io.Writer, from io.Reader) {
-	delayed := relay.NewDelayedWriter(to)
-	defer delayed.Close()
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
@@ -39,7 +36,7 @@ func (k *cable) carry(ctx context.Context, to io.Writer, from io.Reader) {
 			<-ctx.Done()
 			return // what came while it was cut is lost
 		}
-		if delayed.WriteAfter(time.Duration(k.delay.Load()), b[:n]); err != nil {
+		if _, writeErr := to.Write(b[:n]); err != nil || writeErr != nil {
 			return
 		}
 	}
