@@ -109,7 +109,9 @@ func (g *Group) sizes() (size groupSizes) {
 	size.covered = min(log, g.logUpTo(size.index))
 	base, added := size.newest, log-size.covered
 	if c := g.lastDryRun.Load(); c != nil && c.index > size.index {
-		base, added = c.size, max(0, log-c.log)
+		// Without the margin of snapshotFileSize, which the other estimate lacks too. It would count as sudden growth, and could
+		// use up the space for the deletes that make the snapshot fit.
+		base, added = c.stream+pageOverhead(c.stream), max(0, log-c.log)
 	}
 	size.next = base + added + pageOverhead(added)
 	return size
@@ -168,14 +170,15 @@ func (g *Group) PlanSnapshot(index uint64) (drive.SnapshotWriter, error) {
 
 // dryRun is a drive.SnapshotWriter that only counts bytes. It is immutable after Commit.
 type dryRun struct {
-	group *Group
-	index uint64
-	size  int64 // the bytes written; after Commit, the estimated file size
-	log   int64 // the size of the group's log when the dry run started
+	group  *Group
+	index  uint64
+	stream int64 // the bytes written
+	size   int64 // the estimated file size, which Commit sets
+	log    int64 // the size of the group's log when the dry run started
 }
 
 func (r *dryRun) Write(p []byte) (int, error) {
-	r.size += int64(len(p))
+	r.stream += int64(len(p))
 	return len(p), nil
 }
 
@@ -185,7 +188,7 @@ func (r *dryRun) Abort() error { return nil }
 
 // Commit records the size. It fails if the snapshot does not fit.
 func (r *dryRun) Commit() (snap.Manifest, error) {
-	r.size = snapshotFileSize(r.size)
+	r.size = snapshotFileSize(r.stream)
 	r.group.lastDryRun.Store(r)
 	err := r.group.CheckFits(r.size)
 	if err == nil {
