@@ -127,6 +127,7 @@ func (test leaderChange) run(t *testing.T) {
 
 	failed.Store(int64(leader + 1))
 	var elected time.Time
+	timeout := time.Now().Add(time.Second) // the nodes report no leader from then on
 	var all sync.WaitGroup
 	ended := make([]time.Time, 2)
 	for i, operation := range []func() error{
@@ -154,7 +155,8 @@ func (test leaderChange) run(t *testing.T) {
 	// A slow election makes the watch report the outage, and then repeat its result.
 	for got, _ := watch.next(); got != "two"; got, _ = watch.next() {
 	}
-	if delay := time.Since(elected); delay > 700*time.Millisecond {
+	backoff := min(3*max(0, elected.Sub(timeout)), 1500*time.Millisecond) // of a watch that all nodes have rejected
+	if delay := time.Since(elected); delay > 700*time.Millisecond+backoff {
 		t.Errorf("the watch continued %v after the election", delay)
 	}
 	t.Logf("after the election: write %v, read %v, watch %v", ended[0].Sub(elected), ended[1].Sub(elected), time.Since(elected))
