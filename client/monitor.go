@@ -104,7 +104,7 @@ func (m *leaderMonitor) state() (monitors int, isActive bool) {
 
 // poll queries one witness until the monitor ends.
 func (m *leaderMonitor) poll(ctx context.Context, c *Client, address, witness string) {
-	for begun := time.Now(); ctx.Err() == nil; {
+	for start := time.Now(); ctx.Err() == nil; {
 		monitors, isActive := m.state()
 		p, _ := c.peerAt(witness)
 		if !isActive || p == nil {
@@ -116,7 +116,7 @@ func (m *leaderMonitor) poll(ctx context.Context, c *Client, address, witness st
 		}
 		// Let the node catch up with the witness before their views are compared.
 		m.conn.probe(m.group)
-		c.sleep(ctx, max(pollMin, min(time.Since(begun)/16, pollMax), time.Duration(monitors)*pollPerGroup))
+		c.sleep(ctx, max(pollMin, min(time.Since(start)/16, pollMax), time.Duration(monitors)*pollPerGroup))
 		if err != nil || !m.shouldMove(view) {
 			continue
 		}

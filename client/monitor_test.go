@@ -161,9 +161,9 @@ func leaderFaults() map[string]mockState {
 	return map[string]mockState{"silent": {isSilent: true}, "partitioned": {term: 1, leader: 1, isStuck: true}}
 }
 
-func wantWithin(t *testing.T, begun time.Time, limit time.Duration) {
+func wantWithin(t *testing.T, start time.Time, limit time.Duration) {
 	t.Helper()
-	if took := time.Since(begun); took > limit {
+	if took := time.Since(start); took > limit {
 		t.Errorf("took %v, want at most %v", took, limit)
 	}
 }
@@ -207,14 +207,14 @@ func TestRequestsMoveToANewLeader(t *testing.T) {
 						mustCall(t, c, command("before"))
 						time.Sleep(time.Second)
 						m.replaceLeader(fault)
-						begun := time.Now()
+						start := time.Now()
 						if err := operation(t.Context(), c); err != nil {
 							t.Fatal(err)
 						}
 						if isBalanced {
-							wantWithin(t, begun, electionTime+200*time.Millisecond)
+							wantWithin(t, start, electionTime+200*time.Millisecond)
 						} else {
-							wantWithin(t, begun, electionTime+100*time.Millisecond)
+							wantWithin(t, start, electionTime+100*time.Millisecond)
 						}
 					})
 				})
@@ -231,9 +231,9 @@ func TestWriteLeavesAFormerLeader(t *testing.T) {
 		mustCall(t, c, command("before"))
 		time.Sleep(time.Second)
 		m.replaceLeader(mockState{term: 2, leader: 3, isStuck: true})
-		begun := time.Now()
+		start := time.Now()
 		mustCall(t, c, command("x"))
-		wantWithin(t, begun, electionTime+100*time.Millisecond)
+		wantWithin(t, start, electionTime+100*time.Millisecond)
 	})
 }
 
@@ -254,12 +254,12 @@ func TestWatchLeavesAFailedNode(t *testing.T) {
 					if isBalanced {
 						addresses, m.backends = []string{balancerAddress}, []int{1, 2}
 					}
-					var begun time.Time
+					var start time.Time
 					for event, err := range m.open(addresses...).Stream(t.Context(), statemachine.Request{IsRead: true}, false) {
-						if err != nil || begun.IsZero() != (string(event.Answer) == "1") {
+						if err != nil || start.IsZero() != (string(event.Answer) == "1") {
 							t.Fatalf("got %q, %v", event.Answer, err)
 						}
-						if !begun.IsZero() {
+						if !start.IsZero() {
 							break
 						}
 						time.Sleep(1050 * time.Millisecond)
@@ -267,9 +267,9 @@ func TestWatchLeavesAFailedNode(t *testing.T) {
 							t.Errorf("a watch on a healthy node caused %d dials", dials)
 						}
 						fail(m)
-						begun = time.Now()
+						start = time.Now()
 					}
-					wantWithin(t, begun, 600*time.Millisecond)
+					wantWithin(t, start, 600*time.Millisecond)
 				})
 			})
 		}
@@ -377,10 +377,10 @@ func TestUnreachableLeaderAddressStallsNoRequest(t *testing.T) {
 		m.backends, m.isHidden = []int{2}, true
 		c, delayed := m.open(balancerAddress), 0
 		for i := range 100 {
-			begun := time.Now()
+			start := time.Now()
 			mustCall(t, c, command(i))
-			wantWithin(t, begun, 150*time.Millisecond)
-			if time.Since(begun) > 50*time.Millisecond {
+			wantWithin(t, start, 150*time.Millisecond)
+			if time.Since(start) > 50*time.Millisecond {
 				delayed++
 			}
 			time.Sleep(500 * time.Millisecond)
@@ -396,8 +396,8 @@ func TestLeaderlessNodeBehindABalancerIsLeft(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
 		m.backends, m.nodes[2].leader = []int{2, 1}, 0
-		begun := time.Now()
+		start := time.Now()
 		mustCall(t, m.open(balancerAddress), command("x"))
-		wantWithin(t, begun, 2*time.Second)
+		wantWithin(t, start, 2*time.Second)
 	})
 }
