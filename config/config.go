@@ -117,7 +117,7 @@ type Raft struct {
 	HeartbeatTicks int
 	// Balance spreads the leaders of the Raft groups evenly across the members.
 	Balance bool
-	// DisableFastFailover makes followers wait for the election timeout even if the leader's process is evidently dead.
+	// DisableFastFailover makes followers wait for the election timeout even if the leader is evidently dead or silent.
 	DisableFastFailover bool
 
 	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node replaces its old replicas only

@@ -20,6 +20,7 @@ import (
 type cable struct {
 	*relay.Relay
 	isCut atomic.Bool
+	delay atomic.Int64 // a time.Duration for each direction
 }
 
 func newCable(t *testing.T, target string) *cable {
@@ -29,6 +30,8 @@ func newCable(t *testing.T, target string) *cable {
 }
 
 func (k *cable) carry(ctx context.Context, to io.Writer, from io.Reader) {
+	delayed := relay.NewDelayedWriter(to)
+	defer delayed.Close()
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
@@ -36,7 +39,7 @@ func (k *cable) carry(ctx context.Context, to io.Writer, from io.Reader) {
 			<-ctx.Done()
 			return // what came while it was cut is lost
 		}
-		if _, writeErr := to.Write(b[:n]); err != nil || writeErr != nil {
+		if delayed.WriteAfter(time.Duration(k.delay.Load()), b[:n]); err != nil {
 			return
 		}
 	}

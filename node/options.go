@@ -127,7 +127,8 @@ type Options struct {
 	SyncTimeout time.Duration
 
 	// DisableFastFailover makes followers wait for the election timeout even if the leader's process has closed its connections
-	// and refuses new ones. Set it if peers connect through a proxy whose outages must not cause an election.
+	// and refuses new ones, or has missed several heartbeats. A leader then also stays after one long fsync. Set it if short
+	// outages, such as those of a proxy between the peers, must not cause an election.
 	DisableFastFailover bool
 
 	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node rejoins once the leaders have

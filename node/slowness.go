@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -15,14 +16,15 @@ import (
 const (
 	SlowDisk      = "disk"
 	SlowProcessor = "processor"
+	SlowNetwork   = "network"
 )
 
 // Slowness describes why a node is much slower than a majority of the members.
 type Slowness struct {
-	// Cause is [SlowDisk] or [SlowProcessor].
+	// Cause is [SlowDisk], [SlowProcessor] or [SlowNetwork].
 	Cause string
-	// Own is this node's WAL fsync latency or CPU scheduling delay, depending on Cause. Others is the same measurement
-	// on the faster members.
+	// Own is this node's WAL fsync latency, its CPU scheduling delay, or the increase of its round trips, depending on Cause. Others
+	// is the same measurement on the faster members.
 	Own, Others time.Duration
 	// Leads is set if the node is still the leader of a group, and therefore slows that group down.
 	Leads bool
@@ -54,13 +56,16 @@ func (n *privateNode) AvoidsLeading(member uint64) bool {
 	return false
 }
 
-// slowWatch measures how long this node waits for its disk and for a processor, and carries out the verdicts of package slow.
+// slowWatch measures how long this node waits for its disk, a processor and the network, and carries out the verdicts of package slow.
 // It runs on a goroutine of its own and reads counters that the log keeps anyway, so it adds nothing to the cost of a command.
 type slowWatch struct {
 	node     *Node
 	judge    slow.Judge
 	began    *queue[uint64] // groups whose hand-over an event loop has begun
 	slowness atomic.Pointer[Slowness]
+	// syncs and syncTime are the log's counters at the last checkSync.
+	syncs    uint64
+	syncTime time.Duration
 }
 
 func newSlowWatch(n *Node) *slowWatch { return &slowWatch{node: n, began: newQueue[uint64]()} }
@@ -82,7 +87,7 @@ func (w *slowWatch) run() {
 		n.drive.Report.Store(v.Report)
 		w.publish(&v)
 		for _, id := range v.Moves {
-			w.handOver(id, v.Heirs)
+			w.handOver(id, v.Heirs, func() { w.began.put(id) })
 		}
 	}
 }
@@ -103,15 +108,57 @@ func (w *slowWatch) measure() (s slow.Sample, ok bool) {
 			return s, false
 		}
 		naps, napped = naps+1, napped+nap
+		w.checkSync()
 	}
 	took := time.Since(begun)
 	s.Late, s.Busy = max(0, took-napped)/max(1, naps), processorTime()-used > took/2
+	s.Link = w.node.drive.Peers.TakeLinkDelay()
 	if count, total := log.Syncs(); count > syncs {
 		s.Sync = max(1, (total-syncTime)/time.Duration(count-syncs))
 	} else if since := w.node.fsyncDuration(); since > slow.Period {
 		s.Sync = since
 	}
 	return s, true
+}
+
+// checkSync transfers the leaderships immediately if followers with much faster disks have committed entries that still wait for a long
+// fsync here.
+func (w *slowWatch) checkSync() {
+	n, peers := w.node, w.node.drive.Peers
+	count, total := n.wal().Syncs()
+	took := max(n.fsyncDuration(), (total-w.syncTime)/time.Duration(max(1, count-w.syncs)))
+	w.syncs, w.syncTime = count, total
+	if took < slow.LongSync || n.options.DisableFastFailover {
+		return
+	}
+	isBlocking := false
+	n.groups.each(func(g *Group) {
+		isBlocking = isBlocking || g.drive.IsLeader() && g.drive.Commit.Load() > g.drive.Applier.Applied()
+	})
+	targets := slices.DeleteFunc(slices.Clone(n.drive.Network.Peers()), func(id uint64) bool {
+		return !peers.SyncsWithin(id, slow.FastSync(took)) || peers.AvoidsLeading(id)
+	})
+	moves := w.judge.RecordLongSync(n.id(), w.groups(), targets, isBlocking)
+	if len(moves) == 0 {
+		return
+	}
+	report := *cmp.Or(n.drive.Report.Load(), &slow.Report{})
+	report.Avoids = true // before the next period, or a preferred leader would get its groups back
+	n.drive.Report.Store(&report)
+	n.log.Warn("WAL fsync is much slower than on other members: transferring leadership", "for", took, "groups", len(moves))
+	for _, id := range moves {
+		w.handOver(id, targets, func() {})
+	}
+}
+
+// suspectSilentLeaders runs on the first event loop, once per tick.
+func (w *slowWatch) suspectSilentLeaders() {
+	if w.node.options.DisableFastFailover {
+		return
+	}
+	if groups := w.node.drive.SuspectSilentLeaders(); len(groups) > 0 {
+		w.node.log.Info("leader has missed heartbeats: starting an early election", "groups", len(groups))
+	}
 }
 
 func (w *slowWatch) groups() (list []slow.Group) {
@@ -136,8 +183,11 @@ func (w *slowWatch) publish(v *slow.Verdict) {
 	if v.Own.Sync < syncWakes*v.Own.Late {
 		s.Cause, s.Own, s.Others = SlowProcessor, v.Own.Late, v.Others.Late
 	}
+	if v.Own.Link > v.Own.Sync+v.Own.Late {
+		s.Cause, s.Own, s.Others = SlowNetwork, v.Own.Link, v.Others.Late
+	}
 	if w.slowness.Swap(s) == nil {
-		log.Warn("this node is slow: its disk or CPU latency is much higher than on other members", "for", s.Cause, "here",
+		log.Warn("this node is slow: its disk, CPU or network latency is much higher than on other members", "for", s.Cause, "here",
 			s.Own, "others", s.Others)
 	}
 }
@@ -145,8 +195,9 @@ func (w *slowWatch) publish(v *slow.Verdict) {
 // syncWakes is how many waits for a processor may be part of the measured time of a sync. Up to that, the disk is not to blame.
 const syncWakes = 3
 
-// handOver has the event loop transfer the leadership of a group to the heir that lags least.
-func (w *slowWatch) handOver(group uint64, heirs []uint64) {
+// handOver has the event loop transfer the leadership of a group to the heir that lags least. It calls onStart if the
+// transfer starts.
+func (w *slowWatch) handOver(group uint64, heirs []uint64, onStart func()) {
 	g := w.node.Group(group)
 	if g == nil {
 		return
@@ -159,7 +210,7 @@ func (w *slowWatch) handOver(group uint64, heirs []uint64) {
 	}
 	g.drive.Do(func(r *replica.Replica) {
 		if r.HandOverTo(rank) != 0 {
-			w.began.put(group)
+			onStart()
 		}
 	})
 }

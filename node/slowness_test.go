@@ -143,3 +143,17 @@ func TestEquallySlowDisksKeepTheirLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestOneLongSyncTransfersLeadershipIfCommittedEntriesWait(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		slow := c.leader()
+		defer node.HoldMachine(c.groups[slow])() // DelaySyncs does not delay the apply stage
+		c.isSlow[slow].Store(true)
+		c.groups[slow].Go(number(1))
+		time.Sleep(500 * time.Millisecond)
+		if leader := c.leader(); leader == slow || !private.Of(c.nodes[leader]).AvoidsLeading(slow) {
+			t.Errorf("node %d leads, and node %d has the slow disk", leader, slow)
+		}
+	})
+}

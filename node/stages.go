@@ -131,6 +131,7 @@ func (l *eventLoop) run() {
 			if l.first {
 				l.node.checkLog()
 				l.node.drive.OnTick(l.node.files.logRejectsWrites(), l.node.fsyncDuration())
+				l.node.slowWatch.suspectSilentLeaders()
 			}
 			l.loop.Tick()
 			tick.Reset(interval - time.Since(started)%interval) // after Tick, so that a pause inside it leaves no tick overdue

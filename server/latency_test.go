@@ -38,9 +38,13 @@ func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 		follower.postKeyed("/pay", "first", `{"amount":1}`).expect(200, "1")
 
 		failed.Store(int64(leader))
+		start := time.Now()
 		unkeyed := follower.start("POST", "/pay", `{"amount":100}`)
 		follower.postKeyed("/pay", "second", `{"amount":1}`).expect(200, "2")
 		unkeyed().expect(504, "UNKNOWN")
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("the responses took %v", took)
+		}
 	})
 }
 

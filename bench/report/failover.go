@@ -80,5 +80,5 @@ func (r *Report) FailoverHeadline() string {
 		}
 	}
 	return strings.Join(sentences, " ") +
-		" Both use their default timeouts. Connect starts an election once the leader refuses connections; etcd waits for a timeout.\n"
+		" Both use their default timeouts. Connect starts an election once the leader refuses connections or misses a few heartbeats; etcd waits for a timeout.\n"
 }

@@ -52,6 +52,8 @@ const (
 	probeInterval = 2 * time.Millisecond
 	// heartbeatInterval is the default of both Connect and etcd.
 	heartbeatInterval = 100 * time.Millisecond
+	// stopTime exceeds an election timeout. Connect would take a shorter stop for a noisy machine, and wait longer the next time.
+	stopTime = 1500 * time.Millisecond
 )
 
 var failsOnce = flag.Bool("once", false, "measure one failure under a steady load")
@@ -114,6 +116,9 @@ func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, erro
 	}
 	if err := running.Wait(); err != nil {
 		return nil, err
+	}
+	if rows[0].Failure == Stopped {
+		time.Sleep(stopTime - time.Since(failed))
 	}
 	return pauses, c.Recover(leader, rows[0].Failure)
 }

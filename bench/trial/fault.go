@@ -32,10 +32,13 @@ const (
 
 // Durations returns for how long requests are sent before and after a fault.
 func (f Failure) Durations() (before, after time.Duration) {
-	if f == SlowLink || f == SlowDisk { // Connect compares the members over several seconds
-		return 7 * time.Second, 11 * time.Second
+	switch f {
+	case SlowLink: // Connect first has to measure the usual round trips
+		return 9 * time.Second, 12 * time.Second
+	case SlowDisk:
+		return 2 * time.Second, 5 * time.Second
 	}
-	return 2 * time.Second, 5 * time.Second
+	return 2 * time.Second, 4 * time.Second
 }
 
 // request is the result of one attempt. Its times are relative to the fault.

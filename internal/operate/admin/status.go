@@ -118,7 +118,7 @@ type Stop struct {
 
 // Slow says why a node is much slower than a majority of the members.
 type Slow struct {
-	Cause string `json:"cause"` // "disk" or "processor"
+	Cause string `json:"cause"` // "disk", "processor" or "network"
 	// Seconds is how long a sync of the log takes on the node, or how long it waits for a processor. OthersSeconds is the same
 	// for the members that are better off.
 	Seconds       float64 `json:"seconds"`

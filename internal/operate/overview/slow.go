@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// MemberSlow means that a member's fsync latency or CPU scheduling delay is much higher than the majority's.
+// MemberSlow means that a member's fsync latency, CPU scheduling delay or network delay is much higher than the majority's.
 const MemberSlow Situation = "member-slow"
 
 // markSlow marks slow leaders as unhealthy. A slow follower stays healthy and only gets advice: commits do not
@@ -36,8 +36,11 @@ func slowText(s *admin.Slow) string {
 		return time.Duration(seconds * float64(time.Second)).Round(100 * time.Microsecond)
 	}
 	own, others := rounded(s.Seconds), rounded(s.OthersSeconds)
-	if s.Cause == "disk" {
+	switch s.Cause {
+	case "disk":
 		return fmt.Sprintf("WAL fsync takes %v, compared with %v on other members", own, others)
+	case "network":
+		return fmt.Sprintf("round trips to its peers take %v longer than before", own)
 	}
 	return fmt.Sprintf("CPU scheduling delay is %v, compared with %v on other members", own, others)
 }
@@ -49,9 +52,12 @@ func slowMemberAdvice(rows []Row, adminArg string) (list []Advice) {
 			continue
 		}
 		a := Advice{Situation: MemberSlow, Member: r.ID, Text: fmt.Sprintf("Member %d is slow: %s. ", r.ID, slowText(r.Slow))}
-		if r.Slow.Cause == "disk" {
+		switch r.Slow.Cause {
+		case "disk":
 			a.Text += "Check its disk and any other processes that write to that disk. "
-		} else {
+		case "network":
+			a.Text += "Check its network, or restart it to accept the new round trips. "
+		default:
 			a.Text += "Check its CPU quota and the other processes on its machine. "
 		}
 		switch {

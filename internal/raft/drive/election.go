@@ -56,7 +56,7 @@ func (d *Driver) awaitsVotes() bool {
 		if id == n.ID() {
 			return n.Disk.slowest.Load() <= int64(limit)
 		}
-		return n.Peers.syncsWithin(id, limit)
+		return n.Peers.SyncsWithin(id, limit)
 	}
 	return !IsQuorum(members, hadTime) && d.hasLiveQuorum(members)
 }

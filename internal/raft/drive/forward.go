@@ -386,8 +386,8 @@ func (n *Node) CloseForwards() {
 
 // expireForwards fails forwarded calls whose reply is no longer expected. That is the case if:
 //
-//   - The leader has changed, and the old leader has missed heartbeats or has not replied within forwardTimeoutTicks. A
-//     leader that transfers leadership still replies to the commands that it has accepted.
+//   - The leader has changed, and the old leader has missed heartbeats, has a stalled disk, or has not replied within
+//     forwardTimeoutTicks. A leader that transfers leadership still replies to the commands that it has accepted.
 //   - The recipient has sent no heartbeat for two election timeouts, and no new leader has been elected.
 //   - The batch is older than twice forwardTimeoutTicks, for example because the recipient could not send its reply.
 //
@@ -405,12 +405,13 @@ func (n *Node) expireForwards() {
 		if leader == raft.None || leader == f.to || sentAfterChange {
 			return n.Peers.TicksSinceHeartbeat(f.to) >= 2*electionTimeout
 		}
-		return n.MissedHeartbeats(f.to) || leaderAge >= forwardTimeout
+		isStalled := n.Peers.Alive(f.to) && !n.Peers.SyncsWithin(f.to, n.SyncTimeout)
+		return n.MissedHeartbeats(f.to) || isStalled || leaderAge >= forwardTimeout
 	}, "timed out waiting for the leader's reply")
 }
 
-// forwardTimeoutTicks returns how long this node waits for a reply from a former leader that is still alive, but whose disk
-// or state machine may be stalled. A command may have to wait for an fsync in progress, and then for its own fsync.
+// forwardTimeoutTicks returns how long this node waits for a reply from a former leader that is still alive, but whose state
+// machine may be stalled. A command may have to wait for an fsync in progress, and then for its own fsync.
 func (n *Node) forwardTimeoutTicks() int64 {
 	return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick))
 }

@@ -19,13 +19,16 @@ type Peers struct {
 	known atomic.Pointer[map[uint64]*peer] // replaced as a whole when a peer is heard for the first time
 	// shortageUntil is the tick until which some peer may lack disk space. After it, commands skip Group.needsFullPeer.
 	shortageUntil atomic.Int64
+	silence       slow.Silence
 }
 
 type peer struct {
 	run       atomic.Uint64
 	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
 	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
+	heardAt   atomic.Int64 // the same, as clocks.Moment.Mono
 	alive     atomic.Bool
+	link      slow.Link
 	// isFirstRelease is set if its last node heartbeat had the format of release 0.1, which lacks the clock.
 	isFirstRelease atomic.Bool
 	// suspectedRun is the last run for which PeerDown was called.
@@ -105,8 +108,8 @@ func (p *Peers) TicksSinceHeartbeat(id uint64) int64 {
 	return p.now.Load() - known.lastSeen.Load()
 }
 
-// syncsWithin reports whether a peer is alive and none of its recent fsyncs has taken longer than limit.
-func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
+// SyncsWithin reports whether a peer is alive and none of its recent fsyncs has taken longer than limit.
+func (p *Peers) SyncsWithin(id uint64, limit time.Duration) bool {
 	known := (*p.known.Load())[id]
 	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
 }
@@ -181,16 +184,22 @@ func (n *Node) tickHeartbeats() {
 // SendHeartbeat tells peers that this node is alive, what its wall clock shows, and how slow or full it is. Errors are ignored:
 // a peer that gets no node heartbeats marks this node silent, which is correct.
 func (n *Node) SendHeartbeat(peers ...uint64) {
+	now := n.Clock.Now()
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
-	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
+	beat = binary.LittleEndian.AppendUint64(beat, uint64(now.Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
 	refusal := n.Disk.rejectionLevel() | encodePressure(n.Memory.pressure())
 	if n.Disk.Exhausted.Load() {
 		refusal |= heartbeatExhausted
 	}
-	beat = n.heartbeatReport().Append(append(beat, refusal))
+	report := n.heartbeatReport()
+	beat = slices.Clip(report.Append(append(beat, refusal)))
 	for _, peer := range peers {
-		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, beat)
+		payload := beat
+		if known := (*n.Peers.known.Load())[peer]; known != nil && report != nil {
+			payload = known.link.AppendTimestamps(beat, time.Duration(now.Mono))
+		}
+		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, payload)
 	}
 }
 
@@ -216,6 +225,10 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	n.Clock.Hear(from, clock)
 	news := n.Peers.recordHeartbeat(from, run)
 	known := (*n.Peers.known.Load())[from]
+	now := n.Clock.Now().Mono
+	if gap := now - known.heardAt.Swap(now); !news {
+		n.Peers.silence.RecordGap(time.Duration(gap), n.ElectionTimeout())
+	}
 	known.isFirstRelease.Store(!hasClock)
 	known.slowest.Store(slowest)
 	known.rejectionLevel.Store(uint32(refusal & heartbeatDiskMask &^ heartbeatExhausted))
@@ -224,7 +237,9 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 		n.Peers.shortageUntil.Store(n.Peers.Ticks() + int64(n.ElectionTicks))
 	}
 	known.memoryPressure.Store(uint32(decodePressure(refusal)))
-	known.report.Store(slow.ParseReport(d.Rest()))
+	report, timestamps := slow.ParseReport(d.Rest())
+	known.report.Store(report)
+	known.link.Receive(timestamps, time.Duration(now))
 	if news {
 		n.wakeFor(from)
 		if n.ShardManager != nil {

@@ -95,7 +95,7 @@ const stuckSyncs = 5
 func (d *Driver) transferToFasterDisk() (to uint64) {
 	n := d.Node
 	syncing := time.Duration(n.Disk.syncing.Load())
-	isBetter := func(id uint64) bool { return n.Peers.syncsWithin(id, syncing/2) }
+	isBetter := func(id uint64) bool { return n.Peers.SyncsWithin(id, syncing/2) }
 	if syncing < stuckSyncs*n.SyncTimeout && !IsQuorum(d.core.Members(), isBetter) {
 		return 0
 	}

@@ -64,7 +64,7 @@ func isRoundHeartbeat(m *pb.Message) bool {
 
 // waivePromise marks an outgoing heartbeat if no lease will depend on its response.
 func (r *Replica) waivePromise(m *pb.Message) {
-	needsPromise := r.reads.inFlight && r.reads.round.grantsLease
+	needsPromise := r.reads.needsPromise()
 	if isRoundHeartbeat(m) && !needsPromise {
 		m.Reject = new(true)
 	}
@@ -115,7 +115,10 @@ func (r *Replica) leased(mono int64) uint64 {
 	return status.GetCommit()
 }
 
-// revoke ends the lease. The round under way does not bring it back.
+// revoke ends the lease. The open rounds do not bring it back.
 func (r *reads) revoke() {
-	r.lease, r.round.grantsLease = round{}, false
+	r.lease = round{}
+	for i := range r.open {
+		r.open[i].grantsLease = false
+	}
 }

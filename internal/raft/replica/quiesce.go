@@ -57,7 +57,7 @@ func (r *Replica) isIdle() bool {
 	waiting := len(r.queue) + len(r.proposed) + len(r.uncommitted.list) + len(r.reads.arrived) +
 		len(r.reads.waiting)
 	if waiting != 0 || r.unsyncedAppends != 0 || r.commit != r.last || r.HasReady() || r.HasDeferredMessages() ||
-		r.reads.inFlight || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
+		len(r.reads.open) > 0 || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
 		r.empty || r.fault != nil {
 		return false
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -35,9 +36,15 @@ type ReadRound struct {
 	Confirmed bool
 }
 
-// reads has the reads of a replica. One round of ReadIndex is open at a time, and serves the reads that were waiting
-// when it started. Later reads wait for the next round, because a round only proves leadership as of its start
-// (thesis section 6.4).
+// A replica opens one more round for each roundSpacing that its fastest round has taken, up to roundsMax. So reads between machines do
+// not wait for the previous round, while rounds on a fast network stay few and large.
+const (
+	roundSpacing = 250 * time.Microsecond
+	roundsMax    = 32
+)
+
+// reads has the reads of a replica. A round of ReadIndex serves the reads that were waiting when it started. Later reads need another
+// round, because a round only proves leadership as of its start (thesis section 6.4).
 type reads struct {
 	next    uint64 // id of the next round; never used twice (etcd issue 20418)
 	arrived []Read // since the last Ready
@@ -46,11 +53,10 @@ type reads struct {
 	// wantsLease is set if a leased read waits for the next round.
 	wantsLease bool
 
-	// The round under way, when open.
-	inFlight bool
-	current  []Read
-	round    round
-	ticks    int // since it began
+	// open holds the unconfirmed rounds, the oldest first.
+	open []openRound
+	// fastest is the duration of the fastest round with the current leader. It is 0 until a round has needed a peer.
+	fastest time.Duration
 
 	responders responders // of rounds
 
@@ -71,72 +77,105 @@ type round struct {
 	index       uint64 // the read index, once confirmed
 }
 
+// openRound is a round that waits for its confirmation.
+type openRound struct {
+	round
+	reads []Read
+	ticks int // since it began
+}
+
+// isFull reports whether a new round must wait for a confirmation.
+func (r *reads) isFull() bool {
+	return len(r.open) >= min(max(1, int(r.fastest/roundSpacing)), roundsMax)
+}
+
 // needsRound reports whether a new round should start as soon as there is a leader.
 func (r *reads) needsRound() bool {
-	if r.inFlight {
+	if r.isFull() {
 		return false
 	}
 	hasReads := len(r.waiting) > 0 && !r.serving
-	return hasReads || r.renewal
+	return hasReads || r.renewal && !r.needsPromise()
+}
+
+// needsPromise reports whether an open round may grant a lease. Any heartbeat since its start can confirm it.
+func (r *reads) needsPromise() bool {
+	return slices.ContainsFunc(r.open, func(o openRound) bool { return o.grantsLease })
+}
+
+// hasOpenReads reports whether a read is waiting for the confirmation of its round.
+func (r *reads) hasOpenReads() bool {
+	return slices.ContainsFunc(r.open, func(o openRound) bool { return len(o.reads) > 0 })
 }
 
 // start begins a round and returns its id.
 func (r *reads) start(leader, term uint64, mono int64) uint64 {
-	grantsLease := r.renewal || r.wantsLease
-	r.inFlight, r.renewal, r.wantsLease = true, false, false
-	r.current, r.waiting = r.waiting, nil
-	r.round = round{id: r.next, began: mono, leader: leader, term: term, grantsLease: grantsLease}
-	r.ticks = 0
+	started := round{id: r.next, began: mono, leader: leader, term: term, grantsLease: r.renewal || r.wantsLease}
+	r.open = append(r.open, openRound{round: started, reads: r.waiting})
+	r.waiting, r.renewal, r.wantsLease = nil, false, false
 	r.next++
-	return r.round.id
+	return started.id
 }
 
-// tick ages the open round. Raft drops rounds silently (no leader, a lost message), so after limit ticks the reads
+// tick ages the open rounds. Raft drops rounds silently (no leader, a lost message), so after limit ticks the reads
 // get a new round with a new id.
 func (r *reads) tick(limit int) {
-	if !r.inFlight {
-		return
+	for i := range r.open {
+		r.open[i].ticks++
 	}
-	r.ticks++
-	if r.ticks >= limit {
+	if len(r.open) > 0 && r.open[0].ticks >= limit {
 		r.retry()
 	}
 }
 
-// retryAtNextTick expires the open round if it has asked this peer. An immediate retry could fail immediately, in a
+// retryAtNextTick expires the open rounds if they have asked this peer. An immediate retry could fail immediately, in a
 // loop.
 func (r *reads) retryAtNextTick(peer uint64, limit int) {
-	if r.inFlight && r.round.leader == peer {
-		r.ticks = limit
+	if len(r.open) > 0 && r.open[0].leader == peer {
+		r.open[0].ticks = limit
 	}
 }
 
-// observe retries the open round if the leader has changed.
+// observe retries the open rounds if the leader has changed.
 func (r *reads) observe(leader uint64) {
-	if r.inFlight && r.round.leader != leader {
+	if slices.ContainsFunc(r.open, func(o openRound) bool { return o.leader != leader }) {
 		r.retry()
 	}
 }
 
-// retry abandons the open round, and puts its reads at the head of waiting.
-func (r *reads) retry() {
-	r.waiting = append(r.current, r.waiting...)
-	r.current, r.inFlight = nil, false
+// retry abandons the open rounds, and puts their reads at the head of waiting.
+func (r *reads) retry() { r.waiting = extend(r.takeOpen(len(r.open)), r.waiting) }
+
+// takeOpen removes the oldest count rounds, and returns their reads.
+func (r *reads) takeOpen(count int) (taken []Read) {
+	for _, o := range r.open[:count] {
+		taken = extend(taken, o.reads)
+	}
+	r.open = slices.Delete(r.open, 0, count)
+	return taken
 }
 
-// confirm closes the open round if state answers it. It ignores late answers to earlier rounds.
-func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
-	if len(state.RequestCtx) != 8 || !r.inFlight ||
-		binary.LittleEndian.Uint64(state.RequestCtx) != r.round.id {
+// confirm closes the open round that state answers, and all earlier ones: their reads had arrived before it started too. It ignores late
+// answers to abandoned rounds.
+func (r *reads) confirm(state raft.ReadState, mono int64) (confirmed ReadRound, ok bool) {
+	if len(state.RequestCtx) != 8 {
 		return ReadRound{}, false
 	}
-	r.round.index = state.Index
-	r.confirmed = r.round
-	if r.round.grantsLease {
-		r.lease = r.round
+	at := slices.IndexFunc(r.open, func(o openRound) bool { return binary.LittleEndian.Uint64(state.RequestCtx) == o.id })
+	if at < 0 {
+		return ReadRound{}, false
 	}
-	confirmed = ReadRound{Index: state.Index, Reads: r.current, Confirmed: true}
-	r.current, r.inFlight, r.serving = nil, false, len(confirmed.Reads) > 0
+	answered := r.open[at].round
+	answered.index = state.Index
+	if took := time.Duration(mono - answered.began); answered.leader != r.confirmed.leader || r.fastest == 0 || took < r.fastest {
+		r.fastest = took
+	}
+	r.confirmed = answered
+	if answered.grantsLease {
+		r.lease = answered
+	}
+	confirmed = ReadRound{Index: state.Index, Reads: r.takeOpen(at + 1), Confirmed: true}
+	r.serving = r.serving || len(confirmed.Reads) > 0
 	return confirmed, true
 }
 

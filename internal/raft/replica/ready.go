@@ -363,7 +363,7 @@ func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 		r.syncCommit(out)
 	}
 	for _, state := range rd.ReadStates {
-		round, ok := r.reads.confirm(state)
+		round, ok := r.reads.confirm(state, elapsed)
 		if ok && len(round.Reads) > 0 {
 			out.Reads = append(out.Reads, round)
 		}
@@ -541,7 +541,7 @@ func (r *Replica) Deferrable() Deferrable {
 		w.Commands = ForApply
 	}
 	switch {
-	case r.reads.inFlight:
+	case r.reads.isFull():
 		w.Reads = ForIO
 	case r.reads.serving:
 		w.Reads = ForApply

@@ -425,7 +425,7 @@ func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 // HasRequestsInFlight reports whether any request in flight depends on the local state machine: a read waiting for a
 // ReadIndex response, or an uncommitted command that this replica proposed.
 func (r *Replica) HasRequestsInFlight() bool {
-	return len(r.proposed)+len(r.uncommitted.list)+len(r.reads.current) > 0
+	return len(r.proposed)+len(r.uncommitted.list) > 0 || r.reads.hasOpenReads()
 }
 
 // sweep separates canceled elements from the rest. It calls Withdrawn only once per element, because the result can

@@ -50,7 +50,8 @@ func (r *Replica) recordResponder(m *pb.Message) {
 
 // roundCanSkip reports whether m is the heartbeat of a read round that does not need this member's answer.
 func (r *Replica) roundCanSkip(m *pb.Message) bool {
-	return r.role == raft.StateLeader && len(r.reads.current) >= manyReads && r.reads.ticks == 0 &&
+	open := r.reads.open
+	return r.role == raft.StateLeader && len(open) == 1 && len(open[0].reads) >= manyReads && open[0].ticks == 0 &&
 		len(m.GetContext()) > 0 && !isJoint(r.members.state) &&
 		r.reads.responders.suffice(r.members.state.GetVoters(), m.GetTo())
 }

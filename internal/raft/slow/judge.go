@@ -1,8 +1,8 @@
 // Package slow decides whether a node is slow, and which leaderships it hands over for that reason. It has no clock: the node
 // calls [Judge.Step] once a period with what it has measured and what its peers report.
 //
-// Slow is relative. A node is slow if a majority of the voters of one of its groups waits far less for disk and processor than
-// it does. Without such a majority every commit needs a slow member, under any leader. So equally slow members are not slow, and a
+// Slow is relative. A node is slow if a majority of the voters of one of its groups waits far less for disk, processor and network
+// than it does. Without such a majority every commit needs a slow member, under any leader. So equally slow members are not slow, and a
 // peer that reports nothing is never better off.
 //
 // A node cannot tell a bad machine from load that comes with the leadership, except by handing over. Three rules keep the
@@ -11,6 +11,8 @@
 //   - A node that was slow avoids leading for a while. It does not count for the majority that a hand-over needs.
 //   - After a hand-over that time begins only when no leader is slow any more. So if the next leader is slow too, it stays.
 //   - The time grows with each hand-over, for load that comes and goes.
+//
+// A [Link] measures the network, and [Silence] tells followers when a leader has missed its heartbeats.
 package slow
 
 import (
@@ -77,6 +79,9 @@ type Judge struct {
 	avoidFor   int64            // after the latest hand-over; 0 = there was none
 	handed     bool             // it has handed over since it began to avoid leading
 	keepUntil  map[uint64]int64 // by group
+	// isEarly is set if the node avoids leading after a transfer of RecordLongSync, which was in the period earlyAt.
+	isEarly bool
+	earlyAt int64
 }
 
 // Step ends a period.
@@ -96,7 +101,7 @@ func (j *Judge) Step(in Input) (v Verdict) {
 		v = j.plan(&in, groups, better)
 		v.Own = own
 	}
-	if len(j.samples) >= samplesBad {
+	if len(j.samples) >= samplesBad || j.avoids() {
 		v.Report = &Report{Delays: j.samples.bad(), Slow: j.slow, Avoids: j.avoids() || in.Full}
 	}
 	return v
@@ -109,7 +114,7 @@ func (j *Judge) better(own Delays, peers map[uint64]Report) (ids []uint64) {
 		if j.slow {
 			limit /= 2
 		}
-		if own.Sync+own.Late > limit {
+		if own.Sync+own.Late+own.Link > limit {
 			ids = append(ids, id)
 		}
 	}
@@ -141,12 +146,12 @@ func (j *Judge) updateKept(in *Input, groups []Group) {
 // updateAvoidance decides until when this node avoids leading.
 func (j *Judge) updateAvoidance(in *Input, groups []Group) {
 	if !j.avoids() {
-		j.handed = false
+		j.handed, j.isEarly = false, false
 	}
 	if j.now-j.avoidUntil > forget {
 		j.avoidFor = 0
 	}
-	if len(in.Began) > 0 && !j.handed {
+	if hasTransferred := len(in.Began) > 0 || j.isEarly && j.slow; hasTransferred && !j.handed {
 		j.handed, j.avoidFor = true, min(max(avoidFirst, 8*j.avoidFor), avoidMax)
 	}
 	hasSlowLeader := func(g Group) bool { return in.Peers[g.Leader].Slow }

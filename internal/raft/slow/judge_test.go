@@ -68,7 +68,7 @@ func (s scenario) run() (moves []string, named []string, ever bool) {
 			}
 			v := judges[id].Step(Input{Self: id, Sample: sample, Peers: peers, Began: began[id], Full: id == s.full,
 				Groups: func() []Group { return []Group{now} }})
-			if r := ParseReport(v.Report.Append(nil)); r != nil {
+			if r, _ := ParseReport(v.Report.Append(nil)); r != nil {
 				sent[id] = *r
 			}
 			if began[id] = v.Moves; len(v.Moves) > 0 {
@@ -188,11 +188,11 @@ func TestManyGroups(t *testing.T) {
 func TestReportOfAnotherRelease(t *testing.T) {
 	want := Report{Delays: Delays{Sync: 400 * ms, Late: ms}, Avoids: true}
 	b := want.Append(nil)
-	if got := ParseReport(append(b, "a later field"...)); got == nil || *got != want {
+	if got, _ := ParseReport(append(b, "a later field"...)); got == nil || *got != want {
 		t.Errorf("with a further field it is %+v, want %+v", got, want)
 	}
 	for n := range len(b) {
-		if got := ParseReport(b[:n]); got != nil {
+		if got, _ := ParseReport(b[:n]); got != nil {
 			t.Errorf("%d of %d bytes are the report %+v", n, len(b), got)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Report is what a node tells its peers about itself, at the end of each beat:
+// Report is what a node tells its peers about itself, in each node heartbeat:
 //
 //	uvarint sync, ns │ uvarint late, ns │ uvarint flags: 1 slow, 2 avoids leading, 4 stopping
 type Report struct {
@@ -49,12 +49,12 @@ func (r *Report) Append(b []byte) []byte {
 
 // ParseReport reads a report from the beginning of b. It returns nil if there is none: the peer has just started, or runs an
 // earlier release.
-func ParseReport(b []byte) *Report {
+func ParseReport(b []byte) (_ *Report, rest []byte) {
 	d := codec.NewReader(b)
 	sync, late, flags := d.Uvarint(), d.Uvarint(), d.Uvarint()
 	if d.Failed() {
-		return nil
+		return nil, nil
 	}
 	return &Report{Delays: Delays{Sync: time.Duration(min(sync, delayMax)), Late: time.Duration(min(late, delayMax))},
-		Slow: flags&flagSlow != 0, Avoids: flags&flagAvoids != 0, Stopping: flags&flagStopping != 0}
+		Slow: flags&flagSlow != 0, Avoids: flags&flagAvoids != 0, Stopping: flags&flagStopping != 0}, d.Rest()
 }

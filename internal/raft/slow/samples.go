@@ -12,15 +12,17 @@ const Period = time.Second
 type Sample struct {
 	Sync time.Duration // the mean time of a sync of the log; 0 = there was none
 	Late time.Duration // the mean time by which a sleeping goroutine woke too late
+	Link time.Duration // by how much the round trips to a quorum were longer than usual
 	// Busy says that the process got plenty of processor time. Late then comes from its own work, which another leader would
 	// have too.
 	Busy bool
 }
 
-// Delays is how long a node waits for its disk and for a processor.
+// Delays is how long a node waits for its disk, for a processor and for its network.
 type Delays struct {
 	Sync time.Duration // 0 = too few recent syncs to tell
 	Late time.Duration
+	Link time.Duration // 0 in a Report, whose Late includes it
 }
 
 const (
@@ -44,7 +46,7 @@ func (s samples) usual() Delays {
 		}
 		return worstFirst[samplesBad-1]
 	}
-	return Delays{Sync: reached(s.syncs()), Late: reached(s.lates(false))}
+	return Delays{Sync: reached(s.syncs()), Late: reached(s.lates(false)), Link: reached(s.links())}
 }
 
 // bad returns the upper quartile of the recent samples. The other nodes compare themselves with it. It rises some periods before
@@ -56,7 +58,7 @@ func (s samples) bad() Delays {
 		}
 		return worstFirst[len(worstFirst)/4]
 	}
-	return Delays{Sync: quartile(s.syncs()), Late: quartile(s.lates(true))}
+	return Delays{Sync: quartile(s.syncs()), Late: quartile(s.lates(true)) + quartile(s.links())}
 }
 
 // syncs returns the newest sync times, the longest first.
@@ -77,6 +79,16 @@ func (s samples) lates(withBusy bool) (list []time.Duration) {
 		if withBusy || !one.Busy {
 			list = append(list, one.Late)
 		}
+	}
+	slices.Sort(list)
+	slices.Reverse(list)
+	return list
+}
+
+// links returns the newest delays of the network, the longest first.
+func (s samples) links() (list []time.Duration) {
+	for _, one := range s[:min(len(s), samplesUsed)] {
+		list = append(list, one.Link)
 	}
 	slices.Sort(list)
 	slices.Reverse(list)

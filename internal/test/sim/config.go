@@ -17,7 +17,7 @@ type config struct {
 	laggard          uint64  // host that is upgraded only after the faults; may be an id without a host
 	registers        bool    // the leader registers the incarnations of the first members
 	durable          bool    // the state machines keep their state on disk
-	detectsDown      bool    // a lost connection counts as a hint that the peer has died, whether or not it has
+	detectsDown      bool    // a lost connection or silence counts as a hint that the peer has died, whether or not it has
 	upgraded         bool    // a release up to 0.3 has bootstrapped the cluster, so its UUID is derived
 	fewWrong         bool    // only a minority's wall clocks may jump
 	busy             bool    // a node counts as busy as soon as one group writes

@@ -44,9 +44,10 @@ type group struct {
 	handed       *logView        // the log as the core has handed it out
 	readBefore   uint64          // index of the last round of reads, for a mutant
 	promises     promises        // as of the last turn
-	hasHint      bool            // the replica may have been told that its leader has died
-	mayVote      []uint64        // by member: the highest term in which it asked for a vote that this replica was free to give
-	coming       uint64          // the highest term of messages since the last turn
+	silenceHint  hintState
+	hasHint      bool     // the replica may have been told that its leader has died
+	mayVote      []uint64 // by member: the highest term in which it asked for a vote that this replica was free to give
+	coming       uint64   // the highest term of messages since the last turn
 	wasQuiesced  bool
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }
@@ -145,6 +146,9 @@ func (g *group) SetDeferrable(w replica.Deferrable) {
 // Drain makes a turn.
 func (g *group) Drain() {
 	g.scheduled, g.coming = false, 0
+	if g.silenceHint == hintQueued {
+		g.silenceHint = hintDelivered
+	}
 	in := g.inbox.Take()
 	g.drive.Step(&in)
 	g.inbox.Reuse(&in)

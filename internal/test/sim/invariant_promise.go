@@ -21,6 +21,15 @@ type promises struct {
 	promised int64
 }
 
+// hintState tracks a hint that the leader is silent. Such a hint ends with the first message from a leader after its delivery.
+type hintState int
+
+const (
+	noHint hintState = iota
+	hintQueued
+	hintDelivered
+)
+
 // notePromises records messages before the core sees them. The core may ignore a message that follows
 // one of a higher term.
 func (g *group) notePromises(messages []*pb.Message) {
@@ -34,6 +43,9 @@ func (g *group) notePromises(messages []*pb.Message) {
 			isDropped := m.GetType() == pb.MsgApp && g.p.node.DropsAppends() // equivalent to a lost message
 			if !isDropped && m.GetTerm() >= max(term, g.coming) {
 				h.promises[g.id].heard = h.mono()
+				if g.silenceHint == hintDelivered {
+					g.silenceHint = noHint
+				}
 				if asksForPromise(m) {
 					h.promises[g.id].promised = h.mono()
 				}
@@ -42,7 +54,7 @@ func (g *group) notePromises(messages []*pb.Message) {
 			c := &g.w.plan.config
 			silence := int64(time.Duration(c.electionTicks-2) * c.tick)
 			heard := h.promises[g.id].heard
-			if g.hasHint {
+			if g.hasHint || g.silenceHint != noHint {
 				heard = h.promises[g.id].promised
 			}
 			if heard == 0 || h.mono()-heard >= silence || string(m.GetContext()) == "CampaignTransfer" {

@@ -216,6 +216,14 @@ func (p *process) run() {
 func (p *process) tick() {
 	p.lookForRoom()
 	p.node.OnTick(p.node.WAL().Full(), p.writer.syncing())
+	if p.w.plan.config.detectsDown {
+		suspecting := p.node.SuspectSilentLeaders()
+		for _, g := range p.groups {
+			if slices.Contains(suspecting, g.drive.Group) {
+				g.silenceHint = hintQueued
+			}
+		}
+	}
 	p.notePlan()
 	p.stepShards()
 	p.loop.Tick()

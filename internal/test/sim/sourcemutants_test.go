@@ -28,12 +28,7 @@ var sourceMutants = []sourceMutant{
 			"		r.forcedTerm == lease.term ||", " ||"}},
 		under(faultMove).with(shortElections, leased(4, 20), pace(200, 300))},
 	{"lease counted from the confirmation of its round", []mutanttest.Edit{
-		{"internal/raft/replica/reads.go", "	ticks    int // since it began\n",
-			"	ticks   int\n	now     int64\n"},
-		{"internal/raft/replica/reads.go", "	r.round.index = state.Index\n",
-			"	r.round.index, r.round.began = state.Index, r.now\n"},
-		{"internal/raft/replica/ready.go", "	r.proposeChange()\n",
-			"	r.reads.now = elapsed\n	r.proposeChange()\n"}},
+		{"internal/raft/replica/reads.go", "	r.confirmed = answered\n", "	answered.began = mono\n	r.confirmed = answered\n"}},
 		under(faultPause).with(shortElections, cluster(3, 0, 1), lateFrames, fastDisks,
 			leased(8, 1), pace(300, 500))},
 	{"a suspicion ends the promise", []mutanttest.Edit{
@@ -48,7 +43,7 @@ var sourceMutants = []sourceMutant{
 			pace(500, 500))},
 	{"answer to another round of reads accepted", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go",
-			"(state.RequestCtx) != r.round.id", "(state.RequestCtx) == 0"}},
+			"(state.RequestCtx) == o.id", "(state.RequestCtx) != 0"}},
 		under(faultPartial, faultClog).with(shortElections, load(4, 80, 20), pace(300, 300))},
 	{"round of any age is recent", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go", " && mono-r.confirmed.began <= int64(maxAge)", ""}},

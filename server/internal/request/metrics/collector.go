@@ -235,9 +235,9 @@ func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 
 func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
 	s := c.Node.Slowness()
-	for _, cause := range []string{node.SlowDisk, node.SlowProcessor} {
+	for _, cause := range []string{node.SlowDisk, node.SlowProcessor, node.SlowNetwork} {
 		sample{metrics, "cause", cause}.send("connect_slow",
-			"1 if disk or CPU scheduling latency is much higher on this node than on a majority of the members.",
+			"1 if disk, CPU scheduling or network latency is much higher on this node than on a majority of the members.",
 			zeroOrOne(s != nil && s.Cause == cause))
 	}
 }
