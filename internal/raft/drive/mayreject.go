@@ -13,8 +13,8 @@ const lostTimeouts = 2
 // MayReject returns a function that reports whether this node may now refuse the connections of a peer whose removal it has seen.
 //
 // The peer may have been added again in entries that this node lacks, and may be the only node that can win an election or send
-// those entries. It may also lead a group that has yet to add this node. So this node refuses only while its groups have leaders,
-// and never refuses one of those leaders.
+// those entries. It may also lead a group that has yet to add this node, or to add it again. So this node refuses only while all its
+// groups have leaders, including those that have removed it, and never refuses one of those leaders.
 func (n *Node) MayReject() func(peer uint64) bool {
 	var leaders []uint64
 	isLost, hasLeader := false, false
@@ -26,10 +26,9 @@ func (n *Node) MayReject() func(peer uint64) bool {
 		if leader != raft.None && !slices.Contains(leaders, leader) {
 			leaders = append(leaders, leader)
 		}
-		switch {
-		case leader != raft.None, n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks):
+		if leader != raft.None || n.Peers.Ticks()-g.LeaderSince.Load() < int64(lostTimeouts*n.ElectionTicks) {
 			hasLeader = true
-		case !g.Removal.NodeRemoved(), g.Removal.isOnlySuspected():
+		} else {
 			isLost = true
 		}
 	})

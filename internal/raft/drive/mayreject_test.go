@@ -26,7 +26,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		"long without a leader":     {[]state{{leader: raft.None}}, 20, false},
 		"one group has no leader":   {[]state{{leader: 2}, {leader: raft.None}}, 20, false},
 		"the removed member leads":  {[]state{{leader: 2}, {leader: removed}}, 100, false},
-		"this node has left one":    {[]state{{leader: 2}, {isLeft: true}}, 100, true},
+		"this node has left one":    {[]state{{leader: 2}, {isLeft: true}}, 100, false},
 		"this node is to join one":  {[]state{{leader: 2}, {isNew: true}}, 100, false},
 		"this node has left it all": {[]state{{isLeft: true}}, 100, false},
 	} {
