@@ -27,14 +27,14 @@ type backgroundCommit struct {
 }
 
 // StartCommit is like Commit, but leaves the I/O to write, which may run on any goroutine while the machine is in use. FinishCommit
-// returns the result. If the commit may need a journal, write is nil and the caller must use Commit.
+// returns the result. If the commit may need a journal or a purge, write is nil and the caller must use Commit.
 func (m *Machine) StartCommit(changed []statemachine.Record) (write func(), err error) {
 	err = m.run(func(s *store) error {
 		r, err := m.prepareCommit(s)
 		if err != nil {
 			return err
 		}
-		if s.tx == nil || !s.hasRoot || s.lacksSpace.Load() || s.host.FreeBytes() < ampleBytes {
+		if s.tx == nil || !s.hasRoot || s.lacksSpace.Load() || s.hasMarks() || s.host.FreeBytes() < ampleBytes {
 			return nil
 		}
 		return s.guard(func() error {

@@ -28,6 +28,7 @@ type cursor struct {
 type storedEntry struct {
 	backing.Entry
 	digest digest
+	mark   marks
 }
 
 // lookup returns the verified bbolt value of key, or nil. raw may be nil.
@@ -130,7 +131,7 @@ func (c *cursor) next() {
 
 // read parses the current bbolt pair and advances the bbolt cursor.
 func (c *cursor) read() storedEntry {
-	verifyEntry(c.raw, c.key, c.stored)
+	mark := verifyEntry(c.raw, c.key, c.stored)
 	d := digestOf(c.stored)
 	c.digest = c.digest.plus(d)
 	overflow, encoded := parseEntry(c.stored)
@@ -142,5 +143,5 @@ func (c *cursor) read() storedEntry {
 		c.key, c.stored = c.raw.Next()
 		verifyOrder(current, c.key)
 	}
-	return storedEntry{backing.Entry{Key: sortKey, Encoded: encoded}, d}
+	return storedEntry{backing.Entry{Key: sortKey, Encoded: encoded}, d, mark}
 }

@@ -15,10 +15,12 @@
 //	"root"          the key "root"; a file without it is incomplete, and is never used
 //	"map" u64       the entries of the table with that ID; may be absent if the table is empty, and is ignored if the root omits it
 //	"journal"       one value, in chunks whose keys are their u64 offsets; see journal.go
+//	"deleted"       by the name of a table's bucket, a u8 with the marks of its deleted entries; see marks.go
 //	"digests"       the key "digests", which every transaction rewrites; absent in a file of release 0.5
 //
 // Every value outside the records starts with a u32, the CRC-32C of its bbolt key and the rest of the value. In a file with
-// digests, the checksum of each new entry is XORed with saltOf its bucket. The rest is:
+// digests, the checksum of each new entry is XORed with saltOf its bucket, and that of a marked entry with the salt of its mark.
+// The rest is:
 //
 //	root:    u8 format │ uvarint sum of the records' CRCs │ uvarint count │ table × count │ bytes suffix
 //	table:   bytes prefix │ bytes position │ uvarint ID │ uvarint number of entries

@@ -59,7 +59,7 @@ func (f *frozen) write(first *view, w io.Writer) error {
 		return err
 	case r == nil:
 		return errors.New("the file has no commit")
-	case r.journal != nil: // the disk has no space for an undo file
+	case r.isUnfinished(): // the disk has no space for an undo file
 		f.release()
 		return r.write(first.tx, w, nil)
 	}

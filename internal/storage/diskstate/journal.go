@@ -65,7 +65,7 @@ func readJournal(tx *bbolt.Tx) (journal []byte) {
 
 // openTable returns a committed table, whose changes are those in the journal.
 func (r *root) openTable(s *store, ref tableRef) *table {
-	t := &table{store: s, id: ref.id}
+	t := &table{store: s, id: ref.id, deleted: ref.deleted, needsPurge: ref.deleted != 0}
 	var d codec.Reader
 	if r.journal != nil {
 		d = codec.NewReader(r.journal[crc32.Size:])
@@ -96,7 +96,7 @@ func (s *store) applyJournal() error {
 	return nil
 }
 
-// writeInSteps writes edits in transactions whose size adapts to the free space.
+// writeInSteps writes edits in transactions whose size adapts to the free space. It removes those that are changes of their table.
 func (s *store) writeInSteps(edits []edit) error {
 	for limit := len(edits); len(edits) > 0; {
 		count := 0
@@ -116,7 +116,9 @@ func (s *store) writeInSteps(edits []edit) error {
 			return err
 		}
 		for _, e := range step {
-			e.table.forget(e.key, e.change)
+			if e.table.byKey[e.key] == e.change {
+				e.table.forget(e.key, e.change)
+			}
 		}
 		edits, limit = edits[count:], 2*count
 	}

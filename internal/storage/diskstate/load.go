@@ -93,7 +93,7 @@ func (m *Machine) load(s *store, r *root) error {
 	for position, t := range attached {
 		fieldOf(fields[position]).Attach(bind(fields[position], t))
 	}
-	return s.guard(func() error { return s.dropStaged(r) }) // last, because r aliases the mapped file
+	return nil
 }
 
 func (m *Machine) finishLoad(s *store) {

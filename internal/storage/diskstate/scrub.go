@@ -82,7 +82,7 @@ func (in *integrity) finishScrub(v *view) error {
 		panic(errDigestMismatch)
 	}
 	r, _, err := readCommit(v.tx)
-	if r == nil || r.journal != nil { // the recorded lengths include the journal
+	if r == nil || r.isUnfinished() { // the recorded lengths differ from those of the buckets
 		return err
 	}
 	for _, t := range r.tables {

@@ -52,8 +52,11 @@ func (s *store) commit(r *root, changed []statemachine.Record) error {
 	defer s.setTombstoneBytes(0)
 	for {
 		err := s.guard(func() error { return s.tryCommit(r, changed) })
+		if err == nil {
+			err = s.guard(s.purge)
+		}
 		isFull := errors.Is(err, ErrNoSpace)
-		s.lacksSpace.Store(isFull || s.hasJournal)
+		s.lacksSpace.Store(isFull || s.hasJournal || s.hasMarks())
 		if !s.lacksSpace.Load() {
 			s.growthBytes.Store(0)
 		}
@@ -126,7 +129,7 @@ func (s *store) commitDirectly(r *root, changed []statemachine.Record, edits []e
 		return err
 	}
 	for _, t := range s.tables {
-		*t = table{store: s, id: t.id, length: t.length}
+		*t = table{store: s, id: t.id, length: t.length, deleted: t.deleted, needsPurge: t.needsPurge}
 	}
 	s.changedBytes = 0
 	return nil
@@ -140,6 +143,9 @@ func (s *store) commitRoot(r *root, changed []statemachine.Record, journal []byt
 	if err == nil {
 		s.dropped, s.unwritten = nil, nil
 		s.recordsSum, s.hasRoot, s.hasJournal = c.recordsSum, r != nil, journal != nil
+		for _, t := range s.tables {
+			t.needsPurge = t.deleted != 0
+		}
 	}
 	return err
 }
@@ -173,7 +179,7 @@ func (s *store) writeCommit(tx *writeTx, c *commitContents) error {
 	if err := s.writeEdits(tx, c.edits); err != nil || c.root == nil {
 		return err
 	}
-	tx.before.Verify(journalKey)
+	tx.before.Verify(journalKey, deletedKey)
 	records := tx.before.Cursor(boltfile.RecordsBucket)
 	for _, record := range c.records {
 		records.PrepareWrite(record.Key, record.Value == nil)

@@ -1,18 +1,15 @@
 package diskstate_test
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"testing"
-
-	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
@@ -20,10 +17,10 @@ import (
 	sm "github.com/connectraft/connect/statemachine"
 )
 
-// The test's memory limit stages a table after about 2,000 deletes of these keys.
+// The test's memory limit writes marks after about 2,000 deletes of these keys.
 const (
-	stagingLimit = 64 << 20
-	stagingKeys  = 6000
+	tombstoneLimit = 64 << 20
+	longKeyCount   = 6000
 )
 
 type longKeys struct{ M sm.Map[string, int] }
@@ -42,15 +39,15 @@ func deleteMost(s *longKeys) {
 }
 
 func fillLongKeys(s *longKeys) {
-	for i := range stagingKeys {
+	for i := range longKeyCount {
 		s.M.Set(paddedKey(i), i)
 	}
 }
 
-// openLongKeys returns a committed state with stagingKeys entries.
-func openLongKeys(t *testing.T, dir string, isHeld bool) scripted[longKeys] {
+// openLongKeys returns a committed state with longKeyCount entries.
+func openLongKeys(t *testing.T, dir string, h *host) scripted[longKeys] {
 	m := openScripted[longKeys](t, dir, diskstate.Options{NoSync: true})
-	m.SetHost(&host{free: ample, isHeld: isHeld})
+	m.SetHost(h)
 	check(t, m.Close())
 	must(m.Open(dir))
 	check(t, m.write(fillLongKeys))
@@ -58,14 +55,9 @@ func openLongKeys(t *testing.T, dir string, isHeld bool) scripted[longKeys] {
 	return m
 }
 
-func TestLargeDeleteIsStaged(t *testing.T) {
-	t.Run("with digests", func(t *testing.T) { testStaging(t, false) })
-	t.Run("during a hold", func(t *testing.T) { testStaging(t, true) })
-}
-
-func testStaging(t *testing.T, isHeld bool) {
+func TestLargeDeleteIsAtomic(t *testing.T) {
 	dir := t.TempDir()
-	m := openLongKeys(t, dir, isHeld)
+	m := openLongKeys(t, dir, &host{free: ample})
 	reopen := func() {
 		check(t, m.Close())
 		must(m.Open(dir))
@@ -79,7 +71,7 @@ func testStaging(t *testing.T, isHeld bool) {
 	deleteMost(model)
 	after := checksumOf(t, memory.Snapshot)
 	apply := func() {
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(stagingLimit))
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
 		check(t, m.write(deleteMost))
 		if size := m.UncommittedBytes(); size > 4<<20 {
 			t.Errorf("%d MiB of changes are in memory", size>>20)
@@ -122,35 +114,85 @@ func testStaging(t *testing.T, isHeld bool) {
 	}
 }
 
-// Release 0.5 does not delete an unfinished copy, and would take its entries for those of a new table with the same ID.
-func TestUnfinishedCopyAllowsDowngrade(t *testing.T) {
-	dir := t.TempDir()
-	m := openLongKeys(t, dir, true)
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(stagingLimit))
-	check(t, m.write(deleteMost))
-	check(t, m.Close())
-	var ids []uint64
-	check(t, boltfile.View(filepath.Join(dir, boltfile.MapsFile), func(tx *bbolt.Tx) error {
-		if tx.Bucket([]byte("digests")) != nil {
-			t.Error("the file has gained digests")
-		}
-		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
-			if id, isTable := bytes.CutPrefix(name, []byte("map")); isTable {
-				ids = append(ids, binary.BigEndian.Uint64(id))
+// The disk has no space for a copy of the table or of the deleted keys. A crash between any two transactions finds an entire commit.
+func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
+	dir, h := t.TempDir(), &host{free: ample}
+	m := openLongKeys(t, dir, h)
+	memory := inMemory[longKeys]()
+	model := memory.(backing.Machine).State().(*longKeys)
+	fillLongKeys(model)
+	before := checksumOf(t, memory.Snapshot)
+	deleteMost(model)
+	after := checksumOf(t, memory.Snapshot)
+
+	size := func() int64 { return must(os.Stat(filepath.Join(dir, boltfile.MapsFile))).Size() }
+	capacity, calls := size()+4<<20, 0
+	h.free = func() int64 {
+		if calls++; calls%8 == 0 {
+			if got := checksumOf(t, m.Freeze()); got != before && got != after {
+				t.Error("the file holds part of a commit")
 			}
-			return nil
-		})
-	}))
-	if len(ids) != 2 || ids[1]-ids[0] < 1<<40 {
-		t.Errorf("the tables have the IDs %v, want two that are far apart", ids)
+		}
+		return max(0, capacity-size())
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
+	check(t, m.write(deleteMost))
+	if size := m.UncommittedBytes(); size > 4<<20 {
+		t.Errorf("%d MiB of changes are in memory", size>>20)
+	}
+	check(t, m.Commit(nil))
+	check(t, m.Close())
+	boltfile.MarkSuspect(dir)
+	must(m.Open(dir))
+	if checksumOf(t, m.Snapshot) != after {
+		t.Error("wrong state after a restart")
+	}
+	check(t, m.Commit(nil))
+	if m.LacksSpace() || m.ReusableBytes() < size()/3 {
+		t.Errorf("%d of %d bytes are reusable", m.ReusableBytes(), size())
 	}
 }
 
-// stagesHalf deletes half of the keys, whose tombstones are estimated at 47 MiB, and reports whether they were moved to the file.
-func stagesHalf(t *testing.T, m scripted[longKeys]) bool {
+// Release 0.5 would take a mark for corruption.
+func TestLargeDeleteLeavesNoMarkDuringAHold(t *testing.T) {
+	m := openLongKeys(t, t.TempDir(), &host{free: ample, isHeld: true})
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
+	if marksHalf(t, m) {
+		t.Error("the tombstones were written to the file")
+	}
+}
+
+// The marks of a delete that a crash has interrupted must not count for the next one.
+func TestMarksOfAnUncommittedDeleteAreDiscarded(t *testing.T) {
+	dir := t.TempDir()
+	m := openLongKeys(t, dir, &host{free: ample})
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
+	check(t, m.write(deleteMost))
+	check(t, m.Close())
+	must(m.Open(dir))
+	if !marksHalf(t, m) {
+		t.Fatal("the tombstones are in memory")
+	}
+	check(t, m.Commit(nil))
+	check(t, m.write(func(s *longKeys) {
+		want := longKeyCount / 2
+		for _, n := range s.M.All() {
+			if n != want {
+				t.Fatalf("got element %d, want %d", n, want)
+			}
+			want++
+		}
+		if want != longKeyCount {
+			t.Errorf("the elements end at %d, want %d", want, longKeyCount)
+		}
+	}))
+}
+
+// marksHalf deletes half of the keys, whose tombstones are estimated at 47 MiB, and reports whether they were moved to the file.
+func marksHalf(t *testing.T, m scripted[longKeys]) bool {
 	runtime.GC() // updates the size of the live heap
 	check(t, m.write(func(s *longKeys) {
-		for i := range stagingKeys / 2 {
+		for i := range longKeyCount / 2 {
 			s.M.Delete(paddedKey(i))
 		}
 	}))
@@ -160,31 +202,31 @@ func stagesHalf(t *testing.T, m scripted[longKeys]) bool {
 func TestGroupsShareTheBudgetForTombstones(t *testing.T) {
 	var groups [4]scripted[longKeys]
 	for i := range groups {
-		groups[i] = openLongKeys(t, t.TempDir(), false)
+		groups[i] = openLongKeys(t, t.TempDir(), &host{free: ample})
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 150<<20))
-	if stagesHalf(t, groups[0]) {
-		t.Error("a delete that fits in memory was staged")
+	if marksHalf(t, groups[0]) {
+		t.Error("a delete that fits in memory was written to the file")
 	}
-	if !stagesHalf(t, groups[1]) {
+	if !marksHalf(t, groups[1]) {
 		t.Error("the tombstones of two groups exceed the budget")
 	}
 	check(t, groups[0].Commit(nil))
-	if stagesHalf(t, groups[2]) {
+	if marksHalf(t, groups[2]) {
 		t.Error("a commit has not released its part of the budget")
 	}
 	check(t, groups[2].Close())
-	if stagesHalf(t, groups[3]) {
+	if marksHalf(t, groups[3]) {
 		t.Error("Close has not released its part of the budget")
 	}
 }
 
-func TestLargeDeleteIsStagedEarlierIfMemoryIsShort(t *testing.T) {
-	m := openLongKeys(t, t.TempDir(), false)
+func TestLargeDeleteIsWrittenEarlierIfMemoryIsShort(t *testing.T) {
+	m := openLongKeys(t, t.TempDir(), &host{free: ample})
 	ballast := make([]byte, 128<<20)
 	defer runtime.KeepAlive(ballast)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 40<<20))
-	if !stagesHalf(t, m) {
+	if !marksHalf(t, m) {
 		t.Error("the tombstones exceed the free memory")
 	}
 }
