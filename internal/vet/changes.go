@@ -63,39 +63,108 @@ func (p *program) isState(e ast.Expr) bool {
 	return slices.ContainsFunc(p.roots, func(r *root) bool { return r.state != nil && types.Identical(r.state, t) })
 }
 
-// bookkeeping matches the names of what a write may well change although it refuses the caller.
-var bookkeeping = regexp.MustCompile(`(?i)log|audit|histor|attempt|tries|fail|seen|stats|last|request|event|hits|expire|prune|touch`)
+const bookkeepingWords = `log|audit|histor|attempt|tries|fail|seen|stats|last|request|event|hits|expire|prune|touch`
+
+var (
+	// bookkeeping matches the names of what a write may well change although it rejects the command. A word of the name must
+	// start with the keyword, so it matches "add_To_Log", but not "add_To_Catalog" or "Entries".
+	bookkeeping = regexp.MustCompile(`(?i)(^|[._])(retries|changelog|` + bookkeepingWords + `)`)
+	// possibleBookkeeping matches the keywords anywhere.
+	possibleBookkeeping = regexp.MustCompile(`(?i)` + bookkeepingWords)
+	// wordBoundary matches an index expression, which is no part of a name, or the capital letter that starts a word.
+	wordBoundary = regexp.MustCompile(`\[[^]]*]|([A-Z][a-z])`)
+)
+
+// work is a statement by which a write does what its arguments ask for.
+type work struct {
+	block  *ast.BlockStmt
+	index  int // of the statement in block
+	change ast.Node
+	target ast.Expr
+	// isDoubtful is set if the change may be bookkeeping, or if the write may use its result to undo it.
+	isDoubtful bool
+}
 
 // checkRollback reports a write that returns an error when it is half done.
 func (p *program) checkRollback(r *root) {
-	if has(r.fn.body, func(*ast.DeferStmt) bool { return true }) { // it may undo the change
+	isAtomic := slices.ContainsFunc(p.atomic, func(t types.Type) bool { return types.Identical(t, r.state) })
+	if isAtomic || has(r.fn.body, func(*ast.DeferStmt) bool { return true }) { // a deferred call may undo the change
 		return
 	}
-	state := r.fn.params[0]
 	for block := range all[*ast.BlockStmt](r.fn.body) {
-		loop, _ := p.parent[block].(*ast.RangeStmt)
-		isBatch := loop != nil && p.mentions(loop.X, r.fn.params[2]) && !p.mentions(loop.X, state) &&
-			!has(block, func(b *ast.BranchStmt) bool { return b.Tok == token.BREAK })
-		for i, s := range block.List {
-			change, target := p.workOf(s, r)
-			if change == nil {
-				continue
-			}
-			for j, later := range block.List {
-				guard, refusal := p.refusal(later, state)
-				if refusal == nil {
-					continue
-				}
-				isHalfDone := slices.ContainsFunc(block.List[j:], func(s ast.Stmt) bool { return p.firstChange(s, state, 3) != nil })
-				isTested := has(guard.Cond, func(e ast.Expr) bool { return types.ExprString(e) == types.ExprString(target) })
-				isUndone := j > i && slices.ContainsFunc(block.List[i+1:j], func(s ast.Stmt) bool { return p.undoes(s, target, state) })
-				if j > i && (isHalfDone || isTested) && !isUndone || isBatch && p.isEmpty(refusal.Results[0]) {
-					p.report(change, r.chain(), fmt.Sprintf("this change is not rolled back when the write returns the error at %s",
-						p.place(refusal)), "Check everything first, and change the state afterwards.")
+		for i := range block.List {
+			if w, ok := p.workOf(r, block, i); ok {
+				for j := range block.List {
+					p.checkRefusal(r, w, j)
 				}
 			}
 		}
 	}
+}
+
+// checkRefusal reports w if statement j of its block may return an error after it, in the same or in a later iteration.
+func (p *program) checkRefusal(r *root, w work, j int) {
+	list, state := w.block.List, r.fn.params[0]
+	guard, refusal := p.refusal(list[j], state)
+	if refusal == nil {
+		return
+	}
+	start := j // the first statement of the check: in x, err := f(); if err != nil, that is the call
+	if j > 0 && p.testsResult(guard, list[j-1]) {
+		start--
+	}
+	isOwnError := start == w.index || start == j && p.testsResult(guard, list[w.index])
+	isTested := has(guard.Cond, func(e ast.Expr) bool { return types.ExprString(e) == types.ExprString(w.target) })
+	interrupts := func(at int) bool {
+		if at <= w.index || slices.ContainsFunc(list[w.index+1:at], func(s ast.Stmt) bool { return p.undoes(s, w.target, state) }) {
+			return false
+		}
+		return isTested || slices.ContainsFunc(list[at:], func(s ast.Stmt) bool { return p.firstChange(s, state, 3) != nil })
+	}
+	failsBatch := p.isBatch(r, w.block) && p.isEmpty(refusal.Results[0])
+	failsRange := failsBatch && is[*ast.RangeStmt](p.parent[w.block])
+	failsUncheckedBatch := failsBatch && !p.isPrechecked(r, w.block)
+	isCertain := !w.isDoubtful && len(p.values[p.object(refusal.Results[1])]) <= 1
+
+	problem := fmt.Sprintf("this change is not rolled back when the write returns the error at %s", p.place(refusal))
+	const remedy = "Check everything first, and change the state afterwards. Or declare statemachine.Atomic, which undoes a failed write."
+	// A doubtful change is an error only if its own failure aborts a batch, which leaves the earlier items applied.
+	switch {
+	case isCertain && (interrupts(j) || failsRange), failsUncheckedBatch && isOwnError:
+		p.report(w.change, r.chain(), problem, remedy)
+	case failsUncheckedBatch, !isOwnError && interrupts(start):
+		p.advise(w.change, problem, remedy)
+	}
+}
+
+// isBatch reports whether a block is the body of a loop over the arguments that has no break.
+func (p *program) isBatch(r *root, block *ast.BlockStmt) bool {
+	var bound ast.Expr
+	switch loop := p.parent[block].(type) {
+	case *ast.RangeStmt:
+		bound = loop.X
+	case *ast.ForStmt:
+		bound = loop.Cond
+	}
+	return bound != nil && p.mentions(bound, r.fn.params[2]) && !p.mentions(bound, r.fn.params[0]) &&
+		!has(block, func(b *ast.BranchStmt) bool { return b.Tok == token.BREAK })
+}
+
+// isPrechecked reports whether the write compares its arguments with the state before a loop, so that the loop may never fail.
+func (p *program) isPrechecked(r *root, loop *ast.BlockStmt) bool {
+	return has(r.fn.body, func(s *ast.IfStmt) bool {
+		return s.End() < loop.Pos() && p.mentions(s, r.fn.params[0]) && p.mentions(s, r.fn.params[2]) &&
+			has(s.Body, func(*ast.ReturnStmt) bool { return true })
+	})
+}
+
+// testsResult reports whether s assigns the result of a call to a variable in the guard's condition.
+func (p *program) testsResult(guard *ast.IfStmt, s ast.Stmt) bool {
+	a, ok := s.(*ast.AssignStmt)
+	if !ok || guard.Init != nil || !is[*ast.CallExpr](a.Rhs[0]) {
+		return false
+	}
+	return slices.ContainsFunc(a.Lhs, func(e ast.Expr) bool { return isLocal(p.object(e)) && p.mentions(guard.Cond, p.object(e)) })
 }
 
 func (p *program) undoes(s ast.Stmt, target ast.Expr, state types.Object) bool {
@@ -105,40 +174,51 @@ func (p *program) undoes(s ast.Stmt, target ast.Expr, state types.Object) bool {
 	})
 }
 
-// workOf returns the change by which a statement does what the arguments ask for, and what it changes.
-func (p *program) workOf(s ast.Stmt, r *root) (change ast.Node, target ast.Expr) {
-	change = s
-	switch s := s.(type) {
+// workOf returns the work that statement i of a block does, if any.
+func (p *program) workOf(r *root, block *ast.BlockStmt, i int) (w work, ok bool) {
+	w = work{block: block, index: i, change: block.List[i]}
+	switch s := w.change.(type) {
 	case *ast.ExprStmt:
-		change = s.X
+		w.change = s.X
 	case *ast.IfStmt: // if err := s.debit(a); err != nil
 		if a, ok := s.Init.(*ast.AssignStmt); ok {
-			change = a.Rhs[0]
+			w.change = a.Rhs[0]
+		}
+	case *ast.AssignStmt: // id, err := s.create(a)
+		if p.changeOf(s, r.fn.params[0], 1) == nil {
+			w.change, w.isDoubtful = s.Rhs[0], true
 		}
 	case *ast.IncDecStmt:
 		if s.Tok == token.INC { // counting refused calls too is common
-			return nil, nil
+			return w, false
 		}
 	}
-	if target = p.changeOf(change, r.fn.params[0], 1); target == nil || !p.mentions(change, r.fn.params[2]) {
-		return nil, nil
+	if w.target = p.changeOf(w.change, r.fn.params[0], 1); w.target == nil || !p.mentions(w.change, r.fn.params[2]) {
+		return w, false
 	}
-	name := types.ExprString(target)
-	if c, ok := change.(*ast.CallExpr); ok && p.funcs[p.object(c.Fun)] != nil {
-		name = types.ExprString(c.Fun)
-		for param := range p.bindings(c) { // a helper that changes only under a condition is often housekeeping
-			if slices.ContainsFunc(p.funcs[p.object(c.Fun)].body.List, func(s ast.Stmt) bool {
-				return (is[*ast.AssignStmt](s) || is[*ast.ExprStmt](s)) && p.firstChange(s, param, 0) != nil
-			}) && !p.mentions(c, r.fn.params[1]) && !bookkeeping.MatchString(name) {
-				return change, target
+	name := types.ExprString(w.target)
+	if c, ok := w.change.(*ast.CallExpr); ok && p.funcs[p.object(c.Fun)] != nil {
+		// A helper is often housekeeping if it changes the state only under a condition, or if it needs the time and cannot fail.
+		needsMeta := p.mentions(c, r.fn.params[1])
+		if !p.alwaysChanges(c) || needsMeta && !p.isAnswer(c, 3) {
+			return w, false
+		}
+		name, w.isDoubtful = types.ExprString(c.Fun), w.isDoubtful || needsMeta
+	}
+	w.isDoubtful = w.isDoubtful || possibleBookkeeping.MatchString(name)
+	return w, !bookkeeping.MatchString(wordBoundary.ReplaceAllString(name, "_$1"))
+}
+
+// alwaysChanges reports whether the function that c calls changes one of its parameters outside any branch or loop.
+func (p *program) alwaysChanges(c *ast.CallExpr) bool {
+	for param := range p.bindings(c) {
+		for _, s := range p.funcs[p.object(c.Fun)].body.List {
+			if (is[*ast.AssignStmt](s) || is[*ast.ExprStmt](s)) && p.firstChange(s, param, 0) != nil {
+				return true
 			}
 		}
-		return nil, nil
 	}
-	if bookkeeping.MatchString(name) {
-		return nil, nil
-	}
-	return change, target
+	return false
 }
 
 // refusal returns a statement of the form if … { return …, err } that undoes nothing, where err is an answer of the service.
@@ -156,7 +236,7 @@ func (p *program) refusal(s ast.Stmt, state types.Object) (*ast.IfStmt, *ast.Ret
 
 // isAnswer reports whether the service has made an error itself, and does not pass on a failure of its store.
 func (p *program) isAnswer(err ast.Expr, depth int) bool {
-	c, ok := p.resolve(err).(*ast.CallExpr)
+	c, ok := p.resolve(p.latestValue(err)).(*ast.CallExpr)
 	if !ok || depth == 0 {
 		return false
 	}
@@ -169,4 +249,16 @@ func (p *program) isAnswer(err ast.Expr, depth int) bool {
 		!has(c, func(id *ast.Ident) bool {
 			return isLocal(p.Uses[id]) && types.Unalias(p.TypeOf(id)).String() == "error"
 		})
+}
+
+// latestValue returns the value that the nearest assignment above e gives to the local variable e, or else e.
+func (p *program) latestValue(e ast.Expr) ast.Expr {
+	if v, ok := p.object(e).(*types.Var); ok && (v.Kind() == types.LocalVar || v.Kind() == types.ResultVar) {
+		for _, value := range slices.Backward(p.values[v]) {
+			if value.End() < e.Pos() {
+				return value
+			}
+		}
+	}
+	return e
 }

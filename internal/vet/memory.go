@@ -10,13 +10,16 @@ import (
 // Patterns of library functions that change their receiver or their first argument, and of those that return a part of it.
 const (
 	changers = `delete clear copy sort.Slice* sort.Strings sort.Ints sort.Float64s slices.Sort slices.SortFunc slices.SortStableFunc slices.Reverse
-		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete*
+		sort.Sort sort.Stable slices.Delete* container/heap.Push container/heap.Pop container/heap.Remove
+		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete* statemachine.Table.Put statemachine.Table.Delete*
 		statemachine.Timers.Set statemachine.Timers.Delete* statemachine.Outbox.Add statemachine.Outbox.Delete*
 		statemachine.Feed.Append statemachine.Feed.Trim go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
 		sync.Map.Store sync.Map.LoadOrStore sync.Map.Delete math/rand.Rand.* math/rand/v2.Rand.* sync/atomic.Add*
 		sync/atomic.Int32.Add sync/atomic.Int64.Add sync/atomic.Uint32.Add sync/atomic.Uint64.Add`
 	getters = `statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From statemachine.Map.Range*
-		statemachine.Map.Backward statemachine.Feed.Get statemachine.Feed.From go.etcd.io/bbolt.Tx.Bucket`
+		statemachine.Map.Backward statemachine.Feed.Get statemachine.Feed.From go.etcd.io/bbolt.Tx.Bucket
+		statemachine.Table.At statemachine.Table.Get statemachine.Table.All statemachine.Table.From statemachine.Table.Range*
+		statemachine.Table.Backward`
 )
 
 // operand returns the x of x.f, x[i], x[i:j], *x, &x and (x), or nil.
@@ -126,6 +129,9 @@ func (p *program) isFrom(e ast.Expr, v types.Object, depth int) bool {
 			return p.isWithin(e.X, v, depth-1)
 		}
 	case *ast.CallExpr:
+		if p.Types[e.Fun].IsType() { // a conversion between references copies nothing
+			return p.isReference(e) && p.isReference(e.Args[0]) && p.isFrom(e.Args[0], v, depth-1)
+		}
 		return p.call(e, getters) != nil && p.isFrom(p.receiver(e), v, depth-1)
 	}
 	return operand(e) != nil && p.isFrom(operand(e), v, depth)

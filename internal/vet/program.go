@@ -26,6 +26,7 @@ type program struct {
 	roots    []*root
 	commands map[types.Object]*root // by the variable that holds them
 	served   []types.Type           // the states of the services
+	atomic   []types.Type           // the states whose failed writes are rolled back
 
 	allowed  map[line]bool
 	findings map[line]Finding

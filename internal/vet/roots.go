@@ -41,8 +41,10 @@ func (p *program) findRoots() {
 		switch name := p.name(c.Fun); {
 		case matches(name, "statemachine.Write statemachine.Read") && len(c.Args) == 2:
 			p.addCommand(c, name == "statemachine.Write")
-		case matches(name, "statemachine.Timer statemachine.Effect statemachine.Upgrade"):
+		case matches(name, "statemachine.Timer statemachine.Effect statemachine.Upgrade statemachine.Index"):
 			p.addHandlers(c)
+		case name == "statemachine.Atomic" && p.typeArguments(c).Len() == 1:
+			p.atomic = append(p.atomic, p.typeArguments(c).At(0))
 		case matches(name, "statemachine.EffectOf.OrderBy statemachine.EffectOf.Tenant"):
 			p.roots = append(p.roots, &root{kind: write, title: "the order key or tenant of an effect", entry: c.Args[len(c.Args)-1]})
 		case name == "statemachine.FeedReader.Authorize":
@@ -78,7 +80,7 @@ func (p *program) typeArguments(c *ast.CallExpr) *types.TypeList {
 	return nil
 }
 
-// addHandlers adds the functions that a call of Timer, Effect or Upgrade receives. They run on every replica, like writes.
+// addHandlers adds the functions that a call of Timer, Effect, Upgrade or Index receives. They run on every replica, like writes.
 func (p *program) addHandlers(c *ast.CallExpr) {
 	title := "the " + strings.ToLower(p.object(c.Fun).Name())
 	if name := p.Types[c.Args[0]].Value; name != nil {
@@ -205,6 +207,11 @@ func (p *program) checkDeclarations() {
 		if isServed && isOnlyCalled && isGlobal(v) {
 			p.report(r.entry, nil, fmt.Sprintf("no service registers %s, so the cluster rejects %s as unknown", v.Name(), r.title),
 				"Pass the command to server.Typed or server.OnDisk.")
+		}
+	}
+	for _, r := range p.roots {
+		if r.state == nil {
+			continue
 		}
 		wake := p.method(r.state, nil, "Wake")
 		next, _, _ := types.LookupFieldOrMethod(r.state, true, nil, "NextWake")

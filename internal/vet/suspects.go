@@ -31,7 +31,7 @@ type Suspect struct {
 	Cause     Cause
 	What      string
 	Place     string
-	Variable  string // the name of the environment variable that it reads, if that is a literal
+	Variable  string // the name of the environment variable that it reads, if the source shows it
 	isAtStart bool   // it runs once, to set a package variable
 }
 
@@ -119,7 +119,7 @@ func (s *Source) suspectsAt(n ast.Node, isAtStart bool) (found []Suspect) {
 		case matches(method.Sel.Name, "Add Set Store") && isGlobal(s.base(method)):
 			add(ByVariable, s.base(method).Name())
 		case matches(s.importedName(method), "os.Getenv os.LookupEnv") && len(n.Args) == 1:
-			if literal, ok := n.Args[0].(*ast.BasicLit); ok {
+			if literal, ok := s.resolve(n.Args[0]).(*ast.BasicLit); ok {
 				variable, _ := strconv.Unquote(literal.Value)
 				found = append(found, Suspect{Cause: ByEnvironment, What: "$" + variable, Place: s.shortPlace(n), Variable: variable})
 			}
