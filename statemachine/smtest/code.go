@@ -3,6 +3,7 @@ package smtest
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -12,9 +13,10 @@ import (
 // judgeCode warns of the methods of a typed service that are never called.
 func (c *check) judgeCode() {
 	if c.newState != nil {
-		for _, capability := range []reflect.Type{reflect.TypeFor[statemachine.Waker](), reflect.TypeFor[statemachine.Snapshotter]()} {
-			c.judgeMethods(c.stateType, capability)
-		}
+		c.judgeMethods(c.stateType, reflect.TypeFor[statemachine.Waker]())
+		c.judgeMethods(c.stateType, reflect.TypeFor[statemachine.Snapshotter]())
+		c.judgeMethods(c.stateType, reflect.TypeFor[statemachine.Hasher]())
+		c.judgeMethods(c.stateType, reflect.TypeFor[statemachine.Freezer]())
 	}
 	var seen []*typed.Declaration
 	for _, r := range c.requests {
@@ -25,6 +27,25 @@ func (c *check) judgeCode() {
 		seen = append(seen, d)
 		c.tally.of(d.Name, d) // so that source reads its package
 		c.judgeMethods(reflect.PointerTo(argumentsOf(d)), reflect.TypeFor[typed.Validator]())
+		c.judgeEmbeddedValidators(argumentsOf(d))
+	}
+}
+
+// judgeEmbeddedValidators warns of arguments that have no Validate method although they embed a type that has one.
+func (s *subject) judgeEmbeddedValidators(args reflect.Type) {
+	validator := reflect.TypeFor[typed.Validator]()
+	if args.Kind() != reflect.Struct || reflect.PointerTo(args).Implements(validator) {
+		return
+	}
+	var unused []string
+	for _, field := range reflect.VisibleFields(args) {
+		if field.Anonymous && (field.Type.Implements(validator) || reflect.PointerTo(field.Type).Implements(validator)) {
+			unused = append(unused, field.Name)
+		}
+	}
+	if len(unused) > 0 {
+		s.warn("arguments of type %v are not validated: Go does not promote the Validate method of %s, because the name is ambiguous "+
+			"or shadowed.\nAdd a method Validate() error that calls the embedded ones", args, strings.Join(unused, " or "))
 	}
 }
 
@@ -38,7 +59,8 @@ func (s *subject) judgeMethods(t, capability reflect.Type) {
 		want += "\n\t" + m.Name + m.Type.String()[len("func"):]
 	}
 	for m := range capability.Methods() {
-		if own, ok := t.MethodByName(m.Name); ok {
+		// A method with arguments and two results is a command that happens to have the name.
+		if own, ok := t.MethodByName(m.Name); ok && (own.Type.NumIn() == 1 || own.Type.NumOut() != 2) {
 			s.warn("Connect never calls the method %s%s of %v, because the type does not have exactly these methods:%s", m.Name,
 				s.place(own.Func.Interface()), t, want)
 			return

@@ -246,7 +246,7 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 	child.Dir = startDir
 	child.Env = append(slices.Clone(startEnvironment), processVariable+"="+orderFile, fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)+1),
 		"GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
-	for _, found := range s.suspects(s.writes()...) {
+	for _, found := range s.suspects(append(s.writes(), s.newState)...) {
 		if found.Variable != "" {
 			child.Env = append(child.Env, found.Variable+"="+os.Getenv(found.Variable)+"1")
 		}

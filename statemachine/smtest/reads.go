@@ -184,12 +184,23 @@ func (q question) checkState() error {
 	if err != nil {
 		return err
 	}
-	replies, err := q.askOften()
-	if err != nil {
+	// The state is also compared after a single call, because a second one may undo the change, as when it reverses a slice.
+	replies := []reply{q.ask()}
+	if err := replies[0].err; err != nil {
+		return q.stopped(q.applied, err)
+	}
+	change, errCompare := q.findChange(before)
+	more, errAsk := q.askOften()
+	if err := cmp.Or(errCompare, errAsk); err != nil {
 		return err
 	}
-	isChanged, err := q.differsFrom(before)
-	if err != nil || !isChanged {
+	if mustBeStable(q.request) {
+		replies = append(replies, more...)
+	}
+	if change == "" {
+		change, err = q.findChange(before)
+	}
+	if err != nil || change == "" {
 		return cmp.Or(err, q.explain(replies))
 	}
 	answers := q.show(replies[0])
@@ -198,7 +209,7 @@ func (q question) checkState() error {
 	}
 	return stateChange{fmt.Errorf("the read %s changes the state: it returned %s, and afterwards %s.\n"+
 		"A read runs on only one node, so the replicas would diverge. Make the change in a write",
-		q.read(), answers, q.changeSince(before)), q.applied}
+		q.read(), answers, change), q.applied}
 }
 
 // explain returns an error with the likely cause if the replies differ.
@@ -241,6 +252,7 @@ const (
 func (q question) blameClock() (early, late reply, ok bool) {
 	replies := q.askAtOtherTimes()
 	for range clockRepeats {
+		q.ask() // shifts responses that alternate from call to call, which would otherwise repeat at the same times
 		if !slices.EqualFunc(replies, q.askAtOtherTimes(), reply.equals) {
 			return early, late, false
 		}
@@ -266,6 +278,14 @@ func (q question) read() string {
 		place = q.place(d.Func)
 	}
 	return fmt.Sprintf("%s%s, command %d,", describe(q.request), place, q.applied+1)
+}
+
+// findChange is like changeSince, but returns "" if the state has not changed.
+func (r *replica) findChange(before []byte) (string, error) {
+	if isChanged, err := r.differsFrom(before); err != nil || !isChanged {
+		return "", err
+	}
+	return r.changeSince(before), nil
 }
 
 // changeSince says how the state differs from an earlier snapshot.
