@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // errAwaitingVersion wraps ErrNoLeader so that clients retry, as they do while a new group elects its first leader.
@@ -76,7 +77,7 @@ func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 }
 
 func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
-	return n.propose(ctx, group, apply.ActivateVersion(version))
+	return n.propose(ctx, group, append(apply.ActivateVersion(version), typed.RulesIn(n.options.Rollout.Rules, version)...))
 }
 
 // propose replicates an idempotent system command.

@@ -60,6 +60,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}
+	s.warnOfLargeUndoLog(group, machine)
 	if s.hasMapsOnDisk() {
 		return hooked, s.moveToDisk(group, hooked)
 	}

@@ -131,6 +131,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s.pubsub = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, config.Default().Limits.SubscribedBytes))
 	b.PeerRPC.HandleRequest = s.pubsub.HandleRequest
 	b.Heap.Track(memory.Watches, func() int64 { return b.Watches.Stats().Bytes + s.pubsub.Stats().Bytes })
+	b.Rollout.Rules = typed.AllRules(service.internal)
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
 	s.timers = timers.New(b)
 	s.balancer = balance.NewBalancer(b)
@@ -187,7 +188,8 @@ func (s *Server) start(ctx context.Context) error {
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckUpgrade: s.checkUpgrade,
 		HasMapsOnDisk:   s.hasMapsOnDisk(),
 		FinalizeUpgrade: s.activator.Finalize, IsInspectable: s.service.stateTypes != nil && !s.service.isDurable,
-		OnDrain: s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
+		OnDrain: s.balancer.Pause, Effects: s.effects, IndexBuilds: s.timers.IndexBuilds,
+		Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
 	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
 		return err

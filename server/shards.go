@@ -30,6 +30,11 @@ func (s Service) checkKeys(cfg *config.Config) error {
 			errs = append(errs, fmt.Errorf("server: command %s has no key: [shards] requires Key, or AllShards for a read", name))
 		}
 	}
+	for _, d := range s.internal {
+		if d.IsGloballyUnique {
+			errs = append(errs, fmt.Errorf("server: the %s cannot be unique across shards: [shards] requires UniquePerShard", d.Name))
+		}
+	}
 	return errors.Join(errs...)
 }
 

@@ -35,3 +35,13 @@ func logReferences(log *slog.Logger, f *value.Freezer) {
 			"fields, or for the entire snapshot if they grow large", "fields", strings.Join(outside, " "))
 	}
 }
+
+// warnOfLargeUndoLog logs the first atomic write of a group that copies much memory.
+func (s *Server) warnOfLargeUndoLog(group uint64, machine statemachine.Machine) {
+	if m, ok := machine.(typed.Machine); ok {
+		m.OnLargeUndoLog(func(command string, bytes int) {
+			s.backend.Logger.Warn("an atomic write is slow, because it copies large slices or maps; store their contents in a Map",
+				"group", group, "command", command, "bytes", bytes)
+		})
+	}
+}

@@ -46,7 +46,7 @@ func typedService[S any](create func() (statemachine.Machine, error), state func
 			public = append(public, d)
 		}
 	}
-	table, tableErr := commands.NewTypedTable(public)
+	table, tableErr := commands.NewTypedTable(public, internal)
 	machines := func(uint64, bool) (statemachine.Machine, any, error) {
 		machine, err := create()
 		return machine, nil, err

@@ -290,7 +290,7 @@ func (c *untypedCommand) decode(encoded []byte, answer reflect.Value) error {
 	return nil
 }
 
-// On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Upgrade] or [Oldest].
+// On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Index], [Rule], [Upgrade] or [Oldest].
 type On[S any] interface {
 	Declaration() *typed.Declaration
 	bind(stateOf[S]) (binding, error)

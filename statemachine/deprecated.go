@@ -77,3 +77,9 @@ func (t *Timers[K]) Stored() value.Sorted { return storedTimers{stored{&t.byKey,
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
 func (f *Feed[E]) Stored() value.Sorted { return storedFeed{stored{&f.entries, f}, f} }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (t *Table[K, V]) Stored() value.Sorted { return stored{&t.rows, t} }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (x *Indexes) Stored() value.Sorted { return stored{&x.entries, x} }

@@ -61,6 +61,10 @@ type machine struct {
 	// feeds holds the Feed fields of the state. cleanedIndex is the last log entry for which their cleanups ran.
 	feeds        []feedField
 	cleanedIndex uint64
+	// indexes is nil unless the state has an Indexes field.
+	indexes *indexSet
+	// ignoresGrace is set by IgnoreGrace.
+	ignoresGrace bool
 	// isBacked is set if the Maps are on disk, where Digest cannot sample them by position.
 	isBacked bool
 }
@@ -97,6 +101,16 @@ func (m *machine) Apply(meta Meta, command []byte) ([]byte, error) {
 		defer m.freezer.Unlock()
 	}
 	defer m.tracker.AfterCommand()
+	m.SetVersion(meta.Version)
+	m.commands.isTemporary = false
+	response, err := m.apply(meta, command)
+	if m.indexes != nil && err == nil {
+		m.indexes.afterCommand()
+	}
+	return response, err
+}
+
+func (m *machine) apply(meta Meta, command []byte) ([]byte, error) {
 	for _, e := range m.effects {
 		e.attach(m.state) // a restore or the previous command may have replaced the field
 	}
@@ -106,7 +120,14 @@ func (m *machine) Apply(meta Meta, command []byte) ([]byte, error) {
 	if typed.IsUpgrade(command) {
 		// Timers and Wake wait for the next command. Here they would see the new version with an unconverted state.
 		defer m.reschedule(m.state)
-		return m.commands.apply(m.state, meta, command, nil)
+		if m.indexes != nil {
+			m.indexes.startVersion()
+		}
+		response, err := m.commands.apply(m.state, meta, command, nil)
+		if err == nil {
+			m.backfill(meta) // completes the indexes of a small table at once
+		}
+		return response, err
 	}
 	if typed.IsCleanupTick(command) {
 		m.cleanFeeds(meta)
@@ -118,6 +139,7 @@ func (m *machine) Apply(meta Meta, command []byte) ([]byte, error) {
 	if len(m.feeds) > 0 {
 		m.cleanFeeds(meta)
 	}
+	m.backfill(meta)
 	if len(m.schedule.fields) > 0 {
 		m.fireTimers(meta)
 	}
@@ -147,8 +169,6 @@ func (m *machine) Query(query []byte) ([]byte, error) {
 	return m.commands.query(m.state, query)
 }
 
-const stateFormat = typed.StateFormat
-
 func (m *machine) Snapshot(w io.Writer) error {
 	if s, ok := m.state.(Snapshotter); ok {
 		return s.Snapshot(w)
@@ -162,12 +182,9 @@ func (m *machine) Snapshot(w io.Writer) error {
 	return m.stateType.Write(w, reflect.ValueOf(m.state).Elem())
 }
 
-// SnapshotHeader returns the byte that starts a snapshot of the current state, if it is encoded by reflection.
+// SnapshotHeader returns the bytes that start a snapshot of the current state, if it is encoded by reflection.
 func (m *machine) SnapshotHeader() []byte {
-	if m.schedule.isSuspended {
-		return []byte{typed.SuspendedStateFormat}
-	}
-	return []byte{stateFormat}
+	return typed.StateHeader{IsSuspended: m.schedule.isSuspended, Grace: appendGraces(nil, m.schedule.graces)}.Encode()
 }
 
 func (m *machine) Restore(r io.Reader) error {
@@ -177,8 +194,7 @@ func (m *machine) Restore(r io.Reader) error {
 	if err := m.ReadState(r); err != nil {
 		return err // do not call NextWake on a partly restored state
 	}
-	m.recountTenants()
-	m.reschedule(m.state)
+	m.Reschedule()
 	return nil
 }
 
@@ -199,16 +215,15 @@ func (m *machine) ReadState(r io.Reader) error {
 	if s, ok := m.state.(Snapshotter); ok {
 		return s.Restore(r)
 	}
-	var format [1]byte
-	if _, err := io.ReadFull(r, format[:]); err != nil {
+	header, err := typed.ReadStateHeader(r)
+	if err == nil {
+		err = parseGraces(header.Grace, m.schedule.graces)
+	}
+	if err != nil {
 		return fmt.Errorf("statemachine: read snapshot: %w", err)
 	}
-	m.schedule.isSuspended = format[0] == typed.SuspendedStateFormat
-	if format[0] != stateFormat && !m.schedule.isSuspended {
-		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports formats up to %d", format[0],
-			typed.SuspendedStateFormat)
-	}
-	err := m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
+	m.schedule.isSuspended = header.IsSuspended
+	err = m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {
 		return errcode.IncompatibleBinary.Errorf("statemachine: this program cannot decode the snapshot; "+
 			"run the version that wrote it: %w", err)

@@ -26,6 +26,9 @@ func (m *machine) ResetBacked() (*value.Outline, error) {
 
 func (m *machine) Reschedule() {
 	m.recountTenants()
+	if m.indexes != nil {
+		m.indexes.readBuilds()
+	}
 	m.reschedule(m.state)
 }
 

@@ -18,7 +18,8 @@ type anyMap interface {
 	scanInto(entry, first any, isBackward bool, yield func() bool)
 	// loadEntry copies the entry at a position in the tree to entry.
 	loadEntry(entry any, i int)
-	setEntry(entry any)
+	// setEntry stores an entry, or deletes its key unless isPresent is set.
+	setEntry(entry any, isPresent bool)
 	// copyElem returns a pointer to a copy of the tree's element for key, or nil.
 	copyElem(key any) any
 }
@@ -45,9 +46,12 @@ func (m *Map[K, V]) scanInto(entry, first any, isBackward bool, yield func() boo
 
 func (m *Map[K, V]) loadEntry(entry any, i int) { *entry.(*tree.Entry[K, V]) = tree.At(&m.tree, i) }
 
-func (m *Map[K, V]) setEntry(entry any) {
-	e := entry.(*tree.Entry[K, V])
-	updateMap(m, e.Key, &e.Elem)
+func (m *Map[K, V]) setEntry(entry any, isPresent bool) {
+	if e := entry.(*tree.Entry[K, V]); isPresent {
+		updateMap(m, e.Key, &e.Elem)
+	} else {
+		updateMap(m, e.Key, nil)
+	}
 }
 
 func (m *Map[K, V]) copyElem(key any) any {
@@ -81,7 +85,7 @@ func (s stored) newEntry() (entry any, key, elem reflect.Value) {
 func (s stored) Clear() {
 	m, entries, _ := s.untyped()
 	m.changes++
-	m.notes, m.disk = nil, nil
+	m.notes, m.disk, m.undo = nil, nil, nil
 	reflect.ValueOf(entries).Elem().SetZero()
 }
 
@@ -95,7 +99,7 @@ func (s stored) Each(f func(key, elem reflect.Value)) {
 
 func (s stored) Entry() (key, elem reflect.Value, put func()) {
 	entry, key, elem := s.newEntry()
-	return key, elem, func() { s.setEntry(entry) }
+	return key, elem, func() { s.setEntry(entry, true) }
 }
 
 // copyOf returns an addressable copy of v.

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -14,6 +15,8 @@ const timersPerEntry = 1000
 type schedule struct {
 	// fields is in the order of the state's fields, so the order of the declarations does not affect replay.
 	fields []timerField
+	// graces has an element for each field. Snapshots store it in their header.
+	graces []grace `digest:"-"`
 	// index is the last log entry for which timers were fired. Snapshots are taken between entries, so they need not store it.
 	index uint64
 	// isSuspended is set from a typed.SuspendingTick until the next ordinary tick. It is replicated, because every log entry would
@@ -62,8 +65,17 @@ func (m *machine) fireTimers(meta Meta) {
 
 	// Select the timers before any handler runs, so that timers set by handlers wait for the next entry.
 	var due []dueTimer
-	for _, f := range s.fields {
-		due = append(due, f.due(clampedUnixNano(meta.Time))...)
+	now := clampedUnixNano(meta.Time)
+	for i, f := range s.fields {
+		g := &s.graces[i]
+		if period := m.gracePeriod(f.Declaration().Name); period != 0 || g.period != 0 {
+			first, isPending := f.first()
+			if !isPending {
+				first.UnixNano = math.MaxInt64
+			}
+			g.observe(now, first.UnixNano, period)
+		}
+		due = append(due, f.due(g.cutoff(now))...)
 	}
 	if len(due) == 0 {
 		return
@@ -78,11 +90,11 @@ func (m *machine) fireTimers(meta Meta) {
 	m.reschedule(m.state)
 }
 
-// NextTimer returns the earliest deadline, or the zero time if no timer is pending. It is for package server.
+// NextTimer returns when the next timer fires, or the zero time if no timer is pending. It is for package server.
 func (m *machine) NextTimer() (next time.Time) {
-	for _, f := range m.schedule.fields {
+	for i, f := range m.schedule.fields {
 		if d, ok := f.first(); ok {
-			next = earliest(next, d.time())
+			next = earliest(next, time.Unix(0, m.schedule.graces[i].fireTime(d.UnixNano)).UTC())
 		}
 	}
 	return next
@@ -104,13 +116,19 @@ func (m *machine) Deadlines() (waker, cleanup time.Time) {
 	return m.alarm.next, cleanup
 }
 
-// NextWake returns when the machine needs a tick, for a timer, a Waker or the cleanup of a Feed.
+// NextWake returns when the machine needs a tick, for a timer or its grace period, a Waker, the cleanup of a Feed or an index.
 func (m *machine) NextWake() time.Time {
-	next := earliest(m.Deadlines())
-	if len(m.schedule.fields) == 0 {
-		return next
+	if m.indexes.hasWork() {
+		return time.Unix(0, immediately).UTC()
 	}
-	return earliest(next, m.NextTimer())
+	next := earliest(m.Deadlines())
+	for i, f := range m.schedule.fields {
+		if d, ok := f.first(); ok {
+			g := &m.schedule.graces[i]
+			next = earliest(next, time.Unix(0, min(g.fireTime(d.UnixNano), g.nextTick(d.UnixNano))).UTC())
+		}
+	}
+	return next
 }
 
 // PendingTimers reports for the name of each Timer declaration whether it has pending timers. It is for replica comparison.

@@ -119,10 +119,14 @@ func (m *machine) PendingWork(visit func(kind, id string)) error {
 	return nil
 }
 
-// RetainTopics deletes the topics of all Feeds for which owns returns false. It is for shard.Retain and package smtest.
+// RetainTopics deletes the topics of all Feeds for which owns returns false. It runs after the state's Retain method, and is for
+// shard.Retain and package smtest.
 func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, f := range m.feeds {
 		f.retain(owns)
+	}
+	if m.indexes != nil {
+		m.indexes.afterCommand()
 	}
 }
 

@@ -42,11 +42,12 @@
 //
 // Connect encodes arguments, responses and snapshots by reflection, so their fields must be exported. [Command] lists
 // the supported types and how they may change between versions. Keep large collections in a [Map]. Declare errors with
-// [NewError], so that errors.Is works in clients. Returning an error does not roll back a write: check first, then
-// modify the state.
+// [NewError], so that errors.Is works in clients. Declare [Atomic], so that a write which returns an error
+// changes nothing.
 //
 // A typed service can also use:
 //
+//   - [Table] and [Index] to look up and page rows by secondary keys;
 //   - [Timers] and [Timer] to run code at a deadline;
 //   - [Outbox] and [Effect] to call other systems after a write;
 //   - [Feed] and [ReadFeed] to publish ordered events;

@@ -142,6 +142,7 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	if !overview.HasPlacement(rows) { // otherwise the outboxes are in the shards
 		c.printEffects(rows)
 	}
+	c.printIndexes(rows)
 	for _, r := range rows {
 		if r.NewDisk != "" {
 			c.Printf("member %d (%s)\n", r.ID, r.NewDisk)

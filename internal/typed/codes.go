@@ -66,3 +66,12 @@ func (f *Failure) ForClient() *Failure {
 	}
 	return &Failure{Code: "ERR", Text: f.Code + " " + f.Text}
 }
+
+// ErrorCode returns the code of a typed response, or "" if it is not an error.
+func ErrorCode(response []byte) string {
+	if len(response) == 0 || response[0] != responseError {
+		return ""
+	}
+	r := codec.NewReader(response[1:])
+	return r.String()
+}

@@ -81,5 +81,5 @@ func hidesInstance(t reflect.Type, generic string) bool {
 }
 
 func isInstance(t reflect.Type, generic string) bool {
-	return t.PkgPath() == statemachinePath && strings.HasPrefix(t.Name(), generic+"[")
+	return t.PkgPath() == statemachinePath && strings.HasPrefix(t.Name()+"[", generic+"[")
 }

@@ -18,12 +18,6 @@ import (
 // size is the length of name. args is encoded by package value and extends to the end.
 const commandFormat = 2
 
-// StateFormat is the first byte of a snapshot whose remainder is encoded by package value.
-const StateFormat = 1
-
-// SuspendedStateFormat replaces StateFormat while timers are suspended; see [SuspendingTick].
-const SuspendedStateFormat = 2
-
 // NameBytes is the maximum length of a command name.
 const NameBytes = 255
 

@@ -24,6 +24,8 @@ type Machine interface {
 	NextTimer() time.Time
 	TimerStatus() (pending int, isSuspended bool)
 	Deadlines() (waker, cleanup time.Time)
+	IndexBuilds() []IndexBuild
+	OnLargeUndoLog(warn func(command string, bytes int))
 }
 
 // StateHolder is a machine that keeps the service's state in a Go value.

@@ -17,6 +17,9 @@ func VersionsOf(declarations []*Declaration) Versions {
 	for _, d := range declarations {
 		v.Oldest = max(v.Oldest, d.OldestVersion)
 		v.Newest = max(v.Newest, d.OldestVersion, d.UpgradesTo)
+		if d.Rule != "" {
+			v.Newest = max(v.Newest, d.Since, d.Until)
+		}
 	}
 	return v
 }

@@ -67,6 +67,8 @@ type Status struct {
 	ClientsRefused *PortFull `json:"clients_refused,omitempty"`
 	// Service is nil if the binary supports only service version 1.
 	Service *Service `json:"service,omitempty"`
+	// Indexes lists the indexes of all local replicas that cannot be queried yet, or that are being removed.
+	Indexes []IndexBuild `json:"indexes,omitempty"`
 	// Formats is nil in releases up to 0.5.
 	Formats *Formats `json:"formats,omitempty"`
 	// Sharding is nil unless the cluster is sharded.
@@ -88,6 +90,16 @@ type Status struct {
 	// itself.
 	Configured []Member `json:"configured,omitempty"`
 	Recent     *Recent  `json:"recent,omitempty"` // only with ?recent=true
+}
+
+// IndexBuild describes an incomplete index of one group.
+type IndexBuild struct {
+	Group uint64 `json:"group"`
+	Name  string `json:"name"`
+	// IsRunning is set while its entries are being added or removed.
+	IsRunning bool `json:"running"`
+	// Duplicates is the number of keys of a unique index that have several rows, up to 1,000.
+	Duplicates int `json:"duplicates"`
 }
 
 // BootstrapUUID returns the UUID, or "" if it is derived from the cluster's name and generation.

@@ -57,6 +57,8 @@ type Row struct {
 	Formats *admin.Formats `json:"formats,omitempty"`
 	// TimeOffset is as in admin.Status.
 	TimeOffset float64 `json:"time_offset_seconds,omitempty"`
+	// Indexes lists the incomplete indexes of all the member's groups.
+	Indexes []admin.IndexBuild `json:"indexes,omitempty"`
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
@@ -242,6 +244,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.TimeOffset = s.TimeOffset
+	r.Indexes = s.Indexes
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0

@@ -166,6 +166,9 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 	if err := machine.Restore(r); err != nil {
 		return err
 	}
+	if versioned := typed.As[typed.Versioned](machine); versioned != nil { // Retain must maintain the active indexes
+		versioned.SetVersion(typed.VersionsOf(s.Internal).Newest)
+	}
 	if isFirstChild {
 		s.ledgers[parent.ID] = shard.Ledger{}
 		if err := s.ledgers[parent.ID].AddParent(apply.Innermost(machine)); err != nil {

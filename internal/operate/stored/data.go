@@ -83,10 +83,7 @@ type stateReader struct {
 }
 
 func (s stateReader) Restore(r io.Reader) error {
-	var format [1]byte
-	_, err := io.ReadFull(r, format[:])
-	isKnown := format[0] == typed.StateFormat || format[0] == typed.SuspendedStateFormat
-	if err != nil || !isKnown {
+	if _, err := typed.ReadStateHeader(r); err != nil {
 		r = strings.NewReader("")
 	}
 	s.read(r)

@@ -25,6 +25,8 @@ type Types struct {
 	IsOnDisk bool                    `json:"on_disk,omitempty"`
 	// Effects holds the name of each outbox's effect, by the outbox's position as in Initial. Release 0.4 does not record it.
 	Effects map[string]string `json:"effects,omitempty"`
+	// Rules is the result of typed.AllRules.
+	Rules []string `json:"rules,omitempty"`
 }
 
 func (t *Types) validate() error {

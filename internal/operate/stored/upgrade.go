@@ -16,6 +16,7 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data D
 	c := newCheck(r, &next.Types)
 	c.verifySnapshots = !running.IsOnDisk && data.ReadCommit == nil // an on-disk state is not loaded from snapshots
 	unsupported := c.checkVersions(ctx, running, next, data)
+	c.checkActiveRules(running, next, data)
 	if err := c.run(ctx, data); err != nil {
 		return admin.UpgradeCheckResponse{}, err
 	}

@@ -38,6 +38,39 @@ func (c *check) checkVersions(ctx context.Context, running, next *Binary, data D
 	return problems
 }
 
+// checkInitialRules rejects a binary that would replay commands of version 1 with other rules. Snapshots, on-disk states and the
+// activations of later versions contain their rules, and package apply checks those.
+func (c *check) checkInitialRules(ctx context.Context, data Data) {
+	before, now := typed.RulesIn(c.record.Rules, 1), typed.RulesIn(c.binary.Rules, 1)
+	if before == now {
+		return
+	}
+	for _, group := range data.groups() {
+		if len(data.snapshots(group)) > 0 || data.Log.Group(group).Mark().Index > 1 {
+			continue
+		}
+		first, err := data.firstVersion(ctx, group)
+		c.readErr = cmp.Or(c.readErr, err)
+		if first == 1 {
+			c.reject(typed.ChangedRules(1, before, now))
+			return
+		}
+	}
+}
+
+// checkActiveRules rejects a binary that changes the rules of a version which some group has activated.
+func (c *check) checkActiveRules(running, next *Binary, data Data) {
+	active := 0
+	for _, version := range data.ActiveVersions {
+		active = max(active, version)
+	}
+	for version := max(running.OldestVersion, next.OldestVersion); version <= min(active, next.NewestVersion); version++ {
+		if before, now := typed.RulesIn(running.Rules, version), typed.RulesIn(next.Rules, version); before != now {
+			c.reject(typed.ChangedRules(version, before, now))
+		}
+	}
+}
+
 // firstVersion returns the oldest service version that a restart of the group needs: that of the newest snapshot, or of the first
 // command if the group starts from its initial state. It returns 0 if there is neither.
 func (d Data) firstVersion(ctx context.Context, group uint64) (first int, err error) {
@@ -55,7 +88,7 @@ func (d Data) firstVersion(ctx context.Context, group uint64) (first int, err er
 	err = d.readLog(ctx, group, after, func(_ uint64, c replica.Command) {
 		if !c.System {
 			first = cmp.Or(first, version)
-		} else if bytes.Equal(c.Data, apply.ActivateVersion(version+1)) {
+		} else if bytes.HasPrefix(c.Data, apply.ActivateVersion(version+1)) {
 			version++
 		}
 	})

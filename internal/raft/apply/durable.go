@@ -24,6 +24,7 @@ import (
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
 //	"catalog":       as in a snapshot
 //	"version":       the service version, as in a snapshot; absent if it equals impliedVersion
+//	"rules":         the rules of that version; absent if it has none
 //	"idempotency":   the header of the key table; with a u64 appended, one key (see keys.go)
 //	"userkeys" u64:  the same for the key table of a user
 //	"envelopes":     u8 1; present if the group has used envelopes
@@ -36,6 +37,7 @@ var (
 	positionKey  = []byte("at")
 	membersKey   = []byte("members")
 	catalogKey   = []byte("catalog")
+	rulesKey     = []byte("rules")
 	versionKey   = []byte("version")
 	sessionKeys  = []byte("session")
 	envelopesKey = []byte("envelopes")
@@ -47,6 +49,7 @@ type committed struct {
 	membership    *Membership
 	catalog       *Catalog
 	version       serviceVersion
+	rules         string
 	usesEnvelopes bool
 	format        rollout.Format
 }
@@ -100,7 +103,7 @@ func (s *State) StartCommit(start func([]statemachine.Record) (func(), error)) (
 }
 
 func (s *State) markCommitted() {
-	s.committed = committed{s.membership, s.catalog.get(), s.recordedVersion(), s.usesEnvelopes, s.format}
+	s.committed = committed{s.membership, s.catalog.get(), s.recordedVersion(), s.rules, s.usesEnvelopes, s.format}
 	clear(s.sessions.changed)
 	s.keys.markCommitted()
 	s.pending = 0
@@ -161,6 +164,13 @@ func (s *State) records() []statemachine.Record {
 		}
 		records = append(records, r)
 	}
+	if s.rules != s.committed.rules {
+		r := statemachine.Record{Key: rulesKey}
+		if s.rules != "" {
+			r.Value = []byte(s.rules)
+		}
+		records = append(records, r)
+	}
 	if s.usesEnvelopes != s.committed.usesEnvelopes {
 		records = append(records, statemachine.Record{Key: envelopesKey, Value: []byte{1}})
 	}
@@ -203,6 +213,8 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			err = s.catalog.parse(r.Value)
 		case bytes.Equal(r.Key, versionKey):
 			err = s.version.parse(r.Value)
+		case bytes.Equal(r.Key, rulesKey):
+			s.rules = string(r.Value)
 		case bytes.Equal(r.Key, formatKey):
 			err = s.readFormat(r.Value)
 		case bytes.Equal(r.Key, envelopesKey):
@@ -225,7 +237,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 		s.sessions.add(one)
 	}
 	clear(s.sessions.changed)
-	s.committed = committed{s.membership, s.catalog.get(), s.version, s.usesEnvelopes, s.format}
+	s.committed = committed{s.membership, s.catalog.get(), s.version, s.rules, s.usesEnvelopes, s.format}
 	return s.keys.readRecords(keys, s.at.Clock)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -88,6 +89,9 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 	if response, err = s.machine.Apply(meta, c.Data); err != nil {
 		return nil, nil, err
 	}
+	if s.isTemporary(response) {
+		return response, nil, nil
+	}
 	e := &keyEntry{id: id, fingerprint: c.Key.Fingerprint, created: s.at.Clock}
 	if len(response) <= keyResponseBytes {
 		e.response = append([]byte{}, response...)
@@ -96,6 +100,15 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 	t.add(e)
 	s.keys.update(t)
 	return response, nil, nil
+}
+
+// isTemporary reports whether the response to the last command is an error that a retry may resolve.
+func (s *State) isTemporary(response []byte) bool {
+	if !typed.IsError(response) {
+		return false
+	}
+	m := s.versioned()
+	return m != nil && m.IsTemporary()
 }
 
 // makeKeyCapacity reports whether another key is within the leader's limit. Without a Retention, it first evicts the victim's keys.

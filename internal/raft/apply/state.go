@@ -47,6 +47,9 @@ type State struct {
 	keys       *keyTables
 	catalog    catalog
 	version    serviceVersion
+	// rules holds the rules of the active version; see typed.Versioned. Those of version 1 are not in the log, so package stored checks
+	// them while there is no snapshot.
+	rules string
 	// usesEnvelopes is set once a command with a replica.Envelope has been applied.
 	usesEnvelopes bool
 	// format is the recorded format level. It is 0 below rollout.Format06, so that earlier releases can read the state.
@@ -90,6 +93,9 @@ func (s *State) emptyAt(at Position) *State {
 func (s *State) Init(at Position, members []Member) {
 	*s = *s.emptyAt(at)
 	s.version.isInitial = true
+	if m := s.versioned(); m != nil {
+		s.rules = m.Rules(1)
+	}
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
 
@@ -247,7 +253,7 @@ const (
 	systemCloseSession = 2 // the payload is the session ID (uvarint)
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
-	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
+	systemActivate     = 5 // the payload is a service version (uvarint) and its rules; unsupported up to release 0.3
 	// Type 6 is a keyed write, and types 7 and 9 are a replica.Envelope. The entry decoder unwraps them.
 	systemFormat = 8 // the payload is a format level (uvarint); unsupported up to release 0.5
 )

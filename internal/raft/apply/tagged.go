@@ -15,6 +15,7 @@ const (
 	tagUserKeys = 3 // a u64 user, then the header or one key of that user's keyTable
 	tagOwners   = 4 // the owners of the sessions; present if the group has used envelopes
 	tagFormat   = 5 // the format level (uvarint); present from rollout.Format06 on
+	tagRules    = 6 // the rules of the active version, as text; absent if it has none
 )
 
 // taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
@@ -29,6 +30,11 @@ func (s *State) taggedSections() (sections []taggedSection) {
 	}
 	if v := s.storedVersion(); v != impliedVersion {
 		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
+	}
+	if rules := s.rules; rules != "" {
+		sections = append(sections, func(b *blockWriter) {
+			b.addTagged(tagRules, func(dst []byte) []byte { return append(dst, rules...) })
+		})
 	}
 	if s.usesEnvelopes {
 		owners := s.sessions.appendOwners(nil)
@@ -74,6 +80,8 @@ func (s *State) readTagged(r io.Reader) error {
 			err = s.readFormat(body)
 		case tagVersion:
 			err = s.version.parse(body)
+		case tagRules:
+			s.rules = string(body)
 		case tagKeys:
 			err = s.keys.load(0, body, s.at.Clock)
 		case tagUserKeys:

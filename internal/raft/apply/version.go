@@ -24,6 +24,10 @@ type serviceVersion struct {
 	isInitial bool
 }
 
+// versioned returns the machine if its declarations depend on the version. It returns nil for the stubs of tools, which preserve
+// the stored rules without checking them.
+func (s *State) versioned() typed.Versioned { return typed.As[typed.Versioned](s.machine) }
+
 // ServiceVersion returns the active version of the service.
 func (s *State) ServiceVersion() int { return s.version.active }
 
@@ -37,7 +41,7 @@ func (s *State) IsNew() bool {
 }
 
 // ActivateVersion returns the system command that advances the service from version-1 to version. The command does nothing if any
-// other version is active, so duplicates are harmless.
+// other version is active, so duplicates are harmless. The caller must append the rules of the version, if it has any.
 func ActivateVersion(version int) []byte {
 	return binary.AppendUvarint([]byte{systemActivate}, uint64(version))
 }
@@ -45,8 +49,8 @@ func ActivateVersion(version int) []byte {
 // activate applies an ActivateVersion command, which runs the service's upgrade function.
 func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
 	version := int(d.Uvarint())
-	if err := checkEnd(d, "activate version"); err != nil {
-		return err
+	if d.Failed() {
+		return checkEnd(d, "activate version")
 	}
 	if version != s.version.active+1 {
 		return nil
@@ -54,7 +58,10 @@ func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
 	if version > s.supported.Newest {
 		return &versionError{version, s.supported}
 	}
-	s.version.active, meta.Version = version, version
+	s.version.active, s.rules, meta.Version = version, string(d.Rest()), version
+	if err := s.checkRules(); err != nil {
+		return err
+	}
 	_, err := s.machine.Apply(meta, typed.Upgrade(version))
 	return err
 }
@@ -65,8 +72,29 @@ func (s *State) checkVersion() error {
 	if isTooOld || s.version.active > s.supported.Newest {
 		return &versionError{s.version.active, s.supported}
 	}
+	return s.checkRules()
+}
+
+// checkRules returns an error if the binary declares other rules for the active version than the group has stored. Otherwise it passes
+// the version to the machine.
+func (s *State) checkRules() error {
+	m, version := s.versioned(), s.version.active
+	if m == nil || version < s.supported.Oldest {
+		return nil
+	}
+	if declared := m.Rules(version); declared != s.rules {
+		return rulesError(typed.ChangedRules(version, s.rules, declared))
+	}
+	m.SetVersion(version)
 	return nil
 }
+
+// rulesError means that the binary would apply the commands of a version differently.
+type rulesError string
+
+func (e rulesError) Unwrap() error           { return ErrOtherVersion }
+func (e rulesError) ErrorCode() errcode.Code { return errcode.IncompatibleBinary }
+func (e rulesError) Error() string           { return "statemachine: " + string(e) + "; the data is intact" }
 
 // storedVersion returns the version as snapshots store it. It includes isInitial only if the binary could not
 // load the state otherwise, so that replicas write the same bytes.

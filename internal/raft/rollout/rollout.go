@@ -15,6 +15,8 @@ type Link struct {
 	// Supported holds the versions of this binary, and Hold is the setting upgrade.hold. The server sets both before node.Open.
 	Supported typed.Versions
 	Hold      bool
+	// Rules is the result of typed.AllRules for this binary. The server sets it before node.Open.
+	Rules []string
 	// Initial is the version that a new cluster must reach before this node accepts writes. The server keeps it up to date.
 	Initial atomic.Int64
 	// Node is set by node.Open.

@@ -23,7 +23,9 @@ type marks uint8
 
 const (
 	deleteMark marks = 1 << iota
-	lastMark         = deleteMark
+	// atomicMark is for the deletes of the running atomic write, whose rollback removes it from table.deleted.
+	atomicMark
+	lastMark = atomicMark
 )
 
 // gapsRetained is the number of gaps that may outlast the tombstones that they cover.
@@ -58,6 +60,10 @@ func (t *table) markTombstones() error {
 	if err := t.prepareMarks(); err != nil {
 		return err
 	}
+	if s.savepoint.isActive {
+		s.savepoint.countMarked(t, 0) // a step that fails may leave marks too
+		defer s.savepoint.compact()
+	}
 	if t.gaps.Len() > gapsRetained {
 		t.gaps.Clear()
 	}
@@ -79,9 +85,11 @@ func (t *table) markTombstones() error {
 }
 
 // isMarking reports whether the table can mark further entries without a scan.
-func (t *table) isMarking() bool { return t.deleted != 0 && !t.needsPurge }
+func (t *table) isMarking() bool {
+	return t.deleted != 0 && !t.needsPurge && t.markedAt == t.store.savepoint.id
+}
 
-// prepareMarks removes the marks that earlier commits and crashes have left.
+// prepareMarks removes the marks that earlier commits, rollbacks and crashes have left, and frees atomicMark.
 func (t *table) prepareMarks() error {
 	if t.isMarking() {
 		return nil
@@ -89,20 +97,24 @@ func (t *table) prepareMarks() error {
 	if err := t.purge(); err != nil {
 		return err
 	}
-	if err := t.replaceMarked(0); err != nil {
+	if err := t.replaceMarked(); err != nil {
 		return err
 	}
-	t.deleted = deleteMark
+	t.deleted, t.markedAt = deleteMark|atomicMark, t.store.savepoint.id
 	return nil
 }
 
 // markStep replaces the first tombstones with marks, and returns their number.
 func (t *table) markStep(tombstones []edit) (count int, err error) {
 	var step []edit
+	savepoint := &t.store.savepoint
 	for size := 0; count < len(tombstones) && size < stepBytes; count++ {
-		key := tombstones[count].key
+		key, mark := tombstones[count].key, deleteMark
+		if savepoint.includes(tombstones[count].change) {
+			mark = atomicMark
+		}
 		if encoded := t.committed(key); encoded != nil {
-			step = append(step, edit{&change{encoded: bytes.Clone(encoded), committedBytes: len(encoded), mark: deleteMark}, t, key})
+			step = append(step, edit{&change{encoded: bytes.Clone(encoded), committedBytes: len(encoded), mark: mark}, t, key})
 			size += len(encoded) + changeOverhead
 		}
 	}
@@ -110,22 +122,29 @@ func (t *table) markStep(tombstones []edit) (count int, err error) {
 		return 0, err
 	}
 	for _, e := range tombstones[:count] {
+		if savepoint.includes(e.change) && e.committedBytes > 0 {
+			savepoint.countMarked(t, 1)
+		}
 		t.forget(e.key, e.change)
 	}
 	return count, nil
 }
 
-// replaceMarked removes the entries that have one of the given marks, and unmarks all others.
-func (t *table) replaceMarked(removed marks) error {
+// replaceMarked unmarks the entries that are not deleted. It removes the others during a purge, and otherwise gives them deleteMark.
+func (t *table) replaceMarked() error {
 	for bound, more := backing.Start, true; more; {
 		var step []edit
 		c := seek(t.cursor(), bound, false)
 		for size := 0; c.isValid() && size < stepBytes; c.next() {
-			if c.entry.mark == 0 {
-				continue
-			}
 			replacement := &change{committedBytes: len(c.entry.Encoded)}
-			if c.entry.mark&removed == 0 {
+			isDeleted := c.entry.mark&t.deleted != 0
+			if isDeleted {
+				replacement.mark = deleteMark
+			}
+			if isRemoved := isDeleted && t.needsPurge; !isRemoved {
+				if replacement.mark == c.entry.mark {
+					continue
+				}
 				replacement.encoded = bytes.Clone(c.entry.Encoded)
 			}
 			step = append(step, edit{replacement, t, c.entry.Key})
@@ -144,7 +163,7 @@ func (t *table) purge() error {
 	if !t.needsPurge {
 		return nil
 	}
-	if err := t.replaceMarked(t.deleted); err != nil {
+	if err := t.replaceMarked(); err != nil {
 		return err
 	}
 	err := t.store.update(0, func(tx *writeTx) error {

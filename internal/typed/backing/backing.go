@@ -24,6 +24,12 @@ type Table interface {
 	Scan(bound string, isBackward bool, limit int) []Entry
 }
 
+// Savepoint reverts the changes of an atomic write. Savepoints do not nest.
+type Savepoint interface {
+	Begin()
+	End(rollsBack bool)
+}
+
 // Entry holds the results of [SortKey] and of value.MapField.AppendEntry.
 type Entry struct {
 	Key     string
@@ -75,6 +81,8 @@ type Scope struct {
 	MayEvict bool
 	// TempDir is the directory of each [KeyFile].
 	TempDir string
+	// Savepoint covers all tables of the state.
+	Savepoint Savepoint
 
 	failure atomic.Pointer[error]
 	// mu guards the fields below and Map.live, because a command may read from several goroutines.
@@ -96,6 +104,22 @@ func (s *Scope) Flush() {
 	clear(s.pending)
 	s.isLarge = false
 	s.pending, s.loadedBytes, s.IsReadOnly = s.pending[:0], 0, wasReadOnly
+}
+
+// Begin starts an atomic write. It first stores the live elements of earlier handlers, so that a rollback can discard all of them.
+func (s *Scope) Begin() {
+	s.Flush()
+	s.Savepoint.Begin()
+}
+
+// End ends an atomic write.
+func (s *Scope) End(rollsBack bool) {
+	if rollsBack {
+		for _, m := range s.pending {
+			m.live, m.released = nil, nil
+		}
+	}
+	s.Savepoint.End(rollsBack)
 }
 
 // Fail records a failure. It may be called from any goroutine.

@@ -106,6 +106,13 @@ func (t *Tracker) AfterCommand() {
 	}
 }
 
+// InvalidateAll marks all reads as stale, after a change outside the state. t may be nil.
+func (t *Tracker) InvalidateAll() {
+	if t != nil {
+		t.invalidateAll()
+	}
+}
+
 func (t *Tracker) isIntact() bool {
 	for _, l := range t.links {
 		if !l.IsAttached() {

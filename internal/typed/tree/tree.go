@@ -26,6 +26,9 @@ type Tree[K cmp.Ordered, V any] struct {
 	id   uint64
 }
 
+// Header has the memory layout of every Tree. Restoring a copy is valid only if the nodes have not changed since.
+type Header Tree[int, struct{}]
+
 // Entry is a key with its element. Elem is first, because an empty last field would be padded.
 type Entry[K cmp.Ordered, V any] struct {
 	Elem V

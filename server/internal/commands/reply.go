@@ -140,8 +140,9 @@ func AppendTree(dst []byte, v resp.Version, tree any) []byte {
 // JSONResponse is the response to a typed command as a single line of JSON, without a trailing newline.
 type JSONResponse struct {
 	Text []byte
-	// IsFailure is set if the service returned an error. Text then has the format of [FailureJSON].
+	// IsFailure is set if the service returned an error, whose code is Code. Text then has the format of [FailureJSON].
 	IsFailure bool
+	Code      string
 	// ConversionFailed is set if the response could not be converted. Text then describes that error.
 	ConversionFailed bool
 }
@@ -153,7 +154,7 @@ func JSONOf(d *typed.Declaration, response []byte) JSONResponse {
 	case err != nil:
 		return JSONResponse{Text: FailureJSON("ERR", err.Error(), nil), ConversionFailed: true}
 	case failure != nil:
-		return JSONResponse{Text: FailureJSON(failure.Code, failure.Text, tree), IsFailure: true}
+		return JSONResponse{Text: FailureJSON(failure.Code, failure.Text, tree), IsFailure: true, Code: failure.Code}
 	}
 	return JSONResponse{Text: value.AppendJSON(nil, tree)}
 }

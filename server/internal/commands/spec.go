@@ -56,6 +56,8 @@ type Spec struct {
 
 	Declaration *typed.Declaration // nil for a RESP command
 	maxArgs     int                // set only for a typed command
+	// HTTPStatuses holds the status of each error code of a typed command that does not get 409.
+	HTTPStatuses map[string]int
 
 	IsQuick *atomic.Bool // set if the last pipelined batch with this read completed quickly
 

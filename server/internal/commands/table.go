@@ -3,6 +3,8 @@ package commands
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"net/http"
 	"strings"
 	"sync/atomic"
 
@@ -42,14 +44,30 @@ func NewTable(specs []*Spec) (Table, error) {
 }
 
 // NewTypedTable checks the names of typed commands. statemachine.NewMachine checks the rest.
-func NewTypedTable(declarations []*typed.Declaration) (Table, error) {
+func NewTypedTable(declarations, internal []*typed.Declaration) (Table, error) {
 	table, errs := make(Table, len(declarations)), []error(nil)
 	for _, d := range declarations {
 		spec := typedSpec(d)
+		spec.HTTPStatuses = httpStatuses(d, internal)
 		errs = append(errs, spec.validate())
 		table[spec.Name] = spec
 	}
 	return table, errors.Join(errs...)
+}
+
+// httpStatuses returns Spec.HTTPStatuses for a command of a service with the given internal declarations.
+func httpStatuses(command *typed.Declaration, internal []*typed.Declaration) map[string]int {
+	statuses := map[string]int{}
+	for _, d := range internal {
+		maps.Copy(statuses, d.HTTPStatuses)
+	}
+	if !command.IsRead { // the status 503 would promise that the write has changed nothing
+		delete(statuses, typed.IndexingCode)
+	}
+	if command.Since != 0 {
+		statuses[typed.InactiveCode] = http.StatusServiceUnavailable
+	}
+	return statuses
 }
 
 // AreTyped reports whether all commands are typed.

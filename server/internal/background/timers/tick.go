@@ -44,6 +44,9 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 	if isExhausted && b.Commands.AreTyped() {
 		found, _ := c.pending.Load(g.ID())
 		pending, ok := found.(*backlog)
+		if ok && pending.isIndexing() && !pending.hasWaker.Load() { // otherwise each delete would advance the index
+			return typed.SuspendingTick()
+		}
 		if !ok || pending.cleanup.Load() > private.Of(g).Now().UnixNano() {
 			return nil
 		}

@@ -5,6 +5,7 @@ package timers
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,6 +97,18 @@ type backlog struct {
 	cleanup atomic.Int64
 	// hasWaker is set while a statemachine.Waker has a deadline.
 	hasWaker atomic.Bool
+	// indexes holds the result of typed.Machine.IndexBuilds.
+	indexes atomic.Value
+}
+
+func (b *backlog) indexBuilds() []typed.IndexBuild {
+	builds, _ := b.indexes.Load().([]typed.IndexBuild)
+	return builds
+}
+
+// isIndexing reports whether log entries advance an index. That grows the state, so it is suspended along with the timers.
+func (b *backlog) isIndexing() bool {
+	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning })
 }
 
 // NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
@@ -142,6 +155,10 @@ func (h *Hook) readTimers(updateEarliest bool) (isSuspended bool) {
 	}
 	h.pending.count.Store(int64(pending))
 
+	if builds := h.timers.IndexBuilds(); !slices.Equal(builds, h.pending.indexBuilds()) {
+		h.pending.indexes.Store(builds)
+	}
+
 	waker, cleanup := h.timers.Deadlines()
 	if cleanup.IsZero() {
 		cleanup = time.Unix(0, math.MaxInt64)
@@ -159,6 +176,21 @@ func (c *Clock) pendingTimers(group uint64) int64 {
 		return b.(*backlog).count.Load()
 	}
 	return 0
+}
+
+// IndexBuilds describes the incomplete indexes of the local replicas.
+func (c *Clock) IndexBuilds() (list []admin.IndexBuild) {
+	for _, g := range c.backend.Node.Groups() {
+		found, _ := c.pending.Load(g.ID())
+		b, ok := found.(*backlog)
+		if !ok {
+			continue
+		}
+		for _, build := range b.indexBuilds() {
+			list = append(list, admin.IndexBuild{Group: g.ID(), Name: build.Name, IsRunning: build.IsRunning, Duplicates: build.Duplicates})
+		}
+	}
+	return list
 }
 
 // metrics counts the timers of the groups that this node leads, so that a sum over the nodes counts each once. The lateness covers all
@@ -181,16 +213,22 @@ func (c *Clock) metrics() (pending int64, lateness time.Duration) {
 	return pending, lateness
 }
 
-// mustSuspend reports whether a group has timers that must not fire, because a member is short of memory.
+// mustSuspend reports whether a group has timers or indexes that must wait, because a member is short of memory.
 func (c *Clock) mustSuspend(group uint64) bool {
-	return c.backend.Heap.Cluster.Pressure() >= memory.TimersSuspended && c.pendingTimers(group) > 0
+	if c.backend.Heap.Cluster.Pressure() < memory.TimersSuspended {
+		return false
+	}
+	found, _ := c.pending.Load(group)
+	b, ok := found.(*backlog)
+	return ok && (b.count.Load() > 0 || b.isIndexing())
 }
 
-// minDelay returns the minimum time until the next tick. Each log entry fires a limited number of timers, so a backlog needs
+// minDelay returns the minimum time until the next tick. Each log entry handles a limited number of timers and rows, so a backlog needs
 // consecutive ticks. A Waker that stays due is still paced, because it may be making no progress.
 func (h *Hook) minDelay(now time.Time) time.Duration {
 	if h.timers != nil {
-		if next := h.timers.NextTimer(); !next.IsZero() && !next.After(now) {
+		next := h.timers.NextTimer()
+		if isDue := !next.IsZero() && !next.After(now); isDue || h.pending.isIndexing() {
 			return 0
 		}
 	}

@@ -58,6 +58,8 @@ type Options struct {
 	OnDrain func()
 	// Effects runs the effects of the service.
 	Effects *effects.Runner
+	// IndexBuilds returns the incomplete indexes of the local replicas. It may be nil.
+	IndexBuilds func() []admin.IndexBuild
 	// IsInspectable is set if the service's state machines serve the queries of package listing.
 	IsInspectable bool
 	// HasMapsOnDisk is set if state.storage keeps the service's Maps on disk.

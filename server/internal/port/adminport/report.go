@@ -80,6 +80,9 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	st.Service, st.Formats = a.service(), a.formats()
 	st.Sharding = a.sharding(bytes)
+	if a.options.IndexBuilds != nil {
+		st.Indexes = a.options.IndexBuilds()
+	}
 	st.Files = a.files(log.Full)
 	st.UsersRejected = a.backend.Auth.HasStaleUsers()
 	if a.options.Clients != nil && a.backend.IsOpen() {

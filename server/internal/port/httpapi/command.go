@@ -100,7 +100,7 @@ func (a *api) execute(w http.ResponseWriter, r *http.Request, request backend.Re
 		response := watch.Response{Bytes: result.Answer}
 		w.Header().Set(idHeader, responseID{index: result.Index, digest: response.Digest(), generation: a.backend.Node.Generation()}.String())
 	}
-	writeResponse(w, commands.JSONOf(spec.Declaration, result.Answer))
+	writeResponse(w, spec, commands.JSONOf(spec.Declaration, result.Answer))
 }
 
 // returnsArray reports whether a plain request without groupHeader returns one result per shard.
@@ -136,7 +136,7 @@ func (a *api) executeOnAllShards(w http.ResponseWriter, r *http.Request, spec *c
 		}
 		response := commands.JSONOf(spec.Declaration, result.Answer)
 		if response.IsFailure || response.ConversionFailed {
-			writeResponse(w, response)
+			writeResponse(w, spec, response)
 			return
 		}
 		if i > 0 {
@@ -282,13 +282,13 @@ func withoutByteOrderMark(body []byte) []byte {
 }
 
 // writeResponse writes the service's response or error.
-func writeResponse(w http.ResponseWriter, response commands.JSONResponse) {
+func writeResponse(w http.ResponseWriter, spec *commands.Spec, response commands.JSONResponse) {
 	status := http.StatusOK
 	switch {
 	case response.ConversionFailed:
 		status = http.StatusInternalServerError
 	case response.IsFailure:
-		status = http.StatusConflict
+		status = cmp.Or(spec.HTTPStatuses[response.Code], http.StatusConflict)
 	}
 	writeJSON(w, status, response.Text)
 }

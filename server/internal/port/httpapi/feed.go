@@ -62,7 +62,7 @@ func (c *consumer) pollPage(after string, wait time.Duration) {
 	})
 	c.stop()
 	if failure, ok := errors.AsType[serviceError](err); ok {
-		writeResponse(c.w, failure.JSONResponse)
+		writeResponse(c.w, c.spec, failure.JSONResponse)
 	} else if err != nil && err != errWaitTimeout {
 		c.fail(err)
 	} else {

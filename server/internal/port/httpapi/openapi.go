@@ -2,7 +2,10 @@ package httpapi
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
+	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -76,6 +79,15 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	failure := jsonContent("The command ran and returned an error. A nonzero result is in answer.",
 		errorSchema(object{"answer": result}))
 	responses["200"], responses["409"] = success, failure
+	statuses := a.backend.Commands[d.Name].HTTPStatuses
+	for _, code := range slices.Sorted(maps.Keys(statuses)) {
+		status := strconv.Itoa(statuses[code])
+		description := "The service returned the error " + code + "."
+		if other, ok := responses[status].(object); ok {
+			description = other["description"].(string) + " Or: " + description
+		}
+		responses[status] = jsonContent(description, errorSchema(object{"answer": result}))
+	}
 
 	switch {
 	case a.returnsArray(d):

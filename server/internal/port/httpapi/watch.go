@@ -127,7 +127,7 @@ func (s *watcher) longPoll(m watch.Message, deadline time.Time) {
 	if isReset {
 		s.w.Header().Set(resetHeader, "true")
 	}
-	writeResponse(s.w, m.Response.JSON(s.spec.Declaration))
+	writeResponse(s.w, s.spec, m.Response.JSON(s.spec.Declaration))
 }
 
 // stop cancels the watch and renews the write deadline, so that a regular response can be written.
@@ -161,7 +161,7 @@ const keepAliveInterval = 10 * time.Second
 func (s *watcher) stream(m watch.Message) {
 	if response := m.Response.JSON(s.spec.Declaration); response.ConversionFailed {
 		s.stop()
-		writeResponse(s.w, response)
+		writeResponse(s.w, s.spec, response)
 		return
 	}
 	finish := s.openStream()

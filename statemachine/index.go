@@ -1,0 +1,185 @@
+package statemachine
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+var (
+	// ErrDuplicate is returned by [Table.Put] for a row whose key in a unique index belongs to another row.
+	ErrDuplicate = NewError("DUPLICATE", "another row has the same key")
+	// ErrIndexing is returned by the queries of an index that is not complete yet. A later retry can succeed.
+	ErrIndexing = NewError(typed.IndexingCode, "the index is not complete yet")
+	// ErrPageCursor is returned for a [Paging.Cursor] that does not belong to the query.
+	ErrPageCursor = NewError("BADCURSOR", "want the cursor of a previous page of the same query")
+)
+
+// IndexOf is an index of a [Table] with keys of type K and rows of type V. Rows with equal index keys are ordered by their table keys.
+//
+// Its queries fail only with [ErrIndexing], and only if it was added with [IndexOf.Since] or its table was replaced as a whole.
+type IndexOf[S any, K cmp.Ordered, V any] struct {
+	rule  *rule
+	table func(S) *Table[K, V]
+}
+
+// indexDefinition is an index without its types.
+type indexDefinition struct {
+	name     string
+	isUnique bool
+	table    func(state any) anyTable
+	// keyOf receives a pointer to a row.
+	keyOf func(row any) Key
+}
+
+// Index declares an index of a table. Pass the result to the service along with its commands. table returns the address of the field.
+// key returns the index key of a row, built with [NewKey], or "" to omit the row. It must depend only on the row. To change it in a
+// deployed service, add an index with another name.
+func Index[S any, K cmp.Ordered, V any](name string, table func(state S) *Table[K, V], key func(row V) Key) *IndexOf[S, K, V] {
+	x := &IndexOf[S, K, V]{table: table}
+	x.rule = declareIndex(x, key, reflect.TypeFor[K](), &indexDefinition{name: name,
+		table: func(state any) anyTable { return table(state.(S)) },
+		keyOf: func(row any) Key { return key(*row.(*V)) }})
+	if table == nil || key == nil {
+		addError(x.rule.declaration, "declared with a nil function")
+	}
+	return x
+}
+
+func declareIndex(source, keyFunc any, primary reflect.Type, definition *indexDefinition) *rule {
+	r := &rule{index: definition}
+	r.declare(source, "index "+definition.name)
+	d := r.declaration
+	d.Func, d.HTTPStatuses = keyFunc, map[string]int{typed.IndexingCode: 503}
+	if !typed.IsName(definition.name) {
+		addError(d, "want a name with "+typed.WantName)
+	}
+	if primary.Kind() == reflect.Float32 || primary.Kind() == reflect.Float64 {
+		addError(d, "want a table whose keys are strings or integers")
+	}
+	return r
+}
+
+// Unique makes [Table.Put] reject a second row with the same index key. If existing rows have duplicates when the index is added, it
+// stays incomplete until writes have changed or deleted them. Unique returns x.
+func (x *IndexOf[S, K, V]) Unique() *IndexOf[S, K, V] {
+	x.UniquePerShard().rule.declaration.IsGloballyUnique = true
+	return x
+}
+
+// UniquePerShard is like Unique, and accepts that rows in different shards can have the same key. A sharded service must use it.
+func (x *IndexOf[S, K, V]) UniquePerShard() *IndexOf[S, K, V] {
+	x.rule.index.isUnique, x.rule.declaration.Rule = true, "unique "+x.rule.declaration.Name
+	return x
+}
+
+// Since adds the index to a deployed service at a service version, as [Rule.Since] does. From there writes maintain it, and the
+// following log entries add the existing rows. Since returns x.
+func (x *IndexOf[S, K, V]) Since(version int) *IndexOf[S, K, V] {
+	setVersion(x.rule.declaration, &x.rule.declaration.Since, version)
+	return x
+}
+
+// Until removes the index at a service version, and the following log entries free its memory. Keep the declaration until that version
+// is the [Oldest]. Until returns x.
+func (x *IndexOf[S, K, V]) Until(version int) *IndexOf[S, K, V] {
+	setVersion(x.rule.declaration, &x.rule.declaration.Until, version)
+	return x
+}
+
+// Get returns the first row whose index key equals key, and reports whether there is one.
+func (x *IndexOf[S, K, V]) Get(state S, key Key) (row V, ok bool, err error) {
+	err = x.scan(state, exactRange(key), func(_ string, _ K, found V) bool {
+		row, ok = found, true
+		return false
+	})
+	return row, ok, err
+}
+
+// List returns all rows whose index keys start with the parts of prefix.
+func (x *IndexOf[S, K, V]) List(state S, prefix Key) (rows []V, err error) {
+	err = x.scan(state, indexRange{from: prefix, to: prefix.End()}, func(_ string, _ K, row V) bool {
+		rows = append(rows, row)
+		return true
+	})
+	return rows, err
+}
+
+// Range yields the rows with from <= index key < to, with their table keys. The loop body may modify the table. A row that it moves
+// ahead within the range is yielded again.
+func (x *IndexOf[S, K, V]) Range(state S, from, to Key) (iter.Seq2[K, V], error) {
+	return x.iterate(state, indexRange{from: from, to: to})
+}
+
+// RangeBackward yields the same rows as Range, in descending order.
+func (x *IndexOf[S, K, V]) RangeBackward(state S, from, to Key) (iter.Seq2[K, V], error) {
+	return x.iterate(state, indexRange{from: from, to: to, isBackward: true})
+}
+
+// Page returns one page of the rows that List returns. It can also fail with [ErrPageCursor].
+func (x *IndexOf[S, K, V]) Page(state S, prefix Key, paging Paging) (Page[V], error) {
+	return x.PageRange(state, prefix, prefix.End(), paging)
+}
+
+// PageRange is like Page, for the rows that Range yields.
+func (x *IndexOf[S, K, V]) PageRange(state S, from, to Key, paging Paging) (page Page[V], err error) {
+	r, err := paging.narrow(from, to)
+	if err != nil {
+		return page, err
+	}
+	var last string
+	err = x.scan(state, r, func(position string, _ K, row V) bool {
+		if len(page.Rows) == paging.limit() {
+			page.Next = encodePageCursor(last)
+			return false
+		}
+		page.Rows, last = append(page.Rows, row), position
+		return true
+	})
+	return page, err
+}
+
+func (x *IndexOf[S, K, V]) iterate(state S, r indexRange) (iter.Seq2[K, V], error) {
+	_, err := x.table(state).indexes.complete(x.rule)
+	return func(yield func(K, V) bool) {
+		_ = x.scan(state, r, func(_ string, key K, row V) bool { return yield(key, row) }) // the caller has the error
+	}, err
+}
+
+// scan visits the rows in a range, with their positions in the index, until visit returns false.
+func (x *IndexOf[S, K, V]) scan(state S, r indexRange, visit func(position string, key K, row V) bool) error {
+	table := x.table(state)
+	index, err := table.indexes.complete(x.rule)
+	if err != nil {
+		return err
+	}
+	var key K
+	index.scan(r, &key, func(position string) bool {
+		row, ok := table.rows.Get(key)
+		return !ok || visit(position, key, row) // the loop body may have replaced the table
+	})
+	return nil
+}
+
+// complete returns the index of a rule if it can be queried. t may be nil.
+func (t *tableIndexes) complete(r *rule) (*boundIndex, error) {
+	for i := 0; t != nil && i < len(t.all); i++ {
+		x := t.all[i]
+		if x.rule != r {
+			continue
+		}
+		if !x.isActive() || x.isIncomplete() {
+			return nil, fmt.Errorf("%s: %w", r.declaration.Name, ErrIndexing)
+		}
+		return x, nil
+	}
+	return nil, fmt.Errorf("%s is not part of this service: pass it to server.Typed, or in a test to smtest.Declare or smtest.NewState",
+		r.declaration.Name)
+}
+
+// Declaration implements [On].
+func (x *IndexOf[S, K, V]) Declaration() *typed.Declaration  { return x.rule.declaration }
+func (x *IndexOf[S, K, V]) bind(stateOf[S]) (binding, error) { return x.rule, nil }

@@ -1,0 +1,64 @@
+package statemachine
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+)
+
+const (
+	pageRowsDefault = 100
+	pageRowsMax     = 1000
+)
+
+// Paging selects a page of an index. Make it the last field of the arguments of a read.
+type Paging struct {
+	// Cursor is [Page.Next] of the previous page, or empty for the first.
+	Cursor string
+	// Limit is the number of rows, up to 1,000. Zero means 100.
+	Limit int
+	// Backward selects descending order.
+	Backward bool
+}
+
+// Page is a part of the rows of an index. Each page reads the current state, so a row whose index key changes between two pages can
+// appear twice or not at all.
+type Page[V any] struct {
+	Rows []V
+	// Next is the opaque cursor of the next page, or empty on the last.
+	Next string
+}
+
+// Validate rejects a limit that is out of range.
+func (p Paging) Validate() error {
+	if p.Limit < 0 || p.Limit > pageRowsMax {
+		return fmt.Errorf("invalid limit %d: want 0 to %d", p.Limit, pageRowsMax)
+	}
+	return nil
+}
+
+// limit does not rely on Validate, which the arguments' own method may hide.
+func (p Paging) limit() int { return min(cmp.Or(max(p.Limit, 0), pageRowsDefault), pageRowsMax) }
+
+// narrow returns the part of a range that follows the cursor.
+func (p Paging) narrow(from, to Key) (indexRange, error) {
+	r := indexRange{from: from, to: to, isBackward: p.Backward}
+	if p.Cursor == "" {
+		return r, nil
+	}
+	decoded, err := base64.RawURLEncoding.DecodeString(p.Cursor)
+	last := Key(decoded)
+	if err != nil || last < from || last >= to {
+		return r, ErrPageCursor
+	}
+	if p.Backward {
+		r.to = last
+	} else {
+		r.from = last + "\x00"
+	}
+	return r, nil
+}
+
+func encodePageCursor(position string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(position))
+}

@@ -1,0 +1,164 @@
+package statemachine_test
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// leaseBook records when each timer has fired.
+type leaseBook struct {
+	Deadlines statemachine.Timers[string]
+	Fired     statemachine.Map[string, time.Time]
+}
+
+var (
+	leaseTimer = statemachine.Timer("lease", func(s *leaseBook) *statemachine.Timers[string] { return &s.Deadlines },
+		func(s *leaseBook, m statemachine.Meta, key string) { s.Fired.Set(key, m.Time) })
+	grantLease = statemachine.Write("grant", func(s *leaseBook, m statemachine.Meta, ttl time.Duration) (bool, error) {
+		s.Deadlines.Set("lease", m.Time.Add(ttl))
+		return true, nil
+	})
+)
+
+func newRuleMachine[S any](t *testing.T, declared ...statemachine.On[*S]) statemachine.Machine {
+	t.Helper()
+	m, err := statemachine.NewMachine(func() *S { return new(S) }, declared...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// firingTime grants a lease at time 0 with a grace period of 10 s. The group then receives the ticks that it requests, except during
+// the outages, which are pairs of seconds. It is restored from a snapshot after every entry.
+func firingTime(t *testing.T, ttl time.Duration, outages ...[2]int) time.Duration {
+	start := time.Unix(1e9, 0)
+	meta := statemachine.Meta{Time: start, Version: 1}
+	m := newRuleMachine(t, leaseTimer, grantLease, statemachine.Grace(leaseTimer, 10*time.Second))
+	request, _ := grantLease.With(ttl)
+	for command := request.Command; meta.Index < 1000; command = typed.Tick() {
+		meta.Index++
+		var snapshot bytes.Buffer
+		if _, err := m.Apply(meta, command); errors.Join(err, m.Snapshot(&snapshot), m.Restore(&snapshot)) != nil {
+			t.Fatal("cannot apply a command or restore the state:", err)
+		}
+		if at, ok := m.(typed.StateHolder).State().(*leaseBook).Fired.Get("lease"); ok {
+			return at.Sub(start)
+		}
+		meta.Time = m.(typed.Scheduler).NextWake()
+		for _, o := range outages {
+			if since := meta.Time.Sub(start).Seconds(); since > float64(o[0]) && since < float64(o[1]) {
+				meta.Time = start.Add(time.Duration(o[1]) * time.Second)
+			}
+		}
+	}
+	t.Fatal("the timer does not fire")
+	return 0
+}
+
+func TestGracePeriod(t *testing.T) {
+	var repeated [][2]int
+	for at := 0; at < 1000; at += 5 {
+		repeated = append(repeated, [2]int{at, at + 3})
+	}
+	for name, test := range map[string]struct {
+		ttl     int
+		outages [][2]int
+		want    int
+	}{
+		"no outage":                       {10, nil, 10},
+		"a short lease":                   {2, nil, 2},
+		"a long lease in an idle group":   {3600, nil, 3600},
+		"an outage across the deadline":   {10, [][2]int{{3, 15}}, 25},
+		"an outage before the deadline":   {10, [][2]int{{1, 9}}, 19},
+		"an outage long before":           {100, [][2]int{{1, 80}}, 100},
+		"a failover":                      {10, [][2]int{{4, 6}}, 10},
+		"a second outage pauses it":       {10, [][2]int{{3, 15}, {20, 50}}, 54},
+		"a later lease gets a new period": {22, [][2]int{{3, 15}, {20, 50}}, 60},
+		"repeated outages":                {10, repeated, 24},
+	} {
+		if got := firingTime(t, time.Duration(test.ttl)*time.Second, test.outages...); got != time.Duration(test.want)*time.Second {
+			t.Errorf("%s: the timer fires after %v, want %d s", name, got, test.want)
+		}
+	}
+}
+
+type roster struct {
+	Names   statemachine.Table[int, string]
+	Indexes statemachine.Indexes
+}
+
+func rosterNames(s *roster) *statemachine.Table[int, string] { return &s.Names }
+func nameKey(name string) statemachine.Key                   { return statemachine.NewKey(name) }
+
+func TestIndexInvalidatesOnlyAffectedWatches(t *testing.T) {
+	byName := statemachine.Index("name", rosterNames, nameKey).Unique().Since(2)
+	add := statemachine.Write("add", func(s *roster, _ statemachine.Meta, name string) (bool, error) {
+		return true, s.Names.Put(s.Names.Len(), name)
+	})
+	m := newRuleMachine(t, byName, add)
+	state, isStale := m.(typed.StateHolder).State().(*roster), false
+	check := func(command []byte, wantErr error, wantStale bool) {
+		t.Helper()
+		isStale = false
+		read := &footprint.Read{OnStale: func() { isStale = true }}
+		defer read.Drop()
+		var err error
+		m.(typed.Machine).Tracker().Run(read, func() { _, _, err = byName.Get(state, nameKey("ann")) })
+		if _, applyErr := m.Apply(statemachine.Meta{Index: 1, Version: 2}, command); applyErr != nil {
+			t.Fatal(applyErr)
+		}
+		if !errors.Is(err, wantErr) || isStale != wantStale {
+			t.Errorf("got the error %v and staleness %t, want %v and %t", err, isStale, wantErr, wantStale)
+		}
+	}
+	addBob, _ := add.With("bob")
+	addAnn, _ := add.With("ann")
+	check(typed.Upgrade(2), statemachine.ErrIndexing, true)
+	check(addBob.Command, nil, false)
+	check(addAnn.Command, nil, true)
+	check(addAnn.Command, nil, false) // a duplicate changes nothing
+}
+
+func TestCursorCannotLeaveItsPrefix(t *testing.T) {
+	byName := statemachine.Index("name", rosterNames, nameKey)
+	s := newRuleMachine(t, byName).(typed.StateHolder).State().(*roster)
+	for id, name := range []string{"ann", "ann", "bob", "bob"} {
+		_ = s.Names.Put(id, name) // the index is not unique
+	}
+	page, _ := byName.Page(s, nameKey("ann"), statemachine.Paging{Limit: 1})
+	for _, cursor := range []string{page.Next, "not base64", "AA"} {
+		if _, err := byName.Page(s, nameKey("bob"), statemachine.Paging{Cursor: cursor}); !errors.Is(err, statemachine.ErrPageCursor) {
+			t.Errorf("cursor %q: got %v", cursor, err)
+		}
+	}
+}
+
+func TestInvalidRules(t *testing.T) {
+	read := func() *statemachine.Command[*roster, bool, bool] {
+		return statemachine.Read("read", func(*roster, bool) (bool, error) { return true, nil })
+	}
+	elsewhere := func(*roster) *statemachine.Table[int, string] { return new(statemachine.Table[int, string]) }
+	for want, declared := range map[string]statemachine.On[*roster]{
+		"newest declared version is 1": read().Since(2),
+		"version 2 is missing":         statemachine.Atomic[*roster]().Since(3),
+		"Until must be later":          statemachine.Atomic[*roster]().Until(2).Since(2),
+		"want a Timer":                 statemachine.Grace[*roster](read(), time.Second),
+		"at least 1s":                  statemachine.Grace[*roster](read(), 0),
+		"want 403, 404 or 412":         statemachine.HTTPStatus[*roster](statemachine.ErrDuplicate, 500),
+		"want a name":                  statemachine.Index("a/b", rosterNames, nameKey),
+		"the address of a field":       statemachine.Index("name", elsewhere, nameKey),
+	} {
+		_, err := statemachine.NewMachine(func() *roster { return new(roster) }, declared)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

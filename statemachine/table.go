@@ -1,0 +1,87 @@
+package statemachine
+
+import (
+	"cmp"
+	"iter"
+)
+
+// Table is a [Map] with secondary indexes, which [Index] declares. The zero value is empty and ready to use. It has the encoding of a
+// Map, so a Map field can become a Table.
+//
+// A Table with indexes must be a field of the state or of a nested struct, and the state needs one [Indexes] field. Call Put after
+// changing a row in place, or its index entries are outdated; package smtest finds that mistake.
+type Table[K cmp.Ordered, V any] struct {
+	rows Map[K, V]
+	// indexes is nil outside a state machine, and if the table has no index.
+	indexes *tableIndexes `digest:"-"`
+}
+
+// Put stores a row under a key, and updates the indexes. If a unique index has another row with the same index key, it returns
+// [ErrDuplicate] and changes nothing.
+func (t *Table[K, V]) Put(key K, row V) error {
+	if t.indexes != nil {
+		if err := t.indexes.put(key, new(row)); err != nil {
+			return err
+		}
+	}
+	t.rows.Set(key, row)
+	return nil
+}
+
+// Delete removes the row with the given key and its index entries, if it is present.
+func (t *Table[K, V]) Delete(key K) {
+	if t.indexes != nil {
+		t.indexes.delete(key)
+	}
+	t.rows.Delete(key)
+}
+
+// DeleteFunc removes the rows for which del returns true. del must not modify the table or its rows.
+func (t *Table[K, V]) DeleteFunc(del func(key K, row V) bool) {
+	t.rows.DeleteFunc(func(key K, row V) bool {
+		isDeleted := del(key, row)
+		if isDeleted && t.indexes != nil {
+			t.indexes.delete(key)
+		}
+		return isDeleted
+	})
+}
+
+// Get returns the row stored under key, and reports whether key is present.
+func (t *Table[K, V]) Get(key K) (V, bool) { return t.rows.Get(key) }
+
+// At returns the row stored under key, or the zero value if key is absent.
+func (t *Table[K, V]) At(key K) V { return t.rows.At(key) }
+
+// Len returns the number of rows.
+func (t *Table[K, V]) Len() int { return t.rows.Len() }
+
+// All is like [Map.All].
+func (t *Table[K, V]) All() iter.Seq2[K, V] { return t.rows.All() }
+
+// From is like [Map.From].
+func (t *Table[K, V]) From(first K) iter.Seq2[K, V] { return t.rows.From(first) }
+
+// Range is like [Map.Range].
+func (t *Table[K, V]) Range(from, to K) iter.Seq2[K, V] { return t.rows.Range(from, to) }
+
+// Backward is like [Map.Backward].
+func (t *Table[K, V]) Backward() iter.Seq2[K, V] { return t.rows.Backward() }
+
+// RangeBackward is like [Map.RangeBackward].
+func (t *Table[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
+	return t.rows.RangeBackward(from, to)
+}
+
+// anyTable is a Table with any key and row types.
+type anyTable interface {
+	parts() (rows anyMap, indexes **tableIndexes)
+	has(key any) bool
+}
+
+func (t *Table[K, V]) parts() (anyMap, **tableIndexes) { return &t.rows, &t.indexes }
+
+func (t *Table[K, V]) has(key any) bool {
+	_, ok := t.rows.Get(key.(K))
+	return ok
+}

@@ -1,0 +1,87 @@
+package statemachine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// This file applies the declarations that depend on the service version.
+
+var _ typed.Versioned = (*machine)(nil)
+
+var errRulesUnsupported = errors.New("rules, indexes and Command.Since require a service that is created with server.Typed")
+
+// dependsOnVersion reports whether any declaration needs the version outside of writes.
+func (c *commandTable) dependsOnVersion() bool {
+	return slices.ContainsFunc(c.declarations, func(d *typed.Declaration) bool { return d.Rule != "" || d.Since != 0 })
+}
+
+// checkRules returns an error for each declaration that needs another one.
+func (c *commandTable) checkRules() (err error) {
+	newest := typed.VersionsOf(c.declarations).Newest
+	for _, d := range c.declarations {
+		if d.Since > newest {
+			err = errors.Join(err, fmt.Errorf("command %s: Since(%d): the newest declared version is %d", d.Name, d.Since, newest))
+		}
+	}
+	for _, r := range c.rules {
+		if _, isTimer := c.bindings[r.timer].(timerOn); r.grace != 0 && !isTimer {
+			err = errors.Join(err, fmt.Errorf("%s: want a Timer that is passed to the service", r.declaration.Name))
+		}
+		for version := 1; r.temporaryCode != "" && version <= newest; version++ {
+			if r.declaration.AppliesIn(version) && !c.isAtomic(version) {
+				return errors.Join(err, fmt.Errorf("%s: version %d must be Atomic", r.declaration.Name, version))
+			}
+		}
+	}
+	return err
+}
+
+func (c *commandTable) isAtomic(version int) bool {
+	return slices.ContainsFunc(c.rules, func(r *rule) bool { return r.isAtomic && r.declaration.AppliesIn(version) })
+}
+
+// applyVersioned executes a write of a service that has rules, or that requires a version.
+func (c *commandTable) applyVersioned(b *bound, state any, meta Meta, args []byte) (response []byte, err error) {
+	d := b.command.declaration
+	if !d.AppliesIn(meta.Version) {
+		c.isTemporary = true
+		return inactiveResponse(d), nil
+	}
+	if d.IsInternal || !c.isAtomic(meta.Version) {
+		return b.apply(state, meta, args)
+	}
+	c.undo.begin()
+	if response, err = b.apply(state, meta, args); err != nil {
+		return nil, err
+	}
+	c.undo.end(d.Name, b.hasFailed) // after encoding, because the result may refer to the state
+	if b.hasFailed {
+		code := typed.ErrorCode(response)
+		c.isTemporary = code == typed.IndexingCode || slices.ContainsFunc(c.rules, func(r *rule) bool {
+			return r.temporaryCode == code && r.declaration.AppliesIn(meta.Version)
+		})
+	}
+	return response, nil
+}
+
+func inactiveResponse(d *typed.Declaration) []byte {
+	return typed.AppendFailure(nil, failureOf(fmt.Errorf("%w: '%s' starts at version %d", ErrInactive, d.Name, d.Since)))
+}
+
+func (m *machine) Rules(version int) string { return typed.RulesOf(m.commands.declarations, version) }
+
+func (m *machine) IsTemporary() bool { return m.commands.isTemporary }
+
+func (m *machine) SetVersion(version int) {
+	if version == m.commands.version {
+		return
+	}
+	m.commands.version = version
+	if m.commands.isVersioned {
+		m.tracker.InvalidateAll() // a read that has failed with ErrInactive has accessed no key
+	}
+}
