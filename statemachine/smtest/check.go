@@ -50,7 +50,8 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - a replica with its Maps on disk differs from one in memory, across random commits, crashes and restores. This is
 //     only a warning, unless the environment has CONNECT_ADVICE=fail;
 //   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
-//   - an upgrade function changes the initial state. Use [Declare] to add versions, timers and effects;
+//   - an [Invariant] does not hold, or an index does not match its table;
+//   - an upgrade function changes the initial state. Use [Declare] to add versions, timers, effects, indexes and rules;
 //   - a write changes only a copy of the state, because it has a value receiver;
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
 //   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
@@ -65,7 +66,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 // Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
 // synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
 // the test in a child process only if the service's source code uses an input that differs between processes; see
-// [OneProcess]. [Strict] enables further checks.
+// [OneProcess]. [Strict] and [Thorough] enable further checks.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	declared := optionsOf(t).declared
@@ -204,7 +205,10 @@ func (c *check) compareCopies() (err error) {
 	if c.hasClock { // so no goroutine uses the state
 		c.judgeKeys()
 	}
-	return cmp.Or(c.judgeValues(c.first), c.probeArguments())
+	if err := cmp.Or(c.judgeValues(c.first), c.probeArguments(basicProbe)); err != nil {
+		return err
+	}
+	return c.probeThoroughly()
 }
 
 // orRareDifference replaces a failure by a difference between plain copies, if many of them show one. The few that have run so far
@@ -282,11 +286,14 @@ func (c *check) checkSharing() error {
 	} else if c.hasClock { // so no goroutine uses the state
 		before := fieldsOf(idle.state())
 		snapshot, err := idle.write()
-		if err = cmp.Or(err, busy.apply(len(c.requests), nil)); err != nil {
-			return err
-		}
-		if differs, _ := idle.differsFrom(snapshot); differs {
-			shared = fieldsOf(idle.state()).difference(before)
+		// An earlier replica has left the final values in shared memory, so commands that overwrite them show only earlier.
+		for _, until := range []int{len(c.requests) / 4, len(c.requests) / 2, len(c.requests)} {
+			if err = cmp.Or(err, busy.apply(until, nil)); err != nil {
+				return err
+			}
+			if differs, _ := idle.differsFrom(snapshot); differs && shared == "" {
+				shared = fieldsOf(idle.state()).difference(before)
+			}
 		}
 		if shared != "" {
 			shared = "after commands were applied to another replica, " + shared + " before"

@@ -51,6 +51,9 @@ func (r *replica) judgeEffect(i int, n *count, before []byte, refusal *typed.Fai
 		return
 	}
 	after, err := r.write()
+	if isSameState(before, after) {
+		after = before
+	}
 	if refusal == nil {
 		n.unchanged++
 		n.mayChange = err != nil || !bytes.Equal(before, after)
@@ -59,9 +62,18 @@ func (r *replica) judgeEffect(i int, n *count, before []byte, refusal *typed.Fai
 	n.refusalsWatched++
 	if change, _ := r.compareSnapshots(after, before); err == nil && change != "" {
 		n.refusalsWatched, n.mayChange = watchedRefusals, true
-		r.warn("%s changes the state and then returns the error %s (new vs. old value): %s.\nAn error does not undo changes: check first, then write. "+
+		r.warn("%s changes the state and then returns the error %s (new vs. old value): %s.\nAn error does not undo changes: "+
+			"check first, or pass statemachine.Atomic to the service and to smtest.Declare. "+
 			"If this is intended, call smtest.Exempt(t, %q)", r.command(i), refusal.Code, change, n.declaration.Name)
 	}
+}
+
+// isSameState reports whether two snapshots differ at most in their headers, which every log entry changes if a timer has a grace period.
+func isSameState(a, b []byte) bool {
+	first, second := bytes.NewBuffer(a), bytes.NewBuffer(b)
+	_, errFirst := typed.ReadStateHeader(first)
+	header, errSecond := typed.ReadStateHeader(second)
+	return errFirst == nil && errSecond == nil && len(header.Grace) > 0 && bytes.Equal(first.Bytes(), second.Bytes())
 }
 
 // judgeWrite returns an error if the changes of a typed write are lost.

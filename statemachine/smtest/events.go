@@ -16,7 +16,7 @@ import (
 
 // An event is a command that the leader proposes itself: a tick, the result of an effect, or an upgrade.
 
-// Declare adds timers, effects and versions to the service that [Check] or [CheckDurable] builds in this test and its
+// Declare adds timers, effects, indexes, rules and versions to the service that [Check] or [CheckDurable] builds in this test and its
 // subtests. The test then fires the timers, completes the effects and activates the versions between the generated
 // commands. [Simulate] and [History] find the declarations in their service.
 func Declare[S any](t testing.TB, declarations ...statemachine.On[S]) {

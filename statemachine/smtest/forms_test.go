@@ -183,6 +183,10 @@ func TestFormsOfSharedMemory(t *testing.T) {
 	} {
 		wantReport(t, name, "share memory", func(t testing.TB) { smtest.Check(t, newState, drawOrders(write)) })
 	}
+	overwrite := statemachine.Write("do", func(d *desk, _ meta, a order) (bool, error) { d.List[0] = fmt.Sprint(a); return true, nil })
+	wantReport(t, "overwritten", "share memory", func(t testing.TB) {
+		smtest.Check(t, func() *desk { return &desk{List: list} }, drawOrders(overwrite))
+	})
 }
 
 func TestFormsOfReads(t *testing.T) {

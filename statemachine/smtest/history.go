@@ -24,6 +24,9 @@ import (
 // that the newest file lacks, History records commands from draw and fails once, so that a file that was never committed
 // cannot go unnoticed. It never changes existing lines. Versions before [statemachine.Oldest] are skipped.
 //
+// The file types.json in the same directory records the state's type and the rules of each version. The test fails if a field has
+// moved or changed its type, or if a rule or an index has changed without a version.
+//
 // The service must be typed. Its state may be on disk, and its effects may be unbound; see [Results].
 func History(t testing.TB, service server.Service, draw Draw) {
 	t.Helper()
@@ -55,6 +58,11 @@ func (h *historyTest) run() error {
 			h.path(supported.Newest+1))
 	}
 
+	areTypesOutdated, err := h.checkTypes()
+	if err != nil {
+		return err
+	}
+
 	// Replay every version before recording any, so that an undeclared change is never recorded.
 	recorded := map[int][]step{}
 	for version := supported.Oldest; version <= supported.Newest; version++ {
@@ -76,6 +84,9 @@ func (h *historyTest) run() error {
 		if version == supported.Newest || len(recorded[version]) == 0 {
 			err = errors.Join(err, h.extend(version, recorded[version]))
 		}
+	}
+	if areTypesOutdated {
+		h.recordTypes()
 	}
 	return err
 }

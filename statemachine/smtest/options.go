@@ -26,12 +26,19 @@ func RealClock(t testing.TB) { configure(t, func(o *options) { o.hasRealClock = 
 // the test does something that must not happen twice.
 func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess = true }) }
 
+// Thorough makes [Check] fail, instead of warn, if a write panics or violates an [Invariant] after unusual commands that any client can
+// send: repeated ones, and those with zero, negative, nil or unknown values anywhere in their arguments. It applies to this test and
+// its subtests.
+func Thorough(t testing.TB) { configure(t, func(o *options) { o.isThorough = true }) }
+
 // options are the settings of one test.
 type options struct {
 	exempt        []string
 	hasRealClock  bool
 	hasOneProcess bool
 	isStrict      bool
+	isThorough    bool
+	invariants    []func(state any) error
 	declared      []*typed.Declaration
 	results       map[string]resultFunc // by effect name
 	calls         int                   // of Check, CheckMachine and Simulate so far
@@ -74,6 +81,8 @@ func optionsOf(t testing.TB) (all options) {
 			all.hasRealClock = all.hasRealClock || o.hasRealClock
 			all.hasOneProcess = all.hasOneProcess || o.hasOneProcess
 			all.isStrict = all.isStrict || o.isStrict
+			all.isThorough = all.isThorough || o.isThorough
+			all.invariants = append(all.invariants, o.invariants...)
 		}
 	}
 	return all

@@ -3,13 +3,11 @@ package smtest
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"runtime/metrics"
 	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // probesPerCommand is how many requests of each command are tried with other arguments.
@@ -18,9 +16,19 @@ const probesPerCommand = 3
 // probeBytes is how much memory a single write may take while it is probed.
 const probeBytes = 1 << 30
 
-// probeArguments tries typed writes with the arguments that any client can send and a Draw rarely does: a field that is left out,
-// or is negative. It fails if a write panics or does not return.
-func (c *check) probeArguments() error {
+// probeThoroughly runs the probe that only Thorough makes an error, so that existing tests keep passing.
+func (c *check) probeThoroughly() error {
+	err := c.probeArguments(thoroughProbe)
+	if err == nil || c.isThorough {
+		return err
+	}
+	c.warn("%v\nTo fail the test on this, call smtest.Thorough(t) (seed %d)", err, c.seed)
+	return nil
+}
+
+// probeArguments tries typed writes with the arguments that any client can send and a Draw rarely does. It fails if a write panics
+// or does not return.
+func (c *check) probeArguments(kind probeKind) error {
 	if isOnVirtualClock() { // which stands still during an endless loop
 		return nil
 	}
@@ -28,7 +36,7 @@ func (c *check) probeArguments() error {
 	ended := make(chan error, 1)
 	go func() {
 		defer close(ended) // the write may call t.Fatal
-		ended <- c.probe(&running)
+		ended <- c.probe(kind, &running)
 	}()
 	const interval = 50 * time.Millisecond
 	ticker, limit := time.NewTicker(interval), c.timeLimit()
@@ -59,7 +67,7 @@ func heapBytes() uint64 {
 }
 
 // probe applies the writes and their variants to a copy. While one runs, running has the text for its failure.
-func (c *check) probe(running *atomic.Pointer[string]) error {
+func (c *check) probe(kind probeKind, running *atomic.Pointer[string]) error {
 	r, err := c.copyOf("a replica")
 	if err != nil {
 		return err
@@ -74,7 +82,7 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 				_, err = r.carryOut(i)
 			}
 			if err != nil {
-				return fmt.Errorf("after commands with an omitted or negative field, which Validate accepts, %w", r.stopped(i, err))
+				return fmt.Errorf("after %s, which Validate accepts, %w", kind.description, r.stopped(i, err))
 			}
 			continue
 		}
@@ -90,11 +98,14 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 		// Once early, and then when the state has some content.
 		if n := probes[d.Name]; n < probesPerCommand && i >= n*len(c.requests)/(probesPerCommand+1) && !c.exempts(d.Name) {
 			probes[d.Name]++
-			commands = append(commands, unusualArguments(d, request.Command)...)
+			commands = append(commands, kind.variants(d, request.Command)...)
+		}
+		if kind.isThorough && !c.exempts(d.Name) {
+			commands = append(commands, request.Command)
 		}
 		for _, request.Command = range commands {
-			text := fmt.Sprintf("%s%s.\nThis replica also received commands with an omitted or negative field, which any client can send "+
-				"unless Validate rejects them. smtest.Exempt(t, %q) disables this check", describe(request), place, d.Name)
+			text := fmt.Sprintf("%s%s.\nThis replica also received %s, which any client can send "+
+				"unless Validate rejects them. smtest.Exempt(t, %q) disables this check", describe(request), place, kind.description, d.Name)
 			running.Store(&text)
 			_, err := r.execute(request, c.meta(i))
 			running.Store(nil)
@@ -103,41 +114,13 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 			} else if err != nil {
 				return nil // the service has chosen to stop
 			}
+			if !kind.isThorough {
+				continue
+			}
+			if err := r.checkInvariants(); err != nil {
+				return fmt.Errorf("%w\nThe last command was %s", err, text)
+			}
 		}
 	}
 	return nil
-}
-
-// unusualArguments returns the variants of a command that pass Validate, each with one field zero or negative.
-func unusualArguments(d *typed.Declaration, command []byte) (variants [][]byte) {
-	args := reflect.New(argumentsOf(d)).Elem()
-	if _, encoded, err := typed.Split(command); err != nil || d.ParseArgs(encoded, args) != nil {
-		return nil
-	}
-	try := func(field, with reflect.Value) {
-		drawn := reflect.New(field.Type()).Elem()
-		drawn.Set(field)
-		defer field.Set(drawn)
-		field.Set(with)
-		_ = guarded(func() error { // a node refuses the command if Validate panics
-			variant, err := d.Encode(args)
-			if err == nil {
-				variants = append(variants, variant)
-			}
-			return nil
-		})
-	}
-	fields := []reflect.Value{args}
-	for i := 0; args.Kind() == reflect.Struct && i < args.NumField(); i++ {
-		if args.Field(i).CanSet() {
-			fields = append(fields, args.Field(i))
-		}
-	}
-	for _, field := range fields {
-		try(field, reflect.Zero(field.Type()))
-		if field.CanInt() {
-			try(field, reflect.ValueOf(-1).Convert(field.Type()))
-		}
-	}
-	return variants
 }

@@ -4,10 +4,15 @@ import (
 	crand "crypto/rand"
 	"fmt"
 	"io"
+	"math"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -68,6 +73,54 @@ func TestOfAUser(t *testing.T) {
 			return true, nil
 		})))
 	})
+	t.Run("endless-receive", func(t *testing.T) {
+		smtest.Check(t, newDesk, drawOrders(statemachine.Write("do", func(d *desk, _ meta, a order) (bool, error) {
+			if a.Count < 0 {
+				<-make(chan int)
+			}
+			d.Counts[a.Key]++
+			return true, nil
+		})))
+	})
+	t.Run("endless-lock", func(t *testing.T) {
+		smtest.Check(t, newDesk, drawOrders(statemachine.Write("do", func(d *desk, _ meta, a order) (bool, error) {
+			var mu sync.Mutex
+			for range 1 - min(a.Count, 0) {
+				mu.Lock()
+			}
+			d.Counts[a.Key]++
+			return true, nil
+		})))
+	})
+	for name, read := range racingReads {
+		t.Run(name, func(t *testing.T) {
+			look := statemachine.Read("look", func(d *desk, _ order) (bool, error) { read(d); return true, nil })
+			smtest.Check(t, newDesk, func(r *rand.Rand) (statemachine.Request, error) {
+				return []smtest.Draw{drawOrders(countUp), drawOrders(look)}[r.IntN(2)](r)
+			})
+		})
+	}
+}
+
+var lookups int
+
+// racingReads leave the state as it was, so only the race detector can find them.
+var racingReads = map[string]func(*desk){
+	"race-counter": func(*desk) { lookups++ },
+	"race-field":   func(d *desk) { d.Share = math.Abs(d.Share) },
+	"race-slice":   func(d *desk) { d.List = slices.Clip(d.List) },
+}
+
+func TestRacingReads(t *testing.T) {
+	if info, _ := debug.ReadBuildInfo(); !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("needs the race detector")
+	}
+	t.Parallel()
+	for name := range racingReads {
+		if output, _ := asUser(t, ".", name); !strings.Contains(output, "DATA RACE") {
+			t.Errorf("%s: no race was reported:\n%s", name, output)
+		}
+	}
 }
 
 // asUser runs a subtest of TestOfAUser in a directory, and returns its output and how often it began.
@@ -80,7 +133,7 @@ func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 	}
 	c := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=^TestOfAUser$/^"+subtest+"$")
 	c.Dir, c.Env = dir, append(os.Environ(), userVariable+"="+file)
-	if subtest == "locked" || subtest == "endless" {
+	if subtest == "locked" || strings.HasPrefix(subtest, "endless") {
 		c.Env = append(c.Env, smtest.ImpatientVariable+"=1")
 	}
 	text, _ := c.CombinedOutput() // the text has the result
@@ -116,10 +169,15 @@ func TestChildThatWaitsIsEnded(t *testing.T) {
 
 func TestWriteThatNeverReturns(t *testing.T) {
 	t.Parallel()
-	output, _ := asUser(t, ".", "endless")
-	for _, want := range []string{"--- FAIL: TestOfAUser/endless", "a replica timed out", `"count":-1`, "(process_test.go:"} {
-		if !strings.Contains(output, want) {
-			t.Errorf("the output lacks %q:\n%s", want, output)
-		}
+	for _, name := range []string{"endless", "endless-receive", "endless-lock"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			output, _ := asUser(t, ".", name)
+			for _, want := range []string{"--- FAIL: TestOfAUser/" + name, "a replica timed out", `"count":-1`, "(process_test.go:"} {
+				if !strings.Contains(output, want) {
+					t.Errorf("the output lacks %q:\n%s", want, output)
+				}
+			}
+		})
 	}
 }

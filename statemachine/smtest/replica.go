@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -18,6 +19,8 @@ type replica struct {
 	applied      int
 	answers      [][]byte // by request
 	reusesMemory bool     // each command is overwritten after Apply, as in a node
+	// lacksVersion is set for a new or restored state until the next request, which tells the machine its service version.
+	lacksVersion bool
 }
 
 func (c *check) copyOf(name string) (*replica, error) {
@@ -25,7 +28,7 @@ func (c *check) copyOf(name string) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &replica{check: c, name: name, machine: m, answers: make([][]byte, len(c.requests))}, nil
+	return &replica{check: c, name: name, machine: m, lacksVersion: true, answers: make([][]byte, len(c.requests))}, nil
 }
 
 // restored returns a new copy that has read a snapshot.
@@ -63,6 +66,10 @@ func (r *replica) carryOut(i int) ([]byte, error) { return r.execute(r.requests[
 // execute runs a request. A panic becomes a *panicError.
 func (r *replica) execute(request statemachine.Request, meta statemachine.Meta) (answer []byte, err error) {
 	defer catchPanic(request.IsRead, &err)
+	if r.lacksVersion {
+		setVersion(r.machine, meta.Version)
+		r.lacksVersion = false
+	}
 	if request.IsRead {
 		return r.machine.Query(request.Command)
 	}
@@ -78,6 +85,12 @@ func (r *replica) execute(request statemachine.Request, meta statemachine.Meta) 
 		}
 	}
 	return answer, err
+}
+
+func setVersion(machine statemachine.Machine, version int) {
+	if m := typed.As[typed.Versioned](machine); m != nil {
+		m.SetVersion(version)
+	}
 }
 
 // wakesAt reports whether Wake or a timer runs before a write at that time.
@@ -145,6 +158,7 @@ func (r *replica) write() (_ []byte, err error) {
 }
 
 func (r *replica) restore(snapshot []byte) error {
+	r.lacksVersion = true
 	if err := guarded(func() error { return r.machine.Restore(bytes.NewReader(snapshot)) }); err != nil {
 		return fmt.Errorf("smtest: Restore%s cannot read the output of Snapshot: %w", r.methodPlace("Restore"), err)
 	}

@@ -100,6 +100,13 @@ func (s *Service) Advance(d time.Duration) {
 		stalledTicksMax, showTime(s.meta.Time))
 }
 
+// Outage moves the clock forward by d without a log entry, as a loss of the quorum does; see [statemachine.Grace].
+func (s *Service) Outage(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.meta.Time = s.meta.Time.Add(max(d, 0))
+}
+
 // Activate upgrades the service to version, running each upgrade function on the way.
 func (s *Service) Activate(version int) {
 	s.t.Helper()

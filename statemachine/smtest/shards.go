@@ -188,6 +188,9 @@ func (s *shardCheck) explainDependency(i int, got []byte) error {
 func (s *shardCheck) respond(run shardRun) (responses [][]byte, err error) {
 	err = s.withCopy(func(r *replica) error {
 		r.name = "a shard"
+		if m, ok := r.machine.(interface{ IgnoreGrace() }); ok {
+			m.IgnoreGrace()
+		}
 		counters := countersOf(r.state())
 		for i, slot := range s.slots {
 			if run.splits && i == run.from {

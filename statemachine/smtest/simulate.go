@@ -62,6 +62,7 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 	}
 	newMachine := func() (statemachine.Machine, error) {
 		m, err := service.NewMachine()
+		setVersion(m, c.span.Newest)
 		return simulatedMachine{m, c}, err
 	}
 	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: draw}); err != nil {

@@ -88,7 +88,7 @@ func (d *diskReplica) restart() error {
 	if err := d.durable.Close(); err != nil {
 		return err
 	}
-	d.applied = d.committed
+	d.applied, d.lacksVersion = d.committed, true
 	_, err := d.durable.Open(d.dir)
 	return err
 }

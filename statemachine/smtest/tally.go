@@ -140,6 +140,9 @@ func (c *check) count(withCopy copies) error {
 			if err := r.apply(i+1, nil); err != nil {
 				return err
 			}
+			if err := r.checkInvariants(); err != nil {
+				return fmt.Errorf("after %s, %w", c.command(i), err)
+			}
 			name, refusal := c.outcome(request, r.answers[i])
 			if code := typed.ClusterCodeIn(r.answers[i]); code != "" && refusal != nil {
 				return c.blameCode(name, private.Of(request).Declaration(), code)

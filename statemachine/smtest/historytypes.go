@@ -1,0 +1,91 @@
+package smtest
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// recordedTypes is the file types.json of a history. It holds what a replay of the commands cannot compare. Users commit these files,
+// so later releases must be able to read them.
+type recordedTypes struct {
+	// State is empty unless Connect encodes the state.
+	State value.Layout `json:"state,omitempty"`
+	// Rules holds the rules of each service version.
+	Rules []string `json:"rules"`
+}
+
+func (h *historyTest) currentTypes() (types recordedTypes) {
+	for version := range typed.VersionsOf(h.declared).Newest {
+		types.Rules = append(types.Rules, typed.RulesOf(h.declared, version+1))
+	}
+	if h.isOnDisk || h.stateType.Kind() != reflect.Pointer || h.stateType.Implements(reflect.TypeFor[statemachine.Snapshotter]()) {
+		return types
+	}
+	if t, err := value.Of(h.stateType.Elem()); err == nil {
+		types.State = t.Layout()
+	}
+	return types
+}
+
+// checkTypes returns an error if the current code would misread a snapshot of the recorded one, or has changed the rules of a recorded
+// version. isOutdated is set if the file is missing, or lacks a field or a version.
+func (h *historyTest) checkTypes() (isOutdated bool, err error) {
+	path := h.typesPath()
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return true, nil
+	}
+	var recorded recordedTypes
+	if err == nil {
+		err = json.Unmarshal(text, &recorded)
+	}
+	if err == nil && len(recorded.State) > 0 {
+		err = recorded.State.Validate()
+	}
+	if err != nil {
+		return false, fmt.Errorf("%s: %w; restore the file from version control", path, err)
+	}
+	current := h.currentTypes()
+	for version := typed.VersionsOf(h.declared).Oldest; version <= min(len(recorded.Rules), len(current.Rules)); version++ {
+		_, statErr := os.Stat(h.path(version)) // the user deletes the file of a version that was never deployed
+		if before, now := recorded.Rules[version-1], current.Rules[version-1]; before != now && statErr == nil {
+			return false, fmt.Errorf("%s: %s. If it was never deployed, delete %s", path, typed.ChangedRules(version, before, now), h.path(version))
+		}
+	}
+	isOutdated = !slices.Equal(recorded.Rules, current.Rules)
+	if len(recorded.State) == 0 || len(current.State) == 0 {
+		return isOutdated, nil
+	}
+	for _, d := range value.Compare(recorded.State, current.State).Differences {
+		if d.Kind == value.Changed {
+			return false, fmt.Errorf("%s: existing snapshots cannot be read, because %s (recorded: %s, now: %s).\nAdd fields only at the "+
+				"end. If no deployed snapshot has such a value, delete the file", path, d.What, d.Stored, d.Now)
+		}
+	}
+	return isOutdated || len(value.Compare(current.State, recorded.State).Differences) > 0, nil
+}
+
+// recordTypes only warns, because the histories of earlier releases have no such file, and must keep passing.
+func (h *historyTest) recordTypes() {
+	text, err := json.Marshal(h.currentTypes())
+	if err == nil {
+		err = os.WriteFile(h.typesPath(), append(text, '\n'), 0o644)
+	}
+	if err != nil {
+		h.warn("cannot record the type of the state: %v", err)
+	} else {
+		h.warn("recorded the type of the state in %s. Commit the file", h.typesPath())
+	}
+}
+
+func (h *historyTest) typesPath() string { return filepath.Join(filepath.Dir(h.path(1)), "types.json") }
