@@ -132,6 +132,7 @@ func writeService(c *cobra.Command, module, source string) error {
 		s.Package + "/" + s.Package + ".go":      "service.go.tmpl",
 		s.Package + "/" + s.Package + "_test.go": "service_test.go.tmpl",
 		historyDir + "/v1.jsonl":                 "history.jsonl", // recorded by TestHistory in a generated service
+		historyDir + "/types.json":               "types.json",
 	} {
 		if files[name], err = s.render(from); err != nil {
 			return err
