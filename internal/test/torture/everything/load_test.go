@@ -368,5 +368,6 @@ func (r *run) readState() state {
 		s.counts[account] = count
 	}
 	s.dispatches, s.feed = r.readDispatches(c), r.readFeed()
+	r.checkIndex(c, s.dispatches)
 	return s
 }

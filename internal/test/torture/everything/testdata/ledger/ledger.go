@@ -124,10 +124,11 @@ var (
 	Size    = statemachine.Read("size", (*State).sizes).AllShards()
 )
 
+var deadline = statemachine.Timer("deadline", func(s *State) *statemachine.Timers[string] { return &s.Deadlines }, (*State).fire)
+
 // Version1 returns the declarations of version 1 of the service.
 func Version1() []statemachine.On[*State] {
-	return []statemachine.On[*State]{Append, Fill, Free, Count, Entries, Size,
-		statemachine.Timer("deadline", func(s *State) *statemachine.Timers[string] { return &s.Deadlines }, (*State).fire),
+	return []statemachine.On[*State]{Append, Fill, Free, Count, Entries, Size, deadline,
 		statemachine.Effect("notify", func(s *State) *statemachine.Outbox[string] { return &s.Notices }, (*State).notified).Bind(notify),
 	}
 }

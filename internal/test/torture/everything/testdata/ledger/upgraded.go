@@ -24,20 +24,39 @@ type State struct {
 
 	Feed       statemachine.Feed[string] // the IDs of published entries, with a topic per account
 	Queue      statemachine.Outbox[AppendArgs]
-	Dispatches statemachine.Map[string, Dispatch] // by ID
+	Dispatches statemachine.Table[string, Dispatch] // by ID
+	Indexes    statemachine.Indexes
 }
 
 // Dispatch records what has happened to the ordered effect of a published entry.
 type Dispatch struct {
 	Key, Receipt string
 	Results      int
+	Account      string
 }
 
 // publish is like append, and also adds an event and an ordered effect.
 func (s *State) publish(m statemachine.Meta, a AppendArgs) (position int, _ error) {
 	s.Feed.Append(m, a.Account, a.ID, statemachine.Retention{})
-	s.Dispatches.Set(a.ID, Dispatch{Key: s.Queue.Add(m, a)})
+	_ = s.Dispatches.Put(a.ID, Dispatch{Key: s.Queue.Add(m, a), Account: a.Account}) // no index is unique
 	return s.append(m, a)
+}
+
+// ErrRevoked is the error of Revoke.
+var ErrRevoked = statemachine.NewError("REVOKED", "the entry was revoked")
+
+// revoke fails after it has published an entry, so the rollback must remove all its traces.
+func (s *State) revoke(m statemachine.Meta, a AppendArgs) (int, error) {
+	_, _ = s.publish(m, a)
+	return 0, ErrRevoked
+}
+
+var byAccount = statemachine.Index("account", func(s *State) *statemachine.Table[string, Dispatch] { return &s.Dispatches },
+	func(d Dispatch) statemachine.Key { return statemachine.NewKey(d.Account) }).Since(2)
+
+// indexed returns the dispatches of an account in the order of their IDs.
+func (s *State) indexed(account string) ([]Dispatch, error) {
+	return byAccount.List(s, statemachine.NewKey(account))
 }
 
 func dispatch(ctx context.Context, _ statemachine.Caller, key string, a AppendArgs) (receipt string, _ error) {
@@ -48,7 +67,7 @@ func (s *State) dispatched(_ statemachine.Meta, a AppendArgs, receipt string, _ 
 	d := s.Dispatches.At(a.ID)
 	d.Receipt = receipt
 	d.Results++
-	s.Dispatches.Set(a.ID, d)
+	_ = s.Dispatches.Put(a.ID, d)
 }
 
 func (s *State) dispatches(struct{}) (map[string]Dispatch, error) {
@@ -76,11 +95,18 @@ var (
 	Now        = statemachine.Write("now", (*State).now).Key()
 )
 
+// Commands that need version 2.
+var (
+	Revoke  = statemachine.Write("revoke", (*State).revoke).Key("Account").Since(2)
+	Indexed = statemachine.Read("indexed", (*State).indexed).Key().Since(2)
+)
+
 // Version2 returns the declarations of version 2 of the service.
 func Version2() []statemachine.On[*State] {
 	ordered := statemachine.Effect("dispatch", func(s *State) *statemachine.Outbox[AppendArgs] { return &s.Queue }, (*State).dispatched).
 		OrderBy(func(a AppendArgs) string { return a.Account }).
 		Tenant(func(a AppendArgs) string { return a.User }).
 		Backoff(50*time.Millisecond, 200*time.Millisecond)
-	return append(Version1(), Publish, Feed, Dispatches, Queued, Visit, Now, ordered.Bind(dispatch), statemachine.Upgrade[*State](2, nil))
+	return append(Version1(), Publish, Feed, Dispatches, Queued, Visit, Now, ordered.Bind(dispatch),
+		Revoke, Indexed, byAccount, statemachine.Atomic[*State]().Since(2), statemachine.Grace(deadline, time.Second).Since(2))
 }

@@ -1,0 +1,47 @@
+package everything
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// revokeWrites sends writes that fail after changing Maps, an index, timers, an outbox and a feed. The history omits them, so the
+// oracles report any change that remains.
+func (r *run) revokeWrites() {
+	c := r.openClient("writer")
+	defer c.Close()
+	for i := range 10 * len(accounts) {
+		args := ledger.AppendArgs{Account: accounts[i%len(accounts)], ID: fmt.Sprint("revoked-", i)}
+		if _, err := ledger.Revoke.Call(r.t.Context(), c, args); !errors.Is(err, ledger.ErrRevoked) {
+			r.t.Fatalf("revoke: got %v, want %v", err, ledger.ErrRevoked)
+		}
+	}
+}
+
+// checkIndex compares the index with a full scan of its table.
+func (r *run) checkIndex(c *client.Client, dispatches map[string]ledger.Dispatch) {
+	for _, account := range accounts {
+		var got, want []ledger.Dispatch
+		r.await("the index is complete", func() bool {
+			var err error
+			if got, err = ledger.Indexed.Call(r.t.Context(), c, account); !errors.Is(err, statemachine.ErrIndexing) {
+				must(r.t, err)
+			}
+			return err == nil
+		})
+		for _, id := range slices.Sorted(maps.Keys(dispatches)) {
+			if dispatches[id].Account == account {
+				want = append(want, dispatches[id])
+			}
+		}
+		if !slices.Equal(got, want) {
+			r.t.Errorf("the index has %d dispatches of %s, and differs from the table, which has %d", len(got), account, len(want))
+		}
+	}
+}
