@@ -79,6 +79,7 @@ benchmarks() {
 	(cd bench && go run . -disk -systems connect-disk -gigabytes 0.05 -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -paired .,. -groups -rows '^24 groups$' -repetitions 2 -duration 200ms) || return 1
 	(cd bench && go run . -failover -systems connect-native -repetitions 1 -duration 1s) || return 1
+	(cd bench && go run ./systems/tables -rows 5000 -pairs 2 -duration 100ms) || return 1
 	(cd bench && go run . -delays -systems connect-typed -rows 'write, 1 client' -repetitions 1 -duration 200ms) || return 1
 	(cd bench && go run . -overload -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -watch -repetitions 1 -duration 100ms) || return 1
