@@ -30,12 +30,24 @@ func (s Service) checkKeys(cfg *config.Config) error {
 			errs = append(errs, fmt.Errorf("server: command %s has no key: [shards] requires Key, or AllShards for a read", name))
 		}
 	}
+	return errors.Join(append(errs, checkShardedIndexes(s.uniqueIndexes()))...)
+}
+
+// uniqueIndexes returns the indexes that are declared with Unique instead of UniquePerShard.
+func (s Service) uniqueIndexes() (names []string) {
 	for _, d := range s.internal {
 		if d.IsGloballyUnique {
-			errs = append(errs, fmt.Errorf("server: the %s cannot be unique across shards: [shards] requires UniquePerShard", d.Name))
+			names = append(names, d.Name)
 		}
 	}
-	return errors.Join(errs...)
+	return names
+}
+
+func checkShardedIndexes(unique []string) error {
+	if len(unique) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the %s cannot be unique across shards: [shards] requires UniquePerShard", unique[0])
 }
 
 // shardConfig returns the node's sharding configuration, which is the zero value without [shards].
@@ -61,6 +73,9 @@ func (s *Server) shardConfig() placement.Config {
 
 // checkNextKeys adds to check the reasons why a sharded cluster would reject the key declarations of the next binary.
 func (s *Server) checkNextKeys(next *stored.Binary, check *admin.UpgradeCheckResponse) {
+	if err := checkShardedIndexes(next.UniqueIndexes); err != nil {
+		check.Rejections = append(check.Rejections, err.Error())
+	}
 	var reasons []string
 	if next.Commands == nil {
 		reasons = append(reasons, "the program was built with a release that does not support shards")

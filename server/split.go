@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,7 +19,7 @@ func splitBackup(ctx context.Context, out io.Writer, service Service, count stri
 		return exitConfig, fmt.Errorf("want -split COUNT SOURCE TARGET, with 1 to %d shards and two backup files", shard.CountMax)
 	}
 	storage := os.Getenv("CONNECT_STATE_STORAGE") // -split reads no cluster file
-	if err := service.checkStorage(storage); err != nil {
+	if err := errors.Join(service.checkStorage(storage), checkShardedIndexes(service.uniqueIndexes())); err != nil {
 		return exitConfig, err
 	}
 	newMachine := service.NewMachine

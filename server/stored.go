@@ -56,7 +56,7 @@ func (s Service) storedTypes() *stored.Types {
 func (s Service) describeBinary(types *stored.Types) *stored.Binary {
 	versions := typed.VersionsOf(s.internal)
 	p := &stored.Binary{Types: *types, Commands: map[string]typed.Signature{},
-		OldestVersion: versions.Oldest, NewestVersion: versions.Newest, FormatLevel: rollout.NewestFormat}
+		OldestVersion: versions.Oldest, NewestVersion: versions.Newest, FormatLevel: rollout.NewestFormat, UniqueIndexes: s.uniqueIndexes()}
 	for name, spec := range s.commands {
 		if d := spec.Declaration; d != nil {
 			p.Commands[name] = d.Signature()
@@ -82,6 +82,7 @@ func (s Service) printTypes(out io.Writer) error {
 // checkStoredTypes returns an error if this binary's types are incompatible with the data in the WAL or the snapshots.
 func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err error) {
 	dir, data := s.backend.Config.Node.Data, stored.Data{Log: log, Snapshots: snapshots}
+	data.OldestVersion = typed.VersionsOf(s.service.internal).Oldest
 	if s.hasMapsOnDisk() {
 		if err := s.rejectUncheckedSwitch(dir, log); err != nil {
 			return err

@@ -26,11 +26,11 @@ func TestSmallServiceCompilesFewFunctions(t *testing.T) {
 		functionsMax int
 	}{
 		{"bank/bank", 1100},
-		{"bank", 2000},
+		{"bank", 2025},
 		{"orders/orders", 1000}, // with Timers
-		{"orders", 1825},
+		{"orders", 1850},
 		{"webhooks/webhooks", 1425}, // with Feeds
-		{"webhooks", 2225},
+		{"webhooks", 2250},
 	} {
 		archive := run("list", "-export", "-f", "{{.Export}}", "../example/"+example.path)
 		if count := strings.Count(run("tool", "nm", archive), " T "); count == 0 || count > example.functionsMax {

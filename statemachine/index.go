@@ -131,6 +131,7 @@ func (x *IndexOf[S, K, V]) PageRange(state S, from, to Key, paging Paging) (page
 		return page, err
 	}
 	var last string
+	page.Rows = []V{} // not null in JSON
 	err = x.scan(state, r, func(position string, _ K, row V) bool {
 		if len(page.Rows) == paging.limit() {
 			page.Next = encodePageCursor(last)
@@ -172,12 +173,12 @@ func (t *tableIndexes) complete(r *rule) (*boundIndex, error) {
 			continue
 		}
 		if !x.isActive() || x.isIncomplete() {
-			return nil, fmt.Errorf("%s: %w", r.declaration.Name, ErrIndexing)
+			return nil, fmt.Errorf("%s: %w; connect status shows whether it is being built or has duplicates", r.declaration.Name, ErrIndexing)
 		}
 		return x, nil
 	}
-	return nil, fmt.Errorf("%s is not part of this service: pass it to server.Typed, or in a test to smtest.Declare or smtest.NewState",
-		r.declaration.Name)
+	return nil, fmt.Errorf("%s: this command has replaced the table, or the index was not passed to server.Typed, "+
+		"smtest.Declare or smtest.NewState", r.declaration.Name)
 }
 
 // Declaration implements [On].

@@ -65,7 +65,9 @@ func (m *machine) initIndexes() error {
 		}
 		x := s.add(r, table)
 		if r.declaration.AppliesIn(typed.VersionsOf(m.commands.declarations).Oldest) {
+			x.setWork(buildAll)
 			x.eachRow(nil, x.addRow)
+			x.setWork("")
 		}
 	}
 	m.indexes = s
@@ -106,12 +108,15 @@ func (s *indexSet) startVersion() {
 
 // afterCommand builds the indexes of each table again that the command has replaced as a whole.
 func (s *indexSet) afterCommand() {
-	for _, t := range s.tables {
-		if *t.link == t {
+	for i, previous := range s.tables {
+		if *previous.link == previous {
 			continue
 		}
-		*t.link = t
+		// The previous table may now be in another field, where a restored replica has no link.
+		t := new(*previous)
+		s.tables[i], *t.link, previous.all = t, t, nil
 		for _, x := range t.all {
+			x.of = t
 			if x.isActive() {
 				x.restart()
 				x.build()
@@ -123,20 +128,19 @@ func (s *indexSet) afterCommand() {
 	}
 }
 
-// backfill advances the indexes that have work, once per log entry. Like timers, it is suspended while memory is short.
+// backfill advances the indexes that have work, once per log entry. Like timers, builds are suspended while memory is short.
 func (m *machine) backfill(meta Meta) {
 	s := m.indexes
-	if !s.hasWork() || m.schedule.isSuspended {
-		return
-	}
-	if meta.Index == s.workedAt {
+	if !s.hasWork() || meta.Index == s.workedAt {
 		return
 	}
 	s.workedAt = meta.Index
 	for _, b := range s.builds {
-		if stored := s.stored(b.Name); stored.work() == remove {
-			stored.removeEntries()
-		} else if i := slices.IndexFunc(s.all, func(x *boundIndex) bool { return x.index.name == b.Name }); i >= 0 && b.IsRunning {
+		i := slices.IndexFunc(s.all, func(x *boundIndex) bool { return x.index.name == b.Name })
+		switch work := s.stored(b.Name).work(); {
+		case work == remove:
+			s.stored(b.Name).removeEntries()
+		case work != "" && i >= 0 && !m.schedule.isSuspended:
 			s.all[i].build()
 		}
 	}
@@ -168,9 +172,10 @@ func (s *indexSet) readBuilds() {
 		if b.Name == "" {
 			return
 		}
-		for _, work := range s.withPrefix(s.stored(b.Name).pending) {
-			if work != "" {
-				b.IsRunning = true
+		pending := s.stored(b.Name).pending
+		for key, work := range s.withPrefix(pending) {
+			if key == pending {
+				b.IsRunning, b.IsRemoving = true, work == remove
 			} else {
 				b.Duplicates++
 			}

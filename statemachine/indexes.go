@@ -13,7 +13,7 @@ type Indexes struct {
 	//
 	//	NAME/KEY PRIMARY   the table key as text
 	//	NAME=PRIMARY       KEY, so that a row that was changed in place can be found
-	//	!NAME KEY          nothing; exists while a unique index has several rows for KEY
+	//	!NAME KEY          the table keys of two rows, while a unique index has several for KEY
 	//	!NAME              the remaining work of an index; the key ends with a space. See indexbuild.go.
 	//
 	// A space sorts before all characters of a Key.
@@ -92,7 +92,7 @@ func (t *tableIndexes) put(key, row any) error {
 		if from == to {
 			continue
 		}
-		if x.index.isUnique && x.countRows(to) > 0 {
+		if x.index.isUnique && to != "" && len(x.firstRows(to)) > 0 {
 			// A row that the backfill has not reached may already have been a duplicate, and must remain writable.
 			mayBeOld := from == "" && x.work() != "" && t.table.has(key)
 			if !mayBeOld {
@@ -132,36 +132,40 @@ func (x *boundIndex) move(primary primaryKey, from, to string) {
 	entries := x.set.entries
 	if from != "" {
 		entries.Delete(x.forward + from + " " + primary.part)
-		if x.index.isUnique && x.countRows(from) == 1 {
-			entries.Delete(x.pending + from)
-			x.set.isChanged = true
-		}
+		x.recordDuplicates(from)
 	}
 	if to == "" {
 		entries.Delete(x.reverse + primary.part)
 		return
 	}
-	if x.index.isUnique && x.countRows(to) > 0 {
-		entries.Set(x.pending+to, "")
-		x.set.isChanged = true
-	}
 	entry := x.forward + to + " " + primary.part
 	entries.Set(entry, primary.text)
 	entries.Set(x.reverse+primary.part, entry[len(x.forward):][:len(to)]) // shares the memory of the key
+	x.recordDuplicates(to)
 }
 
-// countRows returns the number of rows with an index key, up to 2.
-func (x *boundIndex) countRows(key string) (count int) {
-	if key == "" {
-		return 0
+// recordDuplicates updates the pending entry of a key in a unique index. Only an incomplete index can have duplicates.
+func (x *boundIndex) recordDuplicates(key string) {
+	if !x.index.isUnique || !x.isIncomplete() {
+		return
 	}
-	for range x.set.withPrefix(x.forward + key + " ") {
-		count++
-		if count == 2 {
+	if rows := x.firstRows(key); len(rows) == 2 {
+		x.set.entries.Set(x.pending+key, "rows "+rows[0]+" and "+rows[1])
+	} else {
+		x.set.entries.Delete(x.pending + key)
+	}
+	x.set.isChanged = true
+}
+
+// firstRows returns the table keys of up to two rows with an index key, as text.
+func (x *boundIndex) firstRows(key string) (rows []string) {
+	for _, text := range x.set.withPrefix(x.forward + key + " ") {
+		rows = append(rows, text)
+		if len(rows) == 2 {
 			break
 		}
 	}
-	return count
+	return rows
 }
 
 // indexRange selects the positions from <= KEY PRIMARY < to.

@@ -18,7 +18,7 @@ var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func encodeReadResponse(d *typed.Declaration, result reflect.Value, err error) []byte {
 	buffer := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(buffer)
-	encoded := appendResponse((*buffer)[:0], d, result, err)
+	encoded := appendResponse((*buffer)[:0], d, result, err, false)
 	if cap(encoded) > maxReadBufferBytes {
 		return encoded // it has outgrown the buffer
 	}

@@ -162,3 +162,26 @@ func TestInvalidRules(t *testing.T) {
 		}
 	}
 }
+
+// A restored replica would not connect the moved table with the index either.
+func TestMovedTableLeavesItsIndexes(t *testing.T) {
+	type archive struct {
+		Current, Old statemachine.Table[int, string]
+		Indexes      statemachine.Indexes
+	}
+	byName := statemachine.Index("name", func(s *archive) *statemachine.Table[int, string] { return &s.Current }, nameKey)
+	rotate := statemachine.Write("rotate", func(s *archive, _ statemachine.Meta, name string) (bool, error) {
+		s.Old, s.Current = s.Current, statemachine.Table[int, string]{}
+		return true, s.Current.Put(1, name)
+	})
+	m := newRuleMachine(t, byName, rotate)
+	request, _ := rotate.With("ann")
+	if _, err := m.Apply(statemachine.Meta{Index: 1, Version: 1}, request.Command); err != nil {
+		t.Fatal(err)
+	}
+	s := m.(typed.StateHolder).State().(*archive)
+	s.Old.Delete(1)
+	if _, found, err := byName.Get(s, nameKey("ann")); !found || err != nil {
+		t.Errorf("a delete from the old table has changed the index: found %t, error %v", found, err)
+	}
+}

@@ -51,7 +51,8 @@ func (c *commandTable) applyVersioned(b *bound, state any, meta Meta, args []byt
 		c.isTemporary = true
 		return inactiveResponse(d), nil
 	}
-	if d.IsInternal || !c.isAtomic(meta.Version) {
+	b.isAtomic = !d.IsInternal && c.isAtomic(meta.Version)
+	if !b.isAtomic {
 		return b.apply(state, meta, args)
 	}
 	c.undo.begin()

@@ -17,7 +17,7 @@ func (c *cluster) printIndexes(rows []overview.Row) {
 			isPrinted[index{b.Group, b.Name}] = true
 			c.Printf("index %s of group %d: ", overview.Line(b.Name), b.Group)
 			if b.Duplicates > 0 {
-				c.Printf("incomplete until writes resolve %d duplicate keys; connect state lists them in the Indexes field\n", b.Duplicates)
+				c.Printf("incomplete until writes resolve its duplicate keys (%d); connect state lists their rows in the Indexes field\n", b.Duplicates)
 			} else {
 				c.Printf("being built or removed\n")
 			}

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,15 +64,16 @@ func RulesIn(rules []string, version int) string {
 
 // ChangedRules describes a binary whose rules for a version differ from the stored ones.
 func ChangedRules(version int, stored, declared string) string {
-	return fmt.Sprintf("service version %d was deployed with [%s], but this program declares [%s] for it "+
-		"(restore those declarations, and make the change in a new version with Since or Until)", version, stored, declared)
+	return fmt.Sprintf("service version %d was deployed with the rules [%s], but this program declares [%s] for it "+
+		"(restore those declarations, and make the change in a new version with Since or Until)", version, cmp.Or(stored, "none"),
+		cmp.Or(declared, "none"))
 }
 
 // IndexBuild describes an index that cannot be queried yet, or that is being removed.
 type IndexBuild struct {
 	Name string
-	// IsRunning is set while log entries add or remove entries of the index.
-	IsRunning bool
+	// IsRunning is set while log entries add or remove entries of the index, and IsRemoving in the second case.
+	IsRunning, IsRemoving bool
 	// Duplicates is the number of keys of a unique index that have several rows, up to a limit.
 	Duplicates int
 }

@@ -139,7 +139,8 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 		return err
 	}
 	// Retain is written for the newest version, and could overlook data that an upgrade has yet to convert.
-	if err := apply.SplitPreamble(s.out, r, id, s.Count, typed.VersionsOf(s.Internal).Newest); err != nil {
+	version := typed.VersionsOf(s.Internal).Newest
+	if err := apply.SplitPreamble(s.out, r, id, s.Count, version, typed.RulesOf(s.Internal, version)); err != nil {
 		return err
 	}
 	if !slices.Contains(s.parents, parent.ID) { // group 1 of a sharded source, where an upgrade may have added timers or effects
@@ -167,7 +168,7 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 		return err
 	}
 	if versioned := typed.As[typed.Versioned](machine); versioned != nil { // Retain must maintain the active indexes
-		versioned.SetVersion(typed.VersionsOf(s.Internal).Newest)
+		versioned.SetVersion(version)
 	}
 	if isFirstChild {
 		s.ledgers[parent.ID] = shard.Ledger{}

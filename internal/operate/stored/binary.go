@@ -22,6 +22,8 @@ type Binary struct {
 	// OldestVersion and NewestVersion are the range of supported service versions.
 	OldestVersion int `json:"oldest_version"`
 	NewestVersion int `json:"newest_version"`
+	// UniqueIndexes lists the indexes that a sharded cluster rejects.
+	UniqueIndexes []string `json:"unique_indexes,omitempty"`
 	// FormatLevel is the highest level that the binary can read. Releases up to 0.5 print none, and count as 0.5.
 	FormatLevel rollout.Format `json:"format_level"`
 }

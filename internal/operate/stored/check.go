@@ -62,7 +62,6 @@ func newCheck(r *Record, binary *Types) *check {
 func (c *check) run(ctx context.Context, data Data) error {
 	c.isOnDisk = c.record.IsOnDisk || data.ReadCommit != nil
 	c.checkEffects()
-	c.checkInitialRules(ctx, data)
 	readsState := len(c.state.Differences) > 0 || len(c.binary.Initial.ChangedSince(c.record.Dropped)) > 0
 	readsLog := len(c.removed) > 0
 	for _, w := range c.writes {
@@ -118,15 +117,10 @@ func (c *check) checkEffects() {
 			isRenamed = c.record.Initial[position] != "" && c.record.Writes[name] == nil && len(c.removed) > 0
 		}
 		if isRenamed {
-			c.reject(problem + ", which would change the keys of its pending items (restore the name)")
+			f := finding{confidence: certain, subject: problem}
+			c.found[f] = problem + ", which would change the keys of its pending items (restore the name)"
+			c.order = append(c.order, f)
 		}
-	}
-}
-
-// reject records a problem that does not depend on a stored value.
-func (c *check) reject(problem string) {
-	if f := (finding{confidence: certain, subject: problem}); c.found[f] == "" {
-		c.found[f], c.order = problem, append(c.order, f)
 	}
 }
 

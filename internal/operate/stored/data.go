@@ -23,8 +23,10 @@ import (
 
 // Data is the storage of a node.
 type Data struct {
-	Log       *wal.Log
-	Snapshots *snap.Store
+	// OldestVersion is that of the starting binary, and is set only for Admit.
+	OldestVersion int
+	Log           *wal.Log
+	Snapshots     *snap.Store
 	// ActiveVersions holds the service version of each running group. Only CheckUpgrade uses it.
 	ActiveVersions map[uint64]int
 	// ReadCommit calls read with a group's on-disk state, if it has one. It is nil unless the node keeps its Maps on disk.

@@ -50,6 +50,9 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		return before, nil
 	}
 	c := newCheck(before, binary)
+	if err := c.checkInitialRules(context.Background(), data); err != nil {
+		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %w", dir, err)
+	}
 	if err := c.run(context.Background(), data); err != nil {
 		return nil, err
 	}

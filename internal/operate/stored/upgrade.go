@@ -16,13 +16,14 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data D
 	c := newCheck(r, &next.Types)
 	c.verifySnapshots = !running.IsOnDisk && data.ReadCommit == nil // an on-disk state is not loaded from snapshots
 	unsupported := c.checkVersions(ctx, running, next, data)
-	c.checkActiveRules(running, next, data)
 	if err := c.run(ctx, data); err != nil {
 		return admin.UpgradeCheckResponse{}, err
 	}
 	result := admin.UpgradeCheckResponse{Rejections: c.findings(certain), Incompatibilities: c.findings(doubtful), Clients: checkClients(running, next)}
 	if len(unsupported) > 0 {
 		result.Rejections, result.Advice = append(unsupported, result.Rejections...), versionAdvice
+	} else if changed := checkActiveRules(running, next, data); len(changed) > 0 {
+		result.Rejections, result.Advice = append(changed, result.Rejections...), `See "Rules" in docs/changing-a-service.md`
 	} else if len(result.Rejections)+len(result.Incompatibilities) > 0 {
 		result.Advice = c.advice()
 	} else if err := c.requireSnapshots(ctx, data); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -38,37 +39,44 @@ func (c *check) checkVersions(ctx context.Context, running, next *Binary, data D
 	return problems
 }
 
-// checkInitialRules rejects a binary that would replay commands of version 1 with other rules. Snapshots, on-disk states and the
-// activations of later versions contain their rules, and package apply checks those.
-func (c *check) checkInitialRules(ctx context.Context, data Data) {
+// checkInitialRules returns an error if the binary would apply commands of version 1 with other rules than the group's other members.
+// Snapshots, on-disk states and the activations of later versions contain their rules, and package apply checks those.
+func (c *check) checkInitialRules(ctx context.Context, data Data) error {
 	before, now := typed.RulesIn(c.record.Rules, 1), typed.RulesIn(c.binary.Rules, 1)
-	if before == now {
-		return
+	if before == now || data.OldestVersion != 1 {
+		return nil
 	}
 	for _, group := range data.groups() {
-		if len(data.snapshots(group)) > 0 || data.Log.Group(group).Mark().Index > 1 {
-			continue
+		if len(data.snapshots(group)) > 0 || data.Log.Group(group).Mark().Index != 1 {
+			continue // the group does not start from its initial state
 		}
-		first, err := data.firstVersion(ctx, group)
-		c.readErr = cmp.Or(c.readErr, err)
-		if first == 1 {
-			c.reject(typed.ChangedRules(1, before, now))
-			return
+		var isUsed, isUpgraded bool
+		c.readErr = cmp.Or(c.readErr, data.readLog(ctx, group, 0, func(_ uint64, c replica.Command) {
+			if c.System && bytes.HasPrefix(c.Data, apply.ActivateVersion(2)) {
+				isUpgraded = true
+			} else if !c.System && !isUpgraded {
+				isUsed = true
+			}
+		}))
+		if isUsed || !isUpgraded {
+			return errors.New(typed.ChangedRules(1, before, now))
 		}
 	}
+	return nil
 }
 
-// checkActiveRules rejects a binary that changes the rules of a version which some group has activated.
-func (c *check) checkActiveRules(running, next *Binary, data Data) {
+// checkActiveRules lists the changes to the rules of versions that some group has activated.
+func checkActiveRules(running, next *Binary, data Data) (problems []string) {
 	active := 0
 	for _, version := range data.ActiveVersions {
 		active = max(active, version)
 	}
 	for version := max(running.OldestVersion, next.OldestVersion); version <= min(active, next.NewestVersion); version++ {
 		if before, now := typed.RulesIn(running.Rules, version), typed.RulesIn(next.Rules, version); before != now {
-			c.reject(typed.ChangedRules(version, before, now))
+			problems = append(problems, typed.ChangedRules(version, before, now))
 		}
 	}
+	return problems
 }
 
 // firstVersion returns the oldest service version that a restart of the group needs: that of the newest snapshot, or of the first

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -76,9 +77,9 @@ func SnapshotDiskState(w io.Writer, machine statemachine.Machine, dir string) er
 }
 
 // SplitPreamble converts the part of a snapshot that precedes the state machine's data, for a group of a new cluster with count
-// shards. The snapshot must have the given service version. Sessions are dropped. Each shard inherits all idempotency keys,
+// shards. The snapshot must have the given service version and rules. Sessions are dropped. Each shard inherits all idempotency keys,
 // because the table does not record which key of the service a write had.
-func SplitPreamble(w io.Writer, r io.Reader, group uint64, count, version int) error {
+func SplitPreamble(w io.Writer, r io.Reader, group uint64, count, version int, rules string) error {
 	s := New(nil)
 	if err := s.readPreamble(r); err != nil {
 		return err
@@ -86,6 +87,9 @@ func SplitPreamble(w io.Writer, r io.Reader, group uint64, count, version int) e
 	if s.version.active != version {
 		return fmt.Errorf("the backup has service version %d, but this program has version %d: use a program of the same version, "+
 			"or finish the upgrade and take another backup", s.version.active, version)
+	}
+	if s.rules != rules {
+		return rulesError(typed.ChangedRules(version, s.rules, rules))
 	}
 	for s.sessions.oldest != nil {
 		s.sessions.remove(s.sessions.oldest)

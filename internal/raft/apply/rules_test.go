@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -18,7 +19,7 @@ func TestStoredRulesRejectOtherDeclarations(t *testing.T) {
 	}
 	atomic, plain := statemachine.Atomic[*int], statemachine.Upgrade[*int](2, nil)
 	writer, l := initializedState(newMachine(atomic().Since(2)))
-	entry := l.entry(replica.Command{System: true, Data: append(apply.ActivateVersion(2), "atomic writes"...)})
+	entry := l.entry(replica.Command{Data: typed.Tick()}, replica.Command{System: true, Data: append(apply.ActivateVersion(2), "atomic writes"...)})
 	run(t, writer, entry)
 	var snapshot, backup bytes.Buffer
 	must(t, writer.Snapshot(&snapshot))
@@ -43,4 +44,12 @@ func TestStoredRulesRejectOtherDeclarations(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A leader with Oldest(3) no longer declares the rules of version 2, which a member with the previous binary still does.
+func TestNewGroupPassesThroughDroppedRules(t *testing.T) {
+	m, err := statemachine.NewMachine(func() *int { return new(int) }, statemachine.Atomic[*int]().Since(2).Until(3))
+	must(t, err)
+	s, l := initializedState(m)
+	run(t, s, l.entry(activation(2), activation(3), replica.Command{Data: typed.Tick()}))
 }

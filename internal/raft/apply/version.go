@@ -77,12 +77,14 @@ func (s *State) checkVersion() error {
 
 // checkRules returns an error if the binary declares other rules for the active version than the group has stored. Otherwise it passes
 // the version to the machine.
+//
+// A new group passes through versions for which its leader may no longer have the declarations, so the check waits for its first command.
 func (s *State) checkRules() error {
 	m, version := s.versioned(), s.version.active
-	if m == nil || version < s.supported.Oldest {
+	if m == nil {
 		return nil
 	}
-	if declared := m.Rules(version); declared != s.rules {
+	if declared := m.Rules(version); declared != s.rules && !s.version.isInitial {
 		return rulesError(typed.ChangedRules(version, s.rules, declared))
 	}
 	m.SetVersion(version)

@@ -167,6 +167,8 @@ func TestIndexesMatchAFullScan(t *testing.T) {
 			case 120, 240:
 				meta.Version++
 				apply(typed.Upgrade(meta.Version))
+			case 241: // an index is removed even while builds are suspended
+				apply(typed.SuspendingTick())
 			case 160:
 				if builds := memory.(typed.Machine).IndexBuilds(); len(builds) != 1 || builds[0].Duplicates == 0 {
 					t.Fatalf("seed %d: got the builds %+v, want one with duplicates", seed, builds)

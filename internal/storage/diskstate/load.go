@@ -58,7 +58,7 @@ func (m *Machine) reset(dir string) (err error) {
 	}
 	_ = os.Remove(filepath.Join(dir, copyFile)) // exists only after a crash during a compaction
 	s.logger = m.options.Logger
-	s.scope.TempDir, s.scope.MayEvict = dir, m.options.MayEvict
+	s.scope.MayEvict = m.options.MayEvict
 	s.tables = make([]*table, len(m.outline.Maps))
 	m.store.Store(s)
 	return nil

@@ -114,7 +114,8 @@ func (t *table) markStep(tombstones []edit) (count int, err error) {
 			mark = atomicMark
 		}
 		if encoded := t.committed(key); encoded != nil {
-			step = append(step, edit{&change{encoded: bytes.Clone(encoded), committedBytes: len(encoded), mark: mark}, t, key})
+			marked := &change{encoded: bytes.Clone(encoded), committedBytes: len(encoded), changesMark: true, mark: mark}
+			step = append(step, edit{marked, t, key})
 			size += len(encoded) + changeOverhead
 		}
 	}
@@ -122,12 +123,21 @@ func (t *table) markStep(tombstones []edit) (count int, err error) {
 		return 0, err
 	}
 	for _, e := range tombstones[:count] {
-		if savepoint.includes(e.change) && e.committedBytes > 0 {
+		if savepoint.includes(e.change) && t.storedMark(e.key) == atomicMark {
 			savepoint.countMarked(t, 1)
 		}
 		t.forget(e.key, e.change)
 	}
 	return count, nil
+}
+
+// storedMark returns the mark of an entry in the bucket, if it has one.
+func (t *table) storedMark(sortKey string) marks {
+	key, _ := splitKey(sortKey)
+	if stored := lookup(t.cursor(), key); stored != nil {
+		return verifyEntry(t.raw, key, stored)
+	}
+	return 0
 }
 
 // replaceMarked unmarks the entries that are not deleted. It removes the others during a purge, and otherwise gives them deleteMark.
@@ -145,7 +155,7 @@ func (t *table) replaceMarked() error {
 				if replacement.mark == c.entry.mark {
 					continue
 				}
-				replacement.encoded = bytes.Clone(c.entry.Encoded)
+				replacement.encoded, replacement.changesMark = bytes.Clone(c.entry.Encoded), true
 			}
 			step = append(step, edit{replacement, t, c.entry.Key})
 			size += len(c.entry.Key) + len(replacement.encoded) + changeOverhead

@@ -1,6 +1,7 @@
 package diskstate_test
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"hash/crc32"
@@ -263,4 +264,42 @@ func testManyKeys[K cmp.Ordered](t *testing.T, keyOf func(int) K) {
 			t.Errorf("%d keys remain, want only %v", s.M.Len(), keyOf(7))
 		}
 	})
+}
+
+// A callback that adds or removes keys invalidates the positions that DeleteFunc has recorded.
+func TestLargeDeleteFuncMatchesMemory(t *testing.T) {
+	type state struct{ M, Other sm.Map[int, int] }
+	const at = backing.KeysPerBatch*2 + 500
+	for name, change := range map[string]func(*state){
+		"nothing":   func(*state) {},
+		"update":    func(s *state) { s.M.Set(at-2, -1) },
+		"insert":    func(s *state) { s.M.Set(at-101, -1) },
+		"delete":    func(s *state) { s.M.Delete(at - 100) },
+		"nested":    func(s *state) { s.M.DeleteFunc(func(key, _ int) bool { return key%3 == 0 }) },
+		"exchanged": func(s *state) { s.M, s.Other = s.Other, s.M },
+	} {
+		fillBoth := func(s *state) {
+			for key := 0; key < 2*at; key++ {
+				s.M.Set(key, key)
+			}
+			s.M.Delete(at - 101)
+			s.Other.Set(at-4, 1)
+		}
+		deleteEven := func(s *state) {
+			s.M.DeleteFunc(func(key, _ int) bool {
+				if key == at {
+					change(s)
+				}
+				return key%2 == 0
+			})
+		}
+		dir, memory := t.TempDir(), inMemory[state]()
+		model := memory.(backing.Machine).State().(*state)
+		fillBoth(model)
+		deleteEven(model)
+		update(t, dir, fillBoth)
+		if !bytes.Equal(update(t, dir, deleteEven), written(t, memory.Snapshot)) {
+			t.Errorf("%s: the states differ", name)
+		}
+	}
 }

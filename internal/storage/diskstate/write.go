@@ -40,7 +40,7 @@ func (s *store) edits() (edits []edit) {
 
 func addedBytes(edits []edit) (size int) {
 	for _, e := range edits {
-		if e.encoded != nil {
+		if e.encoded != nil && !e.changesMark {
 			size += len(e.key) + len(e.encoded)
 		}
 	}

@@ -79,8 +79,6 @@ type Scope struct {
 	DetectsLostChanges bool
 	// MayEvict allows evictions, which are safe only if each command accesses its elements from one goroutine; see evict.go.
 	MayEvict bool
-	// TempDir is the directory of each [KeyFile].
-	TempDir string
 	// Savepoint covers all tables of the state.
 	Savepoint Savepoint
 

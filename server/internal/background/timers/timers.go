@@ -106,9 +106,9 @@ func (b *backlog) indexBuilds() []typed.IndexBuild {
 	return builds
 }
 
-// isIndexing reports whether log entries advance an index. That grows the state, so it is suspended along with the timers.
+// isIndexing reports whether log entries build an index. That grows the state, so it is suspended along with the timers.
 func (b *backlog) isIndexing() bool {
-	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning })
+	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning && !b.IsRemoving })
 }
 
 // NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
@@ -228,7 +228,8 @@ func (c *Clock) mustSuspend(group uint64) bool {
 func (h *Hook) minDelay(now time.Time) time.Duration {
 	if h.timers != nil {
 		next := h.timers.NextTimer()
-		if isDue := !next.IsZero() && !next.After(now); isDue || h.pending.isIndexing() {
+		hasIndexWork := slices.ContainsFunc(h.timers.IndexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning })
+		if isDue := !next.IsZero() && !next.After(now); isDue || hasIndexWork {
 			return 0
 		}
 	}
