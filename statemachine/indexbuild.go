@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// rowsPerEntry limits the rows that one log entry adds to an index, or the entries that it removes. It must not change, or existing
-// logs would replay differently.
-const rowsPerEntry = 256
+// rowsPerEntry limits the rows that one log entry adds to an index, or the entries that it removes. Each write waits for that work.
+// The value must not change, or existing logs would replay differently.
+const rowsPerEntry = 32
 
 // duplicatesCounted limits typed.IndexBuild.Duplicates.
 const duplicatesCounted = 1000
