@@ -54,6 +54,9 @@ const (
 	heartbeatInterval = 100 * time.Millisecond
 	// stopTime exceeds an election timeout. Connect would take a shorter stop for a noisy machine, and wait longer the next time.
 	stopTime = 1500 * time.Millisecond
+	// settleTime is the minimum age of the connections before a stop. Connect's client identifies its node after 100 ms, and then
+	// probes an idle connection with this period.
+	settleTime = 300 * time.Millisecond
 )
 
 var failsOnce = flag.Bool("once", false, "measure one failure under a steady load")
@@ -97,6 +100,9 @@ func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, erro
 		if probes[i], err = c.Probes(ctx, row, leader); err != nil {
 			return nil, fmt.Errorf("%s: %w", row.Name, err)
 		}
+	}
+	if rows[0].Failure == Stopped {
+		time.Sleep(settleTime + rand.N(settleTime))
 	}
 	failed, err := c.Fail(leader, rows[0].Failure)
 	if err != nil {

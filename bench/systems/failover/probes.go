@@ -38,10 +38,10 @@ func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]tria
 	case report.GoWrites:
 		return warm(ctx, write(caller, "go"))
 	case report.HTTPWrites:
-		return warm(ctx, func(ctx context.Context) error { return writeHTTP(ctx, survivor.HTTP, nil) })
+		return warm(ctx, func(ctx context.Context) error { return writeHTTP(ctx, survivor.HTTP, "http", nil) })
 	case report.KeyedWrites:
 		return warm(ctx, func(ctx context.Context) error {
-			return writeHTTP(ctx, survivor.HTTP, http.Header{"Idempotency-Key": {rand.Text()}})
+			return writeHTTP(ctx, survivor.HTTP, "http", http.Header{"Idempotency-Key": {rand.Text()}})
 		})
 	case report.RedisWrites:
 		return warm(ctx, func(ctx context.Context) error { return writeRedis(ctx, survivor.Client) })
@@ -50,7 +50,7 @@ func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]tria
 	case report.Reads:
 		return warm(ctx, readAbove(caller, "go", -1))
 	case report.Watches:
-		return watch(ctx, caller)
+		return watch(ctx, caller, survivor.HTTP)
 	case report.Effects:
 		before, err := submit.Call(ctx, caller, job{Key: "effect", BlockedIn: c.Processes()[leader]})
 		return []trial.Probe{readAbove(caller, "effect", before)}, err
@@ -106,8 +106,9 @@ func readAbove(caller *client.Client, key string, value int) trial.Probe {
 	}
 }
 
-// watch starts a watch on the leader. Its probe writes, and succeeds when the watch has delivered a change.
-func watch(ctx context.Context, caller *client.Client) ([]trial.Probe, error) {
+// watch starts a watch on the leader. Its probe writes over HTTP, so that the watch's client has to detect the failure without
+// requests of its own, and succeeds when the watch has delivered a change.
+func watch(ctx context.Context, caller *client.Client, survivor string) ([]trial.Probe, error) {
 	const key = "watch"
 	before, err := increment.Call(ctx, caller, keyArgs{key})
 	if err != nil {
@@ -127,7 +128,7 @@ func watch(ctx context.Context, caller *client.Client) ([]trial.Probe, error) {
 		}
 	}()
 	probe := func(ctx context.Context) error {
-		if err := write(caller, key)(ctx); err != nil {
+		if err := writeHTTP(ctx, survivor, key, nil); err != nil {
 			return err
 		}
 		return receive(ctx, changed)
@@ -144,8 +145,8 @@ func receive(ctx context.Context, c <-chan struct{}) error {
 	}
 }
 
-func writeHTTP(ctx context.Context, address string, header http.Header) error {
-	return trial.Post(ctx, "http://"+address+"/increment", `{"key":"http"}`, header)
+func writeHTTP(ctx context.Context, address, key string, header http.Header) error {
+	return trial.Post(ctx, "http://"+address+"/increment", `{"key":"`+key+`"}`, header)
 }
 
 func writeRedis(ctx context.Context, address string) error {
