@@ -22,6 +22,7 @@ type fault struct {
 var faults = []fault{
 	{"kill a node", (*run).killOne},
 	{"kill all nodes", (*run).killAll},
+	{"freeze a leader", (*run).freezeLeader},
 	{"kill the backup", (*run).killBackup},
 	{"wipe a disk, and restart slowly", (*run).wipe},
 	{"add and remove a node", (*run).moveShards},

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
 )
@@ -65,6 +66,14 @@ func (r *run) killOne() {
 	r.kill(n)
 	r.awaitWrites()
 	r.start(n)
+}
+
+// freezeLeader stops the process that leads group 1 until another node leads it. The requests in flight must survive that.
+func (r *run) freezeLeader() {
+	n := r.cluster.AwaitLeader()
+	must(r.t, n.Signal(harness.SIGSTOP))
+	r.cluster.AwaitLeader()
+	must(r.t, n.Signal(harness.SIGCONT))
 }
 
 func (r *run) killAll() {
