@@ -114,6 +114,7 @@ func TestFormsOfWrites(t *testing.T) {
 			_ = append(d.List, a.Key)
 			return true, nil
 		}},
+		//lint:ignore SA4009 this is the mistake under test
 		{"replaced pointer", unchanged, func(d *desk, _ meta, a order) (bool, error) {
 			d = newDesk()
 			d.Last = a.Key
@@ -159,6 +160,7 @@ func TestFormsOfWrites(t *testing.T) {
 }
 
 func (d desk) assignInCopy(_ meta, a order) (bool, error) {
+	//lint:ignore SA4005 this is the mistake under test
 	d.List = append(d.List, a.Key)
 	return true, nil
 }
