@@ -44,13 +44,14 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	group := groupOf(&a.request) // not &request, which would make the closure move every request to the heap
 	var backup wire.Frame
 	var secondMayBeApplied bool
 	var ended sync.WaitGroup
 	ended.Add(1)
 	timer := time.AfterFunc(delay, func() {
 		defer ended.Done()
-		if conn, _ := p.current(); conn != nil && conn.isConfirmedLeader(groupOf(&request)) {
+		if conn, _ := p.current(); conn != nil && conn.isConfirmedLeader(group) {
 			return
 		}
 		q, err := g.client.peerAt(second)
@@ -72,7 +73,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 		cancel(nil)
 	}
 	ended.Wait()
-	a.maybeApplied = a.maybeApplied || secondMayBeApplied && changesState(&request)
+	a.maybeApplied = a.maybeApplied || secondMayBeApplied && changesState(&a.request)
 	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
 		picker.failOver(p.address)
 		picker.prefer(second)
