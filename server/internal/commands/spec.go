@@ -56,8 +56,7 @@ type Spec struct {
 
 	Declaration *typed.Declaration // nil for a RESP command
 	maxArgs     int                // set only for a typed command
-	// HTTPStatuses holds the status of each error code of a typed command that does not get 409.
-	HTTPStatuses map[string]int
+	statuses    *map[string]int    // see HTTPStatuses; a pointer, because server.CommandSpec must stay comparable
 
 	IsQuick *atomic.Bool // set if the last pipelined batch with this read completed quickly
 
@@ -80,6 +79,14 @@ func (s *Spec) IsInternal() bool { return s.IsDisconnectHook || s.Encloses != ni
 
 // IsInProcess reports whether only effects and the service's own process can call the command.
 func (s *Spec) IsInProcess() bool { return s.Declaration != nil && s.Declaration.IsInProcess }
+
+// HTTPStatuses returns the status of each error code of a typed command that does not get 409.
+func (s *Spec) HTTPStatuses() map[string]int {
+	if s.statuses == nil {
+		return nil
+	}
+	return *s.statuses
+}
 
 // KeyPositions specifies which arguments are keys. As in Redis, position 0 is the command name.
 type KeyPositions struct{ First, Last, Step int }

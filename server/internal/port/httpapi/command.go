@@ -288,7 +288,7 @@ func writeResponse(w http.ResponseWriter, spec *commands.Spec, response commands
 	case response.ConversionFailed:
 		status = http.StatusInternalServerError
 	case response.IsFailure:
-		status = cmp.Or(spec.HTTPStatuses[response.Code], http.StatusConflict)
+		status = cmp.Or(spec.HTTPStatuses()[response.Code], http.StatusConflict)
 	}
 	writeJSON(w, status, response.Text)
 }

@@ -79,7 +79,7 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	failure := jsonContent("The command ran and returned an error. A nonzero result is in answer.",
 		errorSchema(object{"answer": result}))
 	responses["200"], responses["409"] = success, failure
-	statuses := a.backend.Commands[d.Name].HTTPStatuses
+	statuses := a.backend.Commands[d.Name].HTTPStatuses()
 	for _, code := range slices.Sorted(maps.Keys(statuses)) {
 		status := strconv.Itoa(statuses[code])
 		description := "The service returned the error " + code + "."
