@@ -14,7 +14,7 @@ import (
 // revokeWrites sends writes that fail after changing Maps, an index, timers, an outbox and a feed. The history omits them, so the
 // oracles report any change that remains.
 func (r *run) revokeWrites() {
-	c := r.openClient("writer")
+	c := r.openClient("ann")
 	defer c.Close()
 	for i := range 10 * len(accounts) {
 		args := ledger.AppendArgs{Account: accounts[i%len(accounts)], ID: fmt.Sprint("revoked-", i)}
