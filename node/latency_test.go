@@ -75,7 +75,9 @@ func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
 			t.Fatalf("node %d leads, and node %d has the slow link", leader, before.Leader)
 		}
 		time.Sleep(5 * time.Minute)
-		if s := c.nodes[before.Leader].Slowness(); s == nil || s.Cause != node.SlowNetwork || s.Own != 200*time.Millisecond {
+		// With -node.jitter, the measured round trips differ slightly from the configured ones.
+		if s := c.nodes[before.Leader].Slowness(); s == nil || s.Cause != node.SlowNetwork ||
+			s.Own.Round(10*time.Millisecond) != 200*time.Millisecond {
 			t.Errorf("the slow node reports %+v", s)
 		}
 		if elections := follower.Group(1).Status().Term - before.Term; elections != 1 {
