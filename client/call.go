@@ -77,7 +77,7 @@ func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 	a.startSpan(ctx)
 	ctx, cancel := g.withDeadline(ctx)
 	defer cancel()
-	result, err := g.retry(ctx, a, g.attempt)
+	result, err := g.retry(ctx, &a, g.attempt)
 	spans.End(a.request.Span, err, spanErrors...)
 	return result, err
 }
@@ -118,10 +118,10 @@ func (g *Group) withDeadline(ctx context.Context) (context.Context, context.Canc
 type attempt func(ctx context.Context, a *attempts) (_ Result, done bool, _ error)
 
 // retry calls first, and then retries with exponential backoff until the request completes or ctx is done.
-func (g *Group) retry(ctx context.Context, a attempts, first attempt) (Result, error) {
+func (g *Group) retry(ctx context.Context, a *attempts, first attempt) (Result, error) {
 	try := first
 	for pause := backoffMin; ; pause = min(2*pause, backoffMax) {
-		result, done, err := try(ctx, &a)
+		result, done, err := try(ctx, a)
 		if done || !a.maybeApplied {
 			a.leaveSession()
 		}

@@ -160,7 +160,7 @@ type flight struct {
 	conn  *connection
 	id    uint64
 	reply chan wire.Frame
-	late  <-chan struct{} // closed when it is time to hedge the request
+	late  context.Context // ends when it is time to hedge the request
 }
 
 // send queues a request, for which the caller has put a token into window. The token is released when the node answers

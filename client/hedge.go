@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/deadline"
 )
 
 // Hedging is the fallback for what a leaderMonitor cannot detect: a slow follower, or the replaced leader of an earlier release. A
@@ -29,11 +30,11 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 	}
 	if f.conn == nil {
 		f = p.trySend(request)
-		f.late = g.client.hedges.Context().Done()
+		f.late = g.client.hedges.Context()
 	}
 	delay := hedgeAfter
 	if f.conn != nil { // the usual case: a node that answers soon costs no timer
-		reply, err := p.wait(ctx, f, f.late)
+		reply, err := p.wait(deadline.Until(ctx, f.late), f, f.late.Done())
 		if !errors.Is(err, errLate) {
 			return reply, err
 		}

@@ -63,7 +63,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	p.peer, p.err = g.client.peerAt(p.attempts.picker.next())
 	if p.peer != nil {
 		p.flight, p.unsent = p.peer.send(ctx, p.attempts.request, p.attempts.once.ticket)
-		p.flight.late = g.client.hedges.Context().Done() // not in Wait, or each of several Waits would take that long
+		p.flight.late = g.client.hedges.Context() // not in Wait, or each of several Waits would take that long
 	}
 	if p.peer == nil || p.unsent != nil {
 		p.attempts.leaveSession()
@@ -89,7 +89,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	if p.peer == nil { // no session yet, or the peer limit was reached
 		first = p.group.attempt
 	}
-	r, err := p.group.retry(ctx, p.attempts, first)
+	r, err := p.group.retry(ctx, &p.attempts, first)
 	spans.End(p.attempts.request.Span, err, spanErrors...)
 	return r.Answer, err
 }

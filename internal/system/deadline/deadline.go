@@ -37,10 +37,11 @@ func Between(least, most time.Duration) *Shared { return &Shared{least: least, m
 
 // Context returns a context for a request that begins now.
 func (s *Shared) Context() context.Context {
-	now, newest := time.Now(), s.newest.Load()
-	if newest != nil && now.Before(newest.until) {
+	newest := s.newest.Load()
+	if newest != nil && time.Until(newest.until) > 0 { // reads one clock, whereas time.Now reads two
 		return newest
 	}
+	now := time.Now()
 	own := &shared{until: now.Add(s.most - s.least), least: s.least}
 	own.Context, own.cancel = context.WithDeadline(context.Background(), now.Add(s.most))
 	if !s.newest.CompareAndSwap(newest, own) { // another request was faster

@@ -27,6 +27,19 @@ func Channels(ctx context.Context) (canceled, expired <-chan struct{}) {
 	return ctx.Done(), nil
 }
 
+// Until returns a context that replaces ctx in a wait that also ends with limit, which must have a deadline. It omits a shared timeout
+// that expires after limit, because all waiting requests contend for the lock of its channel.
+func Until(ctx, limit context.Context) context.Context {
+	own, _ := ctx.Deadline()
+	if end, _ := limit.Deadline(); !own.After(end) {
+		return ctx
+	}
+	if _, ok := ctx.(*shared); ok {
+		return context.Background()
+	}
+	return Parent(ctx)
+}
+
 // Parent returns a context with the values of ctx. Unlike the result of Derive, it starts no timer to look one up.
 func Parent(ctx context.Context) context.Context {
 	if l, ok := ctx.(*lazy); ok {

@@ -41,3 +41,21 @@ func TestDerivedContextInheritsValuesAndCause(t *testing.T) {
 	}
 	<-ctx.Done()
 }
+
+func TestUntilOmitsOnlyALaterSharedTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sooner, later := deadline.After(time.Second).Context(), deadline.After(time.Hour).Context()
+		for _, parent := range []context.Context{context.Background(), t.Context()} {
+			ctx, release := deadline.After(time.Minute).Derive(parent)
+			if deadline.Until(ctx, sooner) != parent || deadline.Until(ctx, later) != ctx {
+				t.Errorf("parent %v: want the parent for a sooner limit, and the child for a later one", parent)
+			}
+			release()
+		}
+		own, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if deadline.Until(own, sooner) != own {
+			t.Error("the caller's own context was replaced, so it could not cancel the wait")
+		}
+	})
+}
