@@ -31,6 +31,7 @@ type mockCluster struct {
 	nodes    [4]mockState // by node ID
 	backends []int        // the nodes to which the next connections to balancerAddress go; the last one repeats
 	isHidden bool         // dials to the nodes' own addresses time out
+	dead     string       // dials to this address time out
 	commands []uint64     // the node that received each read or write
 }
 
@@ -64,7 +65,7 @@ func newMockCluster(t *testing.T) *mockCluster {
 func (m *mockCluster) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	m.dials.Add(1)
 	m.mu.Lock()
-	isBlocked := m.isHidden && address != balancerAddress
+	isBlocked := (m.isHidden && address != balancerAddress) || address == m.dead
 	if address == balancerAddress {
 		address = m.addresses[m.backends[0]-1]
 		m.backends = m.backends[min(1, len(m.backends)-1):]
@@ -399,5 +400,37 @@ func TestLeaderlessNodeBehindABalancerIsLeft(t *testing.T) {
 		start := time.Now()
 		mustCall(t, m.open(balancerAddress), command("x"))
 		wantWithin(t, start, 2*time.Second)
+	})
+}
+
+func TestSearchForAWitnessContinuesBehindABalancer(t *testing.T) {
+	for name, backends := range map[string][]int{
+		"client affinity":    {1, 1, 1, 1, 1, 1, 1, 3},
+		"an earlier release": {1, 2, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				m := newMockCluster(t)
+				m.backends, m.nodes[2].isOld = backends, true
+				c := m.open(balancerAddress)
+				mustCall(t, c, command("before"))
+				time.Sleep(time.Second)
+				m.change(func() { m.nodes[1], m.nodes[3] = mockState{term: 1, isStuck: true}, mockState{term: 2, leader: 3} })
+				start := time.Now()
+				mustCall(t, c, command("x"))
+				wantWithin(t, start, 4*time.Second)
+			})
+		})
+	}
+}
+
+func TestNewClientDoesNotWaitForADeadMachine(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.dead = m.addresses[0]
+		m.replaceLeader(mockState{isSilent: true})
+		start := time.Now()
+		mustCall(t, m.open(m.addresses...), command("x"))
+		wantWithin(t, start, 600*time.Millisecond)
 	})
 }

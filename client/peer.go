@@ -160,37 +160,71 @@ func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error 
 	return err
 }
 
-// hintDialWait is how long a request waits for a connection to a hinted address, if a configured address can serve it instead.
-const hintDialWait = 100 * time.Millisecond
+// These are the times that a request waits for a connection before it tries another address.
+const (
+	// hintDialWait applies to an address that is known only from a leader hint, which a client behind a load balancer may not reach.
+	hintDialWait = 100 * time.Millisecond
+	// configuredDialWait is as long as a request stays on a connection to a silent node.
+	configuredDialWait = silenceMove * silenceStep
+)
 
-var errSlowDial = errors.New("still connecting to the leader's advertised address")
+var errSlowDial = errors.New("still connecting, while another node is connected")
 
-// connect is like dial, but does not wait long for an address that is known only from a leader hint: a client behind a load
-// balancer may be unable to reach it. The dial then continues in the background.
+// connect is like dial, but does not wait long if a configured address can serve the request instead. The dial then continues in the
+// background.
 func (p *peer) connect(ctx context.Context) (*connection, error) {
 	if conn, err := p.current(); conn != nil || err != nil {
 		return conn, err
 	}
-	if slices.Contains(p.options.Addresses, p.address) || !p.client.hasConfiguredConnection() {
+	wait, other := configuredDialWait, p.client.first.leader.other(p.address)
+	isOptionalHint := !slices.Contains(p.options.Addresses, p.address) && p.client.hasConfiguredConnection()
+	if isOptionalHint {
+		wait = hintDialWait
+	} else if other == "" {
 		return p.dial(ctx)
 	}
-	var conn *connection
-	ended := make(chan error, 1)
-	p.client.goUntilClose(func(ctx context.Context) {
-		var err error
-		conn, err = p.dial(ctx)
-		ended <- err
-	})
-	select {
-	case err := <-ended:
-		return conn, err
-	case <-time.After(hintDialWait):
-		return nil, errSlowDial
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	case <-p.client.closing.Done():
-		return nil, ErrClosed
+	own, late := p.startDial(ctx), time.After(wait)
+	var alternative <-chan dialResult
+	for {
+		select {
+		case r := <-own:
+			return r.conn, r.err
+		case <-late:
+			if isOptionalHint {
+				return nil, errSlowDial
+			}
+			if q, _ := p.client.peerAt(other); q != nil {
+				alternative = q.startDial(ctx)
+			}
+		case r := <-alternative:
+			if r.err == nil {
+				return nil, errSlowDial
+			}
+		case <-ctx.Done():
+			return nil, fmt.Errorf("connect to %s: %w", p.address, context.Cause(ctx))
+		case <-p.client.closing.Done():
+			return nil, ErrClosed
+		}
 	}
+}
+
+type dialResult struct {
+	conn *connection
+	err  error
+}
+
+// startDial dials in the background, with the values of ctx and at least its remaining time. The result never arrives if the client
+// is closed.
+func (p *peer) startDial(ctx context.Context) <-chan dialResult {
+	result := make(chan dialResult, 1)
+	p.client.goUntilClose(func(context.Context) {
+		end, _ := ctx.Deadline()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(time.Until(end), p.options.Timeout))
+		defer cancel()
+		conn, err := p.dial(ctx) // Close also ends it
+		result <- dialResult{conn, err}
+	})
+	return result
 }
 
 // dial returns the connection, a new one when there is none or it broke.

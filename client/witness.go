@@ -12,14 +12,15 @@ import (
 // A load balancer pins each connection to one node. So if the peer's connection leads to the monitored node, the witness is queried on
 // a spare connection to the same address, which is redialed until it reaches another node.
 
-// maxMisses limits consecutive redials, because an address may lead to only one node. They resume after missPause.
+// maxMisses limits consecutive redials, because an address may lead to only one node. They resume after missPause, or after
+// switchPeriod if the node has no leader: a balancer with client affinity selects another node only when its health check has failed.
 const (
 	maxMisses = 4
 	missPause = time.Minute
 )
 
 var (
-	errSameNode  = errors.New("the witness is the monitored node")
+	errMissed    = errors.New("the connection leads to the monitored node, or to an earlier release")
 	errNoWitness = errors.New("the address has no usable witness")
 )
 
@@ -48,21 +49,25 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 		return wire.View{}, err
 	}
 	view, ok := wire.ParseView(&reply)
+	pause := missPause
+	if m.conn.view().Leader == 0 {
+		pause = switchPeriod
+	}
 	switch {
-	case !ok: // an earlier release
+	case !ok && !isSpare: // an earlier release
 		return wire.View{}, errNoWitness
-	case view.Node != node:
+	case ok && view.Node != node:
 		p.misses.Store(0)
 		return view, nil
 	case !isSpare: // the next poll uses the spare
-		return wire.View{}, errSameNode
-	case p.misses.Load() >= maxMisses && p.sinceDial() < missPause:
-		return wire.View{}, errNoWitness
+		return wire.View{}, errMissed
+	case p.misses.Load() >= maxMisses && p.sinceDial() < pause:
+		return wire.View{}, errMissed
 	}
 	if p.retire(conn) { // the monitors of several shards may share the connection
 		p.misses.Add(1)
 	}
-	return wire.View{}, errSameNode
+	return wire.View{}, errMissed
 }
 
 // mayReachAnotherNode reports whether a new connection is worth trying: the address is not the node's own, so it may belong to a load
