@@ -23,7 +23,7 @@ const (
 // every replica. All times are replicated times in Unix nanoseconds. The zero value delays nothing.
 type grace struct {
 	period int64
-	// lastEntry is the time of the last log entry that could fire timers.
+	// lastEntry is the time of the last log entry that could fire timers, or that activated a version.
 	lastEntry int64
 	// outages holds those whose grace period has not ended, oldest first.
 	outages []outage
@@ -77,14 +77,15 @@ func (g *grace) fireTime(deadline int64) int64 {
 	return at
 }
 
-// appendGraces encodes the elements that have a period. Each is a series of uvarints: its position, period and last entry, the number
-// of its outages, and their times.
-func appendGraces(dst []byte, graces []grace) []byte {
-	for i, g := range graces {
+// encodeGraces encodes the elements of s.graces that have a period. Each starts with the length and the name of its timer, because
+// a new field can change its position. Uvarints follow: its period and last entry, the number of its outages, and their times.
+func (s *schedule) encodeGraces() (dst []byte) {
+	for i, g := range s.graces {
 		if g.period == 0 {
 			continue
 		}
-		numbers := []int64{int64(i), g.period, g.lastEntry, int64(len(g.outages))}
+		dst = codec.AppendString(dst, s.fields[i].Declaration().Name)
+		numbers := []int64{g.period, g.lastEntry, int64(len(g.outages))}
 		for _, o := range g.outages {
 			numbers = append(numbers, o.start, o.graceEnd)
 		}
@@ -95,19 +96,36 @@ func appendGraces(dst []byte, graces []grace) []byte {
 	return dst
 }
 
-// parseGraces is the inverse of appendGraces.
-func parseGraces(src []byte, graces []grace) error {
+// parseGraces is the inverse of encodeGraces.
+func (s *schedule) parseGraces(src []byte) error {
 	for r := codec.NewReader(src); !r.Done(); {
-		i, g := r.Uvarint(), grace{period: int64(r.Uvarint()), lastEntry: int64(r.Uvarint())}
+		name := r.String()
+		i := slices.IndexFunc(s.fields, func(f timerField) bool { return f.Declaration().Name == name })
+		g := grace{period: int64(r.Uvarint()), lastEntry: int64(r.Uvarint())}
 		for range min(r.Uvarint(), outagesMax) {
 			g.outages = append(g.outages, outage{int64(r.Uvarint()), int64(r.Uvarint())})
 		}
-		if r.Failed() || i >= uint64(len(graces)) {
+		if r.Failed() || i < 0 {
 			return errors.New("the grace periods do not match the timers of this program")
 		}
-		graces[i] = g
+		s.graces[i] = g
 	}
 	return nil
+}
+
+// observeEntry records a log entry for each timer that has or had a grace period.
+func (m *machine) observeEntry(now int64) {
+	for i, f := range m.schedule.fields {
+		g, period := &m.schedule.graces[i], m.gracePeriod(f.Declaration().Name)
+		if period == 0 && g.period == 0 {
+			continue
+		}
+		first, isPending := f.first()
+		if !isPending {
+			first.UnixNano = math.MaxInt64
+		}
+		g.observe(now, first.UnixNano, period)
+	}
 }
 
 // gracePeriod returns the grace period of a timer in the active version, or 0.

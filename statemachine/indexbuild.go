@@ -70,7 +70,7 @@ func (m *machine) initIndexes() error {
 			x.setWork("")
 		}
 	}
-	m.indexes = s
+	m.commands.indexes = s
 	s.readBuilds()
 	return nil
 }
@@ -106,8 +106,11 @@ func (s *indexSet) startVersion() {
 	s.readBuilds()
 }
 
-// afterCommand builds the indexes of each table again that the command has replaced as a whole.
+// afterCommand builds the indexes of each table again that a write or a handler has replaced as a whole. s may be nil.
 func (s *indexSet) afterCommand() {
+	if s == nil {
+		return
+	}
 	for i, previous := range s.tables {
 		if *previous.link == previous {
 			continue
@@ -128,19 +131,20 @@ func (s *indexSet) afterCommand() {
 	}
 }
 
-// backfill advances the indexes that have work, once per log entry. Like timers, builds are suspended while memory is short.
+// backfill advances the indexes that have work, once per log entry. The leader pauses builds while space is short.
 func (m *machine) backfill(meta Meta) {
-	s := m.indexes
+	s := m.commands.indexes
 	if !s.hasWork() || meta.Index == s.workedAt {
 		return
 	}
 	s.workedAt = meta.Index
+	isPaused := m.schedule.isSuspended || m.schedule.pausesIndexes
 	for _, b := range s.builds {
 		i := slices.IndexFunc(s.all, func(x *boundIndex) bool { return x.index.name == b.Name })
 		switch work := s.stored(b.Name).work(); {
 		case work == remove:
 			s.stored(b.Name).removeEntries()
-		case work != "" && i >= 0 && !m.schedule.isSuspended:
+		case work != "" && i >= 0 && !isPaused:
 			s.all[i].build()
 		}
 	}
@@ -154,10 +158,10 @@ func (s *indexSet) hasWork() bool {
 
 // IndexBuilds returns the indexes that are incomplete or being removed. The result is immutable. It is for package server.
 func (m *machine) IndexBuilds() []typed.IndexBuild {
-	if m.indexes == nil {
+	if m.commands.indexes == nil {
 		return nil
 	}
-	return m.indexes.builds
+	return m.commands.indexes.builds
 }
 
 // readBuilds updates builds from the pending entries.

@@ -202,8 +202,8 @@ func (x *boundIndex) eachRow(first *string, visit func(primary primaryKey, index
 
 // VerifyIndexes compares each complete index with its table. It is for package smtest.
 func (m *machine) VerifyIndexes() (err error) {
-	for i := 0; m.indexes != nil && i < len(m.indexes.all) && err == nil; i++ {
-		if x := m.indexes.all[i]; x.isActive() && x.work() == "" {
+	for i := 0; m.commands.indexes != nil && i < len(m.commands.indexes.all) && err == nil; i++ {
+		if x := m.commands.indexes.all[i]; x.isActive() && x.work() == "" {
 			err = x.verify()
 		}
 	}

@@ -61,8 +61,6 @@ type machine struct {
 	// feeds holds the Feed fields of the state. cleanedIndex is the last log entry for which their cleanups ran.
 	feeds        []feedField
 	cleanedIndex uint64
-	// indexes is nil unless the state has an Indexes field.
-	indexes *indexSet
 	// ignoresGrace is set by IgnoreGrace.
 	ignoresGrace bool
 	// isBacked is set if the Maps are on disk, where Digest cannot sample them by position.
@@ -104,8 +102,8 @@ func (m *machine) Apply(meta Meta, command []byte) ([]byte, error) {
 	m.SetVersion(meta.Version)
 	m.commands.isTemporary = false
 	response, err := m.apply(meta, command)
-	if m.indexes != nil && err == nil {
-		m.indexes.afterCommand()
+	if err == nil {
+		m.commands.indexes.afterCommand()
 	}
 	return response, err
 }
@@ -120,8 +118,9 @@ func (m *machine) apply(meta Meta, command []byte) ([]byte, error) {
 	if typed.IsUpgrade(command) {
 		// Timers and Wake wait for the next command. Here they would see the new version with an unconverted state.
 		defer m.reschedule(m.state)
-		if m.indexes != nil {
-			m.indexes.startVersion()
+		m.observeEntry(clampedUnixNano(meta.Time)) // a new grace period covers an outage before that command
+		if m.commands.indexes != nil {
+			m.commands.indexes.startVersion()
 		}
 		response, err := m.commands.apply(m.state, meta, command, nil)
 		if err == nil {
@@ -134,7 +133,7 @@ func (m *machine) apply(meta Meta, command []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if typed.IsTick(command) {
-		m.schedule.isSuspended = typed.IsSuspendingTick(command)
+		m.schedule.isSuspended, m.schedule.pausesIndexes = typed.IsSuspendingTick(command), typed.IsIndexPausingTick(command)
 	}
 	if len(m.feeds) > 0 {
 		m.cleanFeeds(meta)
@@ -145,6 +144,7 @@ func (m *machine) apply(meta Meta, command []byte) ([]byte, error) {
 	}
 	if m.wakeIfDue(m.state, meta) {
 		m.commands.blocks.advance(meta)
+		m.commands.indexes.afterCommand()
 	}
 	if typed.IsTick(command) {
 		return nil, nil
@@ -184,7 +184,8 @@ func (m *machine) Snapshot(w io.Writer) error {
 
 // SnapshotHeader returns the bytes that start a snapshot of the current state, if it is encoded by reflection.
 func (m *machine) SnapshotHeader() []byte {
-	return typed.StateHeader{IsSuspended: m.schedule.isSuspended, Grace: appendGraces(nil, m.schedule.graces)}.Encode()
+	s := &m.schedule
+	return typed.StateHeader{IsSuspended: s.isSuspended, PausesIndexes: s.pausesIndexes, Grace: s.encodeGraces()}.Encode()
 }
 
 func (m *machine) Restore(r io.Reader) error {
@@ -217,12 +218,12 @@ func (m *machine) ReadState(r io.Reader) error {
 	}
 	header, err := typed.ReadStateHeader(r)
 	if err == nil {
-		err = parseGraces(header.Grace, m.schedule.graces)
+		err = m.schedule.parseGraces(header.Grace)
 	}
 	if err != nil {
 		return fmt.Errorf("statemachine: read snapshot: %w", err)
 	}
-	m.schedule.isSuspended = header.IsSuspended
+	m.schedule.isSuspended, m.schedule.pausesIndexes = header.IsSuspended, header.PausesIndexes
 	err = m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {
 		return errcode.IncompatibleBinary.Errorf("statemachine: this program cannot decode the snapshot; "+

@@ -26,8 +26,8 @@ func (m *machine) ResetBacked() (*value.Outline, error) {
 
 func (m *machine) Reschedule() {
 	m.recountTenants()
-	if m.indexes != nil {
-		m.indexes.readBuilds()
+	if m.commands.indexes != nil {
+		m.commands.indexes.readBuilds()
 	}
 	m.reschedule(m.state)
 }

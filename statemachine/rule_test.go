@@ -2,6 +2,7 @@ package statemachine_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -87,6 +88,64 @@ func TestGracePeriod(t *testing.T) {
 		if got := firingTime(t, time.Duration(test.ttl)*time.Second, test.outages...); got != time.Duration(test.want)*time.Second {
 			t.Errorf("%s: the timer fires after %v, want %d s", name, got, test.want)
 		}
+	}
+}
+
+// applyAtSecond applies a command in the log entry whose index is also its time.
+func applyAtSecond(t *testing.T, m statemachine.Machine, second, version int, command []byte) []byte {
+	t.Helper()
+	response, err := m.Apply(statemachine.Meta{Index: uint64(second), Time: time.Unix(int64(second), 0), Version: version}, command)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response
+}
+
+func stateIn[S any](m statemachine.Machine) *S { return m.(typed.StateHolder).State().(*S) }
+
+func transferSnapshot(t *testing.T, from, to statemachine.Machine) {
+	t.Helper()
+	var snapshot bytes.Buffer
+	if err := errors.Join(from.Snapshot(&snapshot), to.Restore(&snapshot)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestGraceStartsAtActivation(t *testing.T) {
+	m := newRuleMachine(t, leaseTimer, statemachine.Grace(leaseTimer, 10*time.Second).Since(2))
+	stateIn[leaseBook](m).Deadlines.Set("lease", time.Unix(10, 0))
+	applyAtSecond(t, m, 2, 2, typed.Upgrade(2))
+	applyAtSecond(t, m, 30, 2, typed.Tick())
+	if stateIn[leaseBook](m).Fired.Len() > 0 {
+		t.Error("the lease has expired at the end of an outage")
+	}
+}
+
+func TestGraceSurvivesANewNestedTimer(t *testing.T) {
+	type timers = statemachine.Timers[string]
+	type before struct {
+		Jobs   struct{ Count int }
+		Leases timers
+	}
+	type after struct {
+		Jobs struct {
+			Count   int
+			Retries timers
+		}
+		Leases timers
+	}
+	oldLease := statemachine.Timer("lease", func(s *before) *timers { return &s.Leases }, func(*before, statemachine.Meta, string) {})
+	lease := statemachine.Timer("lease", func(s *after) *timers { return &s.Leases }, func(*after, statemachine.Meta, string) {})
+	retry := statemachine.Timer("retry", func(s *after) *timers { return &s.Jobs.Retries }, func(*after, statemachine.Meta, string) {})
+	old := newRuleMachine(t, oldLease, statemachine.Grace(oldLease, 10*time.Second))
+	upgraded := newRuleMachine(t, lease, retry, statemachine.Grace(lease, 10*time.Second))
+
+	stateIn[before](old).Leases.Set("lease", time.Unix(10, 0))
+	applyAtSecond(t, old, 1, 1, typed.Tick())
+	transferSnapshot(t, old, upgraded)
+	applyAtSecond(t, upgraded, 15, 1, typed.Tick())
+	if stateIn[after](upgraded).Leases.Len() == 0 {
+		t.Error("the lease has expired at the end of an outage")
 	}
 }
 
@@ -183,5 +242,60 @@ func TestMovedTableLeavesItsIndexes(t *testing.T) {
 	s.Old.Delete(1)
 	if _, found, err := byName.Get(s, nameKey("ann")); !found || err != nil {
 		t.Errorf("a delete from the old table has changed the index: found %t, error %v", found, err)
+	}
+}
+
+func TestWriteUsesTheIndexesOfATableThatATimerHasReplaced(t *testing.T) {
+	type state struct {
+		Names   statemachine.Table[int, string]
+		Resets  statemachine.Timers[string]
+		Indexes statemachine.Indexes
+	}
+	byName := statemachine.Index("name", func(s *state) *statemachine.Table[int, string] { return &s.Names }, nameKey).Unique()
+	reset := statemachine.Timer("reset", func(s *state) *statemachine.Timers[string] { return &s.Resets },
+		func(s *state, _ statemachine.Meta, name string) {
+			s.Names = statemachine.Table[int, string]{}
+			_ = s.Names.Put(0, name) // the table is empty
+		})
+	add := statemachine.Write("add", func(s *state, _ statemachine.Meta, name string) (bool, error) { return true, s.Names.Put(1, name) })
+	m := newRuleMachine(t, byName, reset, add)
+	stateIn[state](m).Resets.Set("admin", time.Unix(1, 0))
+	request, _ := add.With("admin")
+	if _, err := add.DecodeResponse(applyAtSecond(t, m, 2, 1, request.Command)); !errors.Is(err, statemachine.ErrDuplicate) {
+		t.Errorf("got %v, want ErrDuplicate", err)
+	}
+}
+
+func TestTableHasTheJSONOfAMap(t *testing.T) {
+	const want = `{"Names":{"1":"ann"}}`
+	var state struct {
+		Names statemachine.Table[int, string]
+	}
+	if err := json.Unmarshal([]byte(want), &state); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := json.Marshal(state); string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestSnapshotKeepsABuildPaused(t *testing.T) {
+	byName := statemachine.Index("name", rosterNames, nameKey).Since(2)
+	list := statemachine.Write("list", func(s *roster, _ statemachine.Meta, _ bool) ([]string, error) { return byName.List(s, "") })
+	m, restored := newRuleMachine(t, byName, list), newRuleMachine(t, byName, list)
+	for id := range 40 { // more than the activation indexes
+		_ = stateIn[roster](m).Names.Put(id, "ann") // the index is not unique
+	}
+	applyAtSecond(t, m, 1, 2, typed.Upgrade(2))
+	applyAtSecond(t, m, 2, 2, typed.IndexPausingTick())
+	transferSnapshot(t, m, restored)
+
+	request, _ := list.With(true)
+	if _, err := list.DecodeResponse(applyAtSecond(t, restored, 3, 2, request.Command)); !errors.Is(err, statemachine.ErrIndexing) {
+		t.Errorf("during the pause: got %v, want ErrIndexing", err)
+	}
+	applyAtSecond(t, restored, 4, 2, typed.Tick())
+	if rows, err := list.DecodeResponse(applyAtSecond(t, restored, 5, 2, request.Command)); len(rows) != 40 {
+		t.Errorf("after the pause: got %d rows, %v", len(rows), err)
 	}
 }

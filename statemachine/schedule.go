@@ -1,7 +1,6 @@
 package statemachine
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -22,6 +21,8 @@ type schedule struct {
 	// isSuspended is set from a typed.SuspendingTick until the next ordinary tick. It is replicated, because every log entry would
 	// fire timers, including the deletes and effect results that a cluster at its memory limit needs.
 	isSuspended bool
+	// pausesIndexes is set from a typed.IndexPausingTick until the next ordinary or suspending tick.
+	pausesIndexes bool `digest:"-"`
 }
 
 // timerField is a Timers field with its handler.
@@ -66,16 +67,9 @@ func (m *machine) fireTimers(meta Meta) {
 	// Select the timers before any handler runs, so that timers set by handlers wait for the next entry.
 	var due []dueTimer
 	now := clampedUnixNano(meta.Time)
+	m.observeEntry(now)
 	for i, f := range s.fields {
-		g := &s.graces[i]
-		if period := m.gracePeriod(f.Declaration().Name); period != 0 || g.period != 0 {
-			first, isPending := f.first()
-			if !isPending {
-				first.UnixNano = math.MaxInt64
-			}
-			g.observe(now, first.UnixNano, period)
-		}
-		due = append(due, f.due(g.cutoff(now))...)
+		due = append(due, f.due(s.graces[i].cutoff(now))...)
 	}
 	if len(due) == 0 {
 		return
@@ -84,6 +78,7 @@ func (m *machine) fireTimers(meta Meta) {
 	for _, timer := range due[:min(len(due), timersPerEntry)] {
 		m.commands.running = timer.name
 		timer.fire(meta)
+		m.commands.indexes.afterCommand()
 	}
 	m.commands.running = nil
 	m.commands.blocks.advance(meta) // the state has changed, which aborts a transaction that uses WATCH
@@ -118,7 +113,7 @@ func (m *machine) Deadlines() (waker, cleanup time.Time) {
 
 // NextWake returns when the machine needs a tick, for a timer or its grace period, a Waker, the cleanup of a Feed or an index.
 func (m *machine) NextWake() time.Time {
-	if m.indexes.hasWork() {
+	if m.commands.indexes.hasWork() {
 		return time.Unix(0, immediately).UTC()
 	}
 	next := earliest(m.Deadlines())

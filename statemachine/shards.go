@@ -125,8 +125,8 @@ func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, f := range m.feeds {
 		f.retain(owns)
 	}
-	if m.indexes != nil {
-		m.indexes.afterCommand()
+	if m.commands.indexes != nil {
+		m.commands.indexes.afterCommand()
 	}
 }
 

@@ -36,7 +36,8 @@ func (t *Table[K, V]) Delete(key K) {
 	t.rows.Delete(key)
 }
 
-// DeleteFunc removes the rows for which del returns true. del must not modify the table or its rows.
+// DeleteFunc removes the rows for which del returns true. del must not modify the table or its rows, or keep a row to modify
+// it later; see [Map.DeleteFunc].
 func (t *Table[K, V]) DeleteFunc(del func(key K, row V) bool) {
 	t.rows.DeleteFunc(func(key K, row V) bool {
 		isDeleted := del(key, row)
@@ -71,6 +72,18 @@ func (t *Table[K, V]) Backward() iter.Seq2[K, V] { return t.rows.Backward() }
 // RangeBackward is like [Map.RangeBackward].
 func (t *Table[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
 	return t.rows.RangeBackward(from, to)
+}
+
+// MarshalJSON is like [Map.MarshalJSON].
+func (t Table[K, V]) MarshalJSON() ([]byte, error) { return t.rows.MarshalJSON() }
+
+// UnmarshalJSON is like [Map.UnmarshalJSON]. Like an assignment, it makes the indexes build again.
+func (t *Table[K, V]) UnmarshalJSON(src []byte) error {
+	if err := t.rows.UnmarshalJSON(src); err != nil {
+		return err
+	}
+	t.indexes = nil
+	return nil
 }
 
 // anyTable is a Table with any key and row types.

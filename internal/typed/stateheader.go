@@ -13,11 +13,14 @@ const (
 	SuspendedStateFormat = 2
 	// graceStateFormat is followed by one of the other formats, a little-endian u32 length, and StateHeader.Grace.
 	graceStateFormat = 3
+	// pausedStateFormat replaces StateFormat while only the builds of indexes are paused; see [IndexPausingTick].
+	pausedStateFormat = 4
 )
 
 // StateHeader precedes the encoded state in a snapshot.
 type StateHeader struct {
-	IsSuspended bool
+	// At most one of IsSuspended and PausesIndexes is set.
+	IsSuspended, PausesIndexes bool
 	// Grace holds the recent outages, and is empty unless a timer has a grace period.
 	Grace []byte
 }
@@ -27,6 +30,8 @@ func (h StateHeader) Encode() []byte {
 	format := byte(StateFormat)
 	if h.IsSuspended {
 		format = SuspendedStateFormat
+	} else if h.PausesIndexes {
+		format = pausedStateFormat
 	}
 	if len(h.Grace) == 0 {
 		return []byte{format}
@@ -48,8 +53,9 @@ func ReadStateHeader(r io.Reader) (h StateHeader, err error) {
 			return h, err
 		}
 	}
-	if h.IsSuspended = head[0] == SuspendedStateFormat; head[0] != StateFormat && !h.IsSuspended {
-		return h, fmt.Errorf("unsupported snapshot format %d: this binary supports formats up to %d", head[0], graceStateFormat)
+	h.IsSuspended, h.PausesIndexes = head[0] == SuspendedStateFormat, head[0] == pausedStateFormat
+	if head[0] != StateFormat && !h.IsSuspended && !h.PausesIndexes {
+		return h, fmt.Errorf("unsupported snapshot format %d: this binary supports formats up to %d", head[0], pausedStateFormat)
 	}
 	return h, nil
 }

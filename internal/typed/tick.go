@@ -6,6 +6,7 @@ const (
 	tickFormat   = 3
 	tickSuspends = 1
 	tickCleans   = 2
+	tickPauses   = 3
 )
 
 // Tick returns a new tick.
@@ -17,9 +18,19 @@ func SuspendingTick() []byte { return []byte{tickFormat, tickSuspends} }
 // CleanupTick returns a tick that runs only the cleanups of feeds, and no code of the service. It needs rollout.Format06.
 func CleanupTick() []byte { return []byte{tickFormat, tickCleans} }
 
+// IndexPausingTick returns a tick that fires timers, but after which no index is built until the next ordinary tick. It is only for
+// services with indexes.
+func IndexPausingTick() []byte { return []byte{tickFormat, tickPauses} }
+
 // IsTick reports whether a command is a tick of any kind.
 func IsTick(command []byte) bool {
-	return (len(command) == 1 && command[0] == tickFormat) || IsSuspendingTick(command) || IsCleanupTick(command)
+	isOrdinary := len(command) == 1 && command[0] == tickFormat
+	return isOrdinary || IsSuspendingTick(command) || IsCleanupTick(command) || IsIndexPausingTick(command)
+}
+
+// IsIndexPausingTick reports whether a command is an [IndexPausingTick].
+func IsIndexPausingTick(command []byte) bool {
+	return len(command) == 2 && command[0] == tickFormat && command[1] == tickPauses
 }
 
 // IsSuspendingTick reports whether a command is a [SuspendingTick].

@@ -100,6 +100,25 @@ func TestInvariantsAndIndexesAreChecked(t *testing.T) {
 	})
 }
 
+func TestChangeToAnElementAfterDeleteFuncIsReported(t *testing.T) {
+	ship := statemachine.Write("ship", func(d *terminal, _ meta, id int) (bool, error) {
+		var removed *parcel
+		d.Parcels.DeleteFunc(func(_ int, p *parcel) bool {
+			removed = p
+			return true
+		})
+		if removed == nil {
+			return true, d.Parcels.Put(id, new(parcel))
+		}
+		removed.Weight++
+		return false, errNo
+	})
+	wantReport(t, "atomic", "warning: changes the state and then returns the error", func(t testing.TB) {
+		smtest.Declare(t, statemachine.Atomic[*terminal]())
+		smtest.Check(t, newTerminal, func(r *rand.Rand) (statemachine.Request, error) { return ship.With(r.IntN(9)) })
+	})
+}
+
 func TestNewStateHasTheNewestVersion(t *testing.T) {
 	d, meta := smtest.NewState(t, newTerminal, byWeight, statemachine.Upgrade[*terminal](2, nil))
 	_ = d.Parcels.Put(1, &parcel{7})
