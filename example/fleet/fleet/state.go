@@ -87,7 +87,7 @@ var (
 // The commands of the service.
 var (
 	Register  = statemachine.Write("register", (*State).register)
-	Heartbeat = statemachine.Write("heartbeat", (*State).heartbeat)
+	Heartbeat = statemachine.Write("heartbeat", (*State).heartbeat).Frees() // adds no data, and must continue when memory is full
 	Submit    = statemachine.Write("submit", (*State).submit)
 	Gang      = statemachine.Write("gang", (*State).gang)
 	Finish    = statemachine.Write("finish", (*State).finish)
