@@ -96,6 +96,9 @@ var (
 	errCatchingUp        = errors.New("catching up")
 )
 
+// HasCaughtUp reports whether the replica has applied everything that was committed before it started.
+func (g *privateGroup) HasCaughtUp() bool { return g.drive.CaughtUp.Load() }
+
 // LeaderIsOverdue reports whether this node has had no leader for longer than a typical election. The node may be
 // partitioned, so a server should redirect its clients to another node. Requests on this node continue to wait for
 // a leader.

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -218,7 +219,7 @@ func (e *rejectedError) Unwrap() error { return e.cause }
 func (e *rejectedError) Advice() node.Advice {
 	a := node.Advice{Outcome: node.NotApplied, RetrySafe: true}
 	switch e.cause.Code() {
-	case "UPGRADING":
+	case "UPGRADING", typed.InactiveCode:
 		a.Ask = node.RetryOnAnyNode
 	case "NOGROUP":
 		a.Ask = node.RetryOnAnotherNode

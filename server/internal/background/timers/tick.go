@@ -37,14 +37,14 @@ func (c *Clock) tick(ctx context.Context, groups []*node.Group) {
 // selectTick returns the tick that the available memory and disk space allow, or nil.
 func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 	b, mustSuspend := c.backend, c.mustSuspend(g.ID())
+	pending, ok := c.backlogOf(g.ID())
 	isDiskExhausted := g.Leader() == b.Config.Node.ID && private.Of(g).IsDiskExhausted()
 	isExhausted := isDiskExhausted || b.Heap.Cluster.Pressure() >= memory.EffectsPaused
 	// The service's handlers may be what grows the state, so only the cleanup of feeds continues. RESP services keep their ticks,
 	// which expire keys.
 	if isExhausted && b.Commands.AreTyped() {
-		found, _ := c.pending.Load(g.ID())
-		pending, ok := found.(*backlog)
-		if ok && pending.isIndexing() && !pending.hasWaker.Load() { // otherwise each delete would advance the index
+		hasIndexWork := ok && (pending.isIndexing() || pending.isRemovingIndex())
+		if hasIndexWork && !pending.hasWaker.Load() { // this tick advances a removal, and keeps deletes from advancing a build
 			return typed.SuspendingTick()
 		}
 		if !ok || pending.cleanup.Load() > private.Of(g).Now().UnixNano() {
@@ -60,6 +60,11 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 		mustSuspend = pending.count.Load() > 0
 	}
 	if !mustSuspend {
+		// A build pauses as soon as writes are rejected, so that it does not escalate the pressure and suspend the timers that free
+		// memory. A node that is still loading its state cannot know the pressure yet.
+		if ok && pending.isIndexing() && (b.Heap.Cluster.Pressure() >= memory.WritesRejected || !private.Of(g).HasCaughtUp()) {
+			return typed.IndexPausingTick()
+		}
 		return typed.Tick()
 	}
 	if err := b.Rollout.Node.RequireFormat(ctx, g.ID(), rollout.Format05); err != nil {

@@ -106,9 +106,21 @@ func (b *backlog) indexBuilds() []typed.IndexBuild {
 	return builds
 }
 
-// isIndexing reports whether log entries build an index. That grows the state, so it is suspended along with the timers.
+// isIndexing reports whether log entries build an index, which grows the state.
 func (b *backlog) isIndexing() bool {
 	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning && !b.IsRemoving })
+}
+
+// isRemovingIndex reports whether log entries remove an index. That frees space, so it continues during any shortage.
+func (b *backlog) isRemovingIndex() bool {
+	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRemoving })
+}
+
+// backlogOf returns the backlog of a group, or false if its machine is not typed.
+func (c *Clock) backlogOf(group uint64) (*backlog, bool) {
+	found, _ := c.pending.Load(group)
+	b, ok := found.(*backlog)
+	return b, ok
 }
 
 // NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
@@ -140,7 +152,7 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	case isChanged && h.clock.mustSuspend(h.group): // in a busy group, other commands would fire the timers first
 		h.clock.set(h.group, meta.Time, meta.Time, 0)
 	case isChanged || isTick:
-		h.clock.set(h.group, next, meta.Time, h.minDelay(meta.Time))
+		h.clock.set(h.group, next, meta.Time, h.minDelay(meta.Time, command))
 	}
 }
 
@@ -181,8 +193,7 @@ func (c *Clock) pendingTimers(group uint64) int64 {
 // IndexBuilds describes the incomplete indexes of the local replicas.
 func (c *Clock) IndexBuilds() (list []admin.IndexBuild) {
 	for _, g := range c.backend.Node.Groups() {
-		found, _ := c.pending.Load(g.ID())
-		b, ok := found.(*backlog)
+		b, ok := c.backlogOf(g.ID())
 		if !ok {
 			continue
 		}
@@ -200,8 +211,7 @@ func (c *Clock) metrics() (pending int64, lateness time.Duration) {
 		return 0, 0
 	}
 	for _, g := range c.backend.Node.Groups() {
-		found, _ := c.pending.Load(g.ID())
-		b, ok := found.(*backlog)
+		b, ok := c.backlogOf(g.ID())
 		if !ok || b.count.Load() == 0 {
 			continue
 		}
@@ -213,31 +223,31 @@ func (c *Clock) metrics() (pending int64, lateness time.Duration) {
 	return pending, lateness
 }
 
-// mustSuspend reports whether a group has timers or indexes that must wait, because a member is short of memory.
+// mustSuspend reports whether a group has timers that must wait, because a member is short of memory.
 func (c *Clock) mustSuspend(group uint64) bool {
-	if c.backend.Heap.Cluster.Pressure() < memory.TimersSuspended {
-		return false
-	}
-	found, _ := c.pending.Load(group)
-	b, ok := found.(*backlog)
-	return ok && (b.count.Load() > 0 || b.isIndexing())
+	return c.backend.Heap.Cluster.Pressure() >= memory.TimersSuspended && c.pendingTimers(group) > 0
 }
 
 // minDelay returns the minimum time until the next tick. Each log entry handles a limited number of timers and rows, so a backlog needs
 // consecutive ticks. A Waker that stays due is still paced, because it may be making no progress.
-func (h *Hook) minDelay(now time.Time) time.Duration {
+func (h *Hook) minDelay(now time.Time, command []byte) time.Duration {
 	if h.timers != nil {
 		next := h.timers.NextTimer()
-		hasIndexWork := slices.ContainsFunc(h.timers.IndexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning })
-		if isDue := !next.IsZero() && !next.After(now); isDue || hasIndexWork {
+		isDue := !next.IsZero() && !next.After(now)
+		isBuilding := h.pending.isIndexing() && !typed.IsIndexPausingTick(command)
+		if isDue || isBuilding || h.pending.isRemovingIndex() {
 			return 0
 		}
 	}
 	return minTickInterval
 }
 
-// suspendedDelay returns the time until the next tick while timers are suspended. Feeds are still cleaned at the usual rate.
+// suspendedDelay returns the time until the next tick while timers are suspended. Feeds are still cleaned and indexes removed at the
+// usual rate.
 func (h *Hook) suspendedDelay(now time.Time) time.Duration {
+	if h.pending.isRemovingIndex() {
+		return 0
+	}
 	if h.pending.cleanup.Load() <= now.UnixNano() {
 		return minTickInterval
 	}

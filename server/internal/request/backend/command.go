@@ -148,7 +148,20 @@ func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error
 		return fmt.Errorf("UPGRADING node %d %s yet; not applied, upgrade that node first", p.Member,
 			reason)
 	}
-	return nil
+	return b.checkActive(spec.Declaration)
+}
+
+// checkActive rejects a write whose service version is not active in the first group. The state machine would reject it too, but
+// its log entry would prevent a rollback to a binary that lacks the command. d may be nil.
+func (b *Backend) checkActive(d *typed.Declaration) error {
+	if d == nil || d.IsRead || d.Since == 0 || !private.Of(b.DefaultGroup).HasCaughtUp() {
+		return nil
+	}
+	active, isNew := b.Rollout.Node.Active(FirstGroup)
+	if isNew || d.AppliesIn(active) { // the writes to a new cluster wait for its initial version
+		return nil
+	}
+	return fmt.Errorf("%s '%s' starts at service version %d, which is not active yet; not applied", typed.InactiveCode, d.Name, d.Since)
 }
 
 // upgradingErrorOr returns an UPGRADING error if another member supports a typed command that this node does not, and err
