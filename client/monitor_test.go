@@ -65,11 +65,12 @@ func newMockCluster(t *testing.T) *mockCluster {
 func (m *mockCluster) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	m.dials.Add(1)
 	m.mu.Lock()
-	isBlocked := (m.isHidden && address != balancerAddress) || address == m.dead
+	isBlocked := m.isHidden && address != balancerAddress
 	if address == balancerAddress {
 		address = m.addresses[m.backends[0]-1]
 		m.backends = m.backends[min(1, len(m.backends)-1):]
 	}
+	isBlocked = isBlocked || address == m.dead
 	m.mu.Unlock()
 	if isBlocked {
 		<-ctx.Done()
@@ -432,5 +433,22 @@ func TestNewClientDoesNotWaitForADeadMachine(t *testing.T) {
 		start := time.Now()
 		mustCall(t, m.open(m.addresses...), command("x"))
 		wantWithin(t, start, 600*time.Millisecond)
+	})
+}
+
+// The balancer selects the dead machine until shortly after the client has closed its connection.
+func TestRedialThroughABalancerDoesNotWaitForADeadMachine(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.backends = []int{1}
+		c := m.open(balancerAddress)
+		mustCall(t, c, command("before"))
+		time.Sleep(time.Second)
+		m.change(func() { m.dead = m.addresses[0] })
+		m.replaceLeader(mockState{isSilent: true})
+		time.AfterFunc(1500*time.Millisecond, func() { m.change(func() { m.backends = []int{3} }) })
+		start := time.Now()
+		mustCall(t, c, command("x"))
+		wantWithin(t, start, 2*time.Second)
 	})
 }

@@ -39,6 +39,8 @@ type peer struct {
 		retired []*connection
 		spare   *peer // nil until it is needed; see witness.go
 		closed  bool
+		// shortDials counts the dials that dialContext has limited since the last connection.
+		shortDials int
 		// failures counts the dials that failed, failure is why the last one did.
 		failures  int
 		failure   error
@@ -245,7 +247,7 @@ func (p *peer) dial(ctx context.Context) (*connection, error) {
 	if n, err := p.dialFailures(); n != before {
 		return nil, err // another request's dial has just failed; dialing one after another would use up the time
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := p.dialContext(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.client.closing, cancel)()
 	begun := time.Now()
@@ -267,6 +269,7 @@ func (p *peer) dial(ctx context.Context) (*connection, error) {
 	p.mu.Lock()
 	closed, old := p.mu.closed, p.mu.conn
 	p.mu.conn, p.mu.failure, p.mu.dialledAt = conn, errJustClosed, time.Now()
+	p.mu.shortDials = 0
 	p.mu.Unlock()
 	if old != nil {
 		old.close()

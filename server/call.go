@@ -12,7 +12,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -219,7 +218,7 @@ func (e *rejectedError) Unwrap() error { return e.cause }
 func (e *rejectedError) Advice() node.Advice {
 	a := node.Advice{Outcome: node.NotApplied, RetrySafe: true}
 	switch e.cause.Code() {
-	case "UPGRADING", typed.InactiveCode:
+	case "UPGRADING":
 		a.Ask = node.RetryOnAnyNode
 	case "NOGROUP":
 		a.Ask = node.RetryOnAnotherNode
