@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -41,16 +42,15 @@ func serveNumbers(t *testing.T, cfg *config.Config, more ...statemachine.On[*num
 			s.Fired++
 			s.Due.Set(key, m.Time.Add(time.Second))
 		})
-	s := serve(t, cfg, func() server.Service {
+	return serve(t, cfg, func() server.Service {
 		return server.Typed(func() *numberTable { return new(numberTable) }, append(more, fillNumbers, countFired, timer)...)
 	})
-	awaitReady(t, s)
-	return s
 }
 
 // storeNumbers leaves a data directory of version 1.
 func storeNumbers(t *testing.T, cfg *config.Config, count int) {
 	s := serveNumbers(t, cfg)
+	awaitReady(t, s)
 	if _, err := fillNumbers.Call(t.Context(), s, count); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,11 @@ func TestInactiveWriteDoesNotPreventARollback(t *testing.T) {
 		storeNumbers(t, cfg, 1)
 		added := statemachine.Write("added", func(*numberTable, statemachine.Meta, bool) (bool, error) { return true, nil }).Since(2)
 		s := serveNumbers(t, cfg, added, statemachine.Upgrade[*numberTable](2, nil))
-		if _, err := added.Call(t.Context(), s, true); !errors.Is(err, statemachine.ErrInactive) {
+		if _, err := added.Call(t.Context(), s, true); err == nil { // the node may still be catching up
+			t.Error("the first write has succeeded")
+		}
+		c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, Dialer: nettest.Dialer(t)})
+		if _, err := added.Call(t.Context(), c, true); !errors.Is(err, statemachine.ErrInactive) {
 			t.Errorf("got %v, want ErrInactive", err)
 		}
 		closeServer(t, s)
@@ -86,6 +90,7 @@ func TestIndexThatFillsTheMemoryPausesWithoutTheTimers(t *testing.T) {
 			return statemachine.NewKey(strings.Repeat("x", keyBytes))
 		}
 		s := serveNumbers(t, cfg, statemachine.Index("large", func(s *numberTable) *statemachine.Table[int, int] { return &s.Rows }, key).Since(2))
+		awaitReady(t, s)
 		awaitMemory(t, cfg, "the memory is full", func(m admin.Memory) bool {
 			runtime.GC()
 			return m.Full

@@ -146,9 +146,11 @@ func (m *machine) backfill(meta Meta) {
 			s.stored(b.Name).removeEntries()
 		case work != "" && i >= 0 && !isPaused:
 			s.all[i].build()
+		default:
+			continue
 		}
+		m.commands.blocks.advance(meta) // the state has changed, which aborts a transaction that uses WATCH
 	}
-	m.commands.blocks.advance(meta) // the state has changed, which aborts a transaction that uses WATCH
 }
 
 // hasWork reports whether the next log entry advances an index. s may be nil.

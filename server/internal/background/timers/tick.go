@@ -43,7 +43,8 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 	// The service's handlers may be what grows the state, so only the cleanup of feeds continues. RESP services keep their ticks,
 	// which expire keys.
 	if isExhausted && b.Commands.AreTyped() {
-		hasIndexWork := ok && (pending.isIndexing() || pending.isRemovingIndex())
+		mayRemove := ok && pending.isRemovingIndex() && !isDiskExhausted // its many entries would use up the log's reserve
+		hasIndexWork := mayRemove || (ok && pending.isIndexing())
 		if hasIndexWork && !pending.hasWaker.Load() { // this tick advances a removal, and keeps deletes from advancing a build
 			return typed.SuspendingTick()
 		}

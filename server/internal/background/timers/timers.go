@@ -111,7 +111,7 @@ func (b *backlog) isIndexing() bool {
 	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRunning && !b.IsRemoving })
 }
 
-// isRemovingIndex reports whether log entries remove an index. That frees space, so it continues during any shortage.
+// isRemovingIndex reports whether log entries remove an index. That frees memory, so it continues while timers are suspended.
 func (b *backlog) isRemovingIndex() bool {
 	return slices.ContainsFunc(b.indexBuilds(), func(b typed.IndexBuild) bool { return b.IsRemoving })
 }

@@ -299,13 +299,16 @@ func (c *connection) admit(f *wire.Frame, r *backend.Request) (wire.Status, stri
 	var err error
 	in := backend.Input{Command: f.Payload, Kind: kind, Caller: c.login.grant.Identity(), Group: r.Group, GroupID: f.Group}
 	*r, err = c.backend.Admit(in, c.permit)
+	if err == nil {
+		return wire.OK, ""
+	}
 	if routing, ok := errors.AsType[*backend.RoutingError](err); ok && routing.MissingGroup != 0 {
 		return c.noGroup(f, routing.MissingGroup)
 	}
-	if err != nil {
-		return wire.Refused, err.Error()
+	if errors.Is(err, backend.ErrCatchingUp) {
+		return wire.NoLeader, err.Error()
 	}
-	return wire.OK, ""
+	return wire.Refused, err.Error()
 }
 
 // startCommand validates a write or a read, submits it to the node, and queues the pending call.

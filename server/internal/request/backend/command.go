@@ -121,17 +121,26 @@ func (b *Backend) checkSupported(spec *commands.Spec, command []byte) error {
 			return err
 		}
 	}
-	// In a sharded cluster another node may run the read. A read never waits for the peers to report their commands.
-	checksReads := b.Config.Shards.Count > 0 && private.Of(b.Node).PeerCommandsKnown()
-	if spec.Kind == commands.Read && !checksReads {
-		return nil
+	if spec.Kind != commands.Read {
+		return b.CheckSupportedInLog(spec, command)
 	}
-	return b.CheckSupportedInLog(spec, command)
+	// In a sharded cluster another node may run the read. A read never waits for the peers to report their commands.
+	if b.Config.Shards.Count > 0 && private.Of(b.Node).PeerCommandsKnown() {
+		return b.checkMembers(spec, command)
+	}
+	return nil
 }
 
-// CheckSupportedInLog returns an error if a member does not support a command or one of its arguments. Reads need this
-// check only as part of a transaction, which enters the log.
+// CheckSupportedInLog returns an error if a command must not enter the log yet. Reads need this check only as part of a transaction.
 func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error {
+	if err := b.checkMembers(spec, command); err != nil {
+		return err
+	}
+	return b.checkActive(spec.Declaration)
+}
+
+// checkMembers returns an error if a member does not support a command or one of its arguments.
+func (b *Backend) checkMembers(spec *commands.Spec, command []byte) error {
 	ctx := context.Background()
 	if spec.Declaration == nil { // a member that has not reported its commands is assumed to support a RESP command, so do not wait
 		ctx = b.noWait
@@ -148,17 +157,25 @@ func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error
 		return fmt.Errorf("UPGRADING node %d %s yet; not applied, upgrade that node first", p.Member,
 			reason)
 	}
-	return b.checkActive(spec.Declaration)
+	return nil
 }
 
-// checkActive rejects a write whose service version is not active in the first group. The state machine would reject it too, but
+// ErrCatchingUp is the error of a command that requires a service version, while this node cannot determine the active one.
+var ErrCatchingUp = errors.New("CLUSTERDOWN this node has just started and is catching up; not applied, try again")
+
+// checkActive rejects a command whose service version is not active in the first group. The state machine would reject it too, but
 // its log entry would prevent a rollback to a binary that lacks the command. d may be nil.
 func (b *Backend) checkActive(d *typed.Declaration) error {
-	if d == nil || d.IsRead || d.Since == 0 || !private.Of(b.DefaultGroup).HasCaughtUp() {
+	if d == nil || d.Since == 0 {
 		return nil
 	}
-	active, isNew := b.Rollout.Node.Active(FirstGroup)
-	if isNew || d.AppliesIn(active) { // the writes to a new cluster wait for its initial version
+	hasCaughtUp := private.Of(b.DefaultGroup).HasCaughtUp() // first, so that the version is at least as new
+	switch active, isNew := b.Rollout.Node.Active(FirstGroup); {
+	case d.AppliesIn(active):
+		return nil
+	case !hasCaughtUp:
+		return ErrCatchingUp
+	case isNew: // the writes to a new cluster wait for its initial version
 		return nil
 	}
 	return fmt.Errorf("%s '%s' starts at service version %d, which is not active yet; not applied", typed.InactiveCode, d.Name, d.Since)
