@@ -79,14 +79,10 @@ conda_install() {
 	done
 }
 
-# prepare installs the programs that go test ./... uses, and sets the build flags for all later steps.
+# prepare installs the programs that go test ./... uses.
 prepare() {
 	# An older Go fetches the version that go.mod names by itself.
 	install go golang-go && install gcc "gcc libc6-dev" && go version && go mod download || return 1
-	# No step needs debug information, and .ci/run runs vet separately. GOGC applies only to the toolchain, not to the tests.
-	# -count=1 disables the test cache, which does not track the programs that a test builds, or the variables that they read.
-	GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w -vet=off -count=1 '-toolexec=/usr/bin/env GOGC=400'"
-	export GOFLAGS
 	install curl curl && install strace strace || return 1
 	command -v promtool >/dev/null || fetch_promtool
 }
@@ -128,7 +124,7 @@ module=.
 tests() {
 	local code=0 log=$step_log.tests vet=off good bad
 	[[ $module == . ]] || vet= # no other step vets these modules
-	go test -C "$module" -vet="$vet" -timeout "$limit" -v "$@" >"$log" 2>&1 || code=$?
+	go test -C "$module" -count=1 -vet="$vet" -timeout "$limit" -v "$@" >"$log" 2>&1 || code=$?
 	if ((code == 0)); then
 		grep -E '^(ok|\?)[[:space:]]' "$log" || true
 	else

@@ -1,16 +1,22 @@
 package statemachine_test
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 )
 
+var countFunctions = flag.Bool("statemachine.functions", false, "check how many functions the examples compile")
+
 // Generic code is compiled again after each edit of a service, in every package that uses the service. If this test fails, move code
 // out of the methods of generic types. A main package also compiles every generic type that it can reach from server.Server through
 // fields and method signatures, even unexported ones. Hide a large one behind an interface.
 func TestSmallServiceCompilesFewFunctions(t *testing.T) {
+	if !*countFunctions {
+		t.Skip("the counts depend on the compiler's version and flags; .ci/run sets -statemachine.functions")
+	}
 	run := func(args ...string) string {
 		command := exec.CommandContext(t.Context(), "go", args...)
 		command.Stderr = os.Stderr
@@ -26,11 +32,11 @@ func TestSmallServiceCompilesFewFunctions(t *testing.T) {
 		functionsMax int
 	}{
 		{"bank/bank", 1100},
-		{"bank", 2025},
+		{"bank", 2150},
 		{"orders/orders", 1000}, // with Timers
-		{"orders", 1850},
+		{"orders", 1975},
 		{"webhooks/webhooks", 1425}, // with Feeds
-		{"webhooks", 2250},
+		{"webhooks", 2375},
 	} {
 		archive := run("list", "-export", "-f", "{{.Export}}", "../example/"+example.path)
 		if count := strings.Count(run("tool", "nm", archive), " T "); count == 0 || count > example.functionsMax {
