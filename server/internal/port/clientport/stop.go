@@ -81,7 +81,7 @@ func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 // awaitDelivery waits up to lingerTimeout during shutdown for the client to receive its last responses. Closing a socket with unread
 // input resets the connection and drops responses in transit, so the client would retry commands that were applied.
 func (p *Port) awaitDelivery(tcp net.Conn) {
-	if !p.IsStopping() || socket.Unsent(tcp) == 0 || socket.CloseWrite(tcp) != nil {
+	if !p.IsStopping() || socket.Delivered(tcp) || socket.CloseWrite(tcp) != nil {
 		return
 	}
 	const steps = 100
@@ -89,7 +89,7 @@ func (p *Port) awaitDelivery(tcp net.Conn) {
 		if tcp.SetReadDeadline(time.Now().Add(lingerTimeout/steps)) != nil {
 			return
 		}
-		if _, err := io.Copy(io.Discard, tcp); !errors.Is(err, os.ErrDeadlineExceeded) || socket.Unsent(tcp) == 0 {
+		if _, err := io.Copy(io.Discard, tcp); !errors.Is(err, os.ErrDeadlineExceeded) || socket.Delivered(tcp) {
 			return
 		}
 	}

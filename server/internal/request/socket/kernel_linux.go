@@ -33,6 +33,9 @@ func Unsent(conn net.Conn) (bytes int) {
 	return bytes
 }
 
+// Delivered reports whether the peer has acknowledged everything that was written to conn.
+func Delivered(conn net.Conn) bool { return Unsent(conn) == 0 }
+
 // rawConn returns nil if conn has no file descriptor.
 func rawConn(conn net.Conn) syscall.RawConn {
 	if c, ok := Underlying(conn).(syscall.Conn); ok {

@@ -23,8 +23,13 @@ func TestNoKeyIsNamedThatIsNotThere(t *testing.T) {
 	}
 }
 
-// A listener of a name goes where the name goes, and stays where it cannot go.
+// A listener moves to the new address of its name, unless it cannot bind that address.
 func TestAListenerFollowsItsName(t *testing.T) {
+	second, err := net.Listen("tcp", "127.0.0.2:0")
+	if err != nil {
+		t.Skipf("needs a second loopback address, which macOS lacks by default: %v", err)
+	}
+	_ = second.Close()
 	var address atomic.Pointer[string]
 	find := func(context.Context, string, string) ([]netip.Addr, error) {
 		return []netip.Addr{netip.MustParseAddr(*address.Load())}, nil
