@@ -32,6 +32,7 @@ func TestReadme(t *testing.T) {
 	}
 	dir := t.TempDir()
 	steps := []string{readmePrelude}
+	responses := []string{"1", "2", "2"} // to the curl commands, in order
 	for _, block := range codeBlock.FindAllStringSubmatch(sections, -1) {
 		language, code := block[1], block[2]
 		if language == "go" {
@@ -39,8 +40,24 @@ func TestReadme(t *testing.T) {
 			continue
 		}
 		for line := range strings.Lines(strings.ReplaceAll(code, "../tally", quote(filepath.Join(dir, "tally")))) {
+			if strings.HasPrefix(line, "curl ") {
+				line, responses = strings.TrimSpace(line)+" # "+responses[0], responses[1:]
+			}
 			steps = append(steps, commandStep(line))
 		}
 	}
 	t.Log(guidetest.Run(t, "..", strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster")))
+}
+
+// An interactive zsh passes a comment to the command as arguments.
+func TestReadmeCommandsHaveNoComments(t *testing.T) {
+	page, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
+		if language, code := block[1], block[2]; language == "sh" && strings.Contains(code, "#") {
+			t.Errorf("these commands cannot be pasted into zsh:\n%s", code)
+		}
+	}
 }

@@ -15,7 +15,7 @@ demo() {
 	trap 'exit 130' INT
 	trap 'exit 143' TERM
 
-	step "building example/$app"
+	step "building example/$app and the CLI; the first build takes minutes"
 	mkdir "$dir/bin"
 	build
 	done_in
