@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 )
 
 const statemachinePath = "github.com/connectraft/connect/statemachine"
@@ -49,7 +50,21 @@ func FindFields(state any, generic string) (fields []Field, err error) {
 
 // Contains reports whether values of type t can contain the named generic type of package statemachine.
 func Contains(t reflect.Type, generic string) bool {
-	return contains(t, generic, map[reflect.Type]bool{})
+	key := containsKey{t, generic}
+	found, ok := containsCache.Load(key)
+	if !ok {
+		found = contains(t, generic, map[reflect.Type]bool{})
+		containsCache.Store(key, found)
+	}
+	return found.(bool)
+}
+
+// containsCache maps a containsKey to the result of Contains, which every new machine needs. smtest creates thousands.
+var containsCache sync.Map
+
+type containsKey struct {
+	t       reflect.Type
+	generic string
 }
 
 func contains(t reflect.Type, generic string, seen map[reflect.Type]bool) bool {
