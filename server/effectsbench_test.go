@@ -1,4 +1,4 @@
-package effects_test
+package server_test
 
 import (
 	"context"
