@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -141,6 +142,7 @@ func TestBootstrapWithoutTheVolumes(t *testing.T) {
 // All initial members were replaced, and are installed again. They bootstrap only if their files name no node of the existing cluster,
 // and do not disturb it either way.
 func TestReplacedMembersAreReinstalled(t *testing.T) {
+	fulltest.Only(t)
 	for name, namesOthers := range map[string]bool{"with the current file": true, "with the first file": false} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 3, nil)

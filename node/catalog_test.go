@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -276,6 +277,7 @@ func TestRemovalOfAGroupThatNeverStartedSucceeds(t *testing.T) {
 
 // Many groups start, elect, serve on any node, rest, and come back with a node that starts again.
 func TestManyGroups(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, withMachines)
 		c.ready()

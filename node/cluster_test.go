@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -52,6 +53,7 @@ func (s *site) positions(ids ...uint64) (text string) {
 // A member whose incarnation is not registered is reinstalled, and begins another cluster. When the two clusters meet, neither
 // takes a term or an entry from the other, whichever is ahead.
 func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
+	fulltest.Only(t)
 	all := []uint64{1, 2, 3}
 	for _, other := range [][]uint64{{3}, {3, 4, 5}} {
 		for _, otherIsAhead := range []bool{false, true} {

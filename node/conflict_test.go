@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -112,6 +113,7 @@ func (s *site) refuse(why string, ids ...uint64) {
 
 // Clusters that began apart get one file. Only a cluster that the file describes goes on.
 func TestClustersThatBeganApartGetOneFile(t *testing.T) {
+	fulltest.Only(t)
 	type ids = []uint64
 	for name, test := range map[string]struct {
 		began                 []ids

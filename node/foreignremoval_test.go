@@ -5,12 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
 // Two clusters have the same name and different UUIDs. An operator of the second one adds a
 // node of the first by mistake, sees that it does not catch up, and removes it again. The first cluster must not be affected.
 func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
+	fulltest.Only(t)
 	for name, joining := range map[string][]uint64{"its file names the node": {3}, "only the change names it": nil} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/wal"
@@ -115,6 +116,7 @@ func TestEmptyMemberOfAnExistingClusterWaitsForNoDeadOne(t *testing.T) {
 // The first members have all lost their directories after the group has moved to others. One that
 // hears from these does not begin anew, nor do those that hear only from it.
 func TestWipedFoundersDoNotBeginAnew(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()

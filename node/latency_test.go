@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -65,6 +66,7 @@ func TestRepeatedPausesCauseAtMostOneElection(t *testing.T) {
 }
 
 func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c, before := newProxiedCluster(t)
 		time.Sleep(10 * time.Second)

@@ -4,12 +4,15 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // Member 3 is a voter in group 1 and still a learner in group 2. Its disk is unmounted for a while, and a replica on an empty disk
 // replaces it in group 2. Then the disk is back, and node 1 fails. Nodes 2 and 3 have intact logs and are a quorum of group 1, so
 // node 3 must keep its log. When group 2 has a quorum again, node 3 rejoins it with that log.
 func TestVoterKeepsItsLogWhenReplacedInAnotherGroup(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -161,6 +162,7 @@ func TestLogSaysThatAClusterBegins(t *testing.T) {
 // When all have lost their directories in turn, the options name no id that is in use. That happens twice, also to a member
 // that has joined, and nobody is ever shown anything but members.
 func TestAllDirectoriesAreLostInTurn(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		var log lockedBuffer
 		c := newTestCluster(t, 2, nil)
@@ -413,6 +415,7 @@ func TestNewDiskGetsThePartOfItsMember(t *testing.T) {
 }
 
 func TestPersonLetsANewDiskIn(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(o *node.Options) {
 			o.ReplaceAfter = -1
@@ -490,6 +493,7 @@ func TestReplicaWithoutAPromiseIsForgotten(t *testing.T) {
 
 // However the starts of the first members fall, none of them is taken for one that has lost its directory.
 func TestFirstMembersAllBeginAsVoters(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, apart := range []time.Duration{0, tick, 7 * tick, time.Second, 10 * time.Second} {
 		t.Run(apart.String(), virtually(func(t *testing.T) {

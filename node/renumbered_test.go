@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -350,6 +351,7 @@ func TestStoredRelayStays(t *testing.T) {
 
 // Staging runs on copies of the directories of production, with new addresses.
 func TestCopiesNeverDialTheOriginals(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for name, test := range map[string]struct{ named, started int }{
 		"all": {4, 4}, "a majority starts": {4, 2}, "one starts": {4, 1}, "the learner is left out": {3, 3},
@@ -392,6 +394,7 @@ func TestCopiesNeverDialTheOriginals(t *testing.T) {
 
 // The file of staging still has the address of member 3 of production.
 func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for name, begin := range map[string]func(*testing.T) *fleet{
 		"first members": func(t *testing.T) *fleet { return newFleet(t, 3, 0, 0) },

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"
@@ -355,6 +356,7 @@ func TestDirectoryWithoutALogIsLocked(t *testing.T) {
 // The first member was removed, and is installed anew with options that name the others. These stop it from beginning a second
 // cluster, whichever disks they have.
 func TestNewDisksStopASecondCluster(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for name, wiped := range map[string][]uint64{"first disks": nil, "new disks": {2, 3}} {
 		t.Run(name, virtually(func(t *testing.T) {

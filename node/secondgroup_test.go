@@ -3,11 +3,14 @@ package node_test
 import (
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // A machine is left over from an earlier cluster of the same name, and dials the members. The present cluster is old, and ignores it.
 // Then the next version of the program starts a second group. The members must still ignore that machine.
 func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
 		s.begin(1, 2, 3, 4)

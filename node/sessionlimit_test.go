@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -63,6 +64,7 @@ func TestGroupKeepsMoreSessionsWhenTheyAreInUse(t *testing.T) {
 
 // The table does not grow, so the earlier releases can still read the log.
 func TestIdleSessionsMakeRoomForNewOnes(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := announcingCluster(t)
 		idle := openAtOnce(t, c, 4096)

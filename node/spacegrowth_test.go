@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -30,6 +31,7 @@ var (
 
 // The log does not show how much these commands add to an on-disk state.
 func TestSmallCommandsThatAddMuchDataLeaveSpaceForDeletes(t *testing.T) {
+	fulltest.Only(t)
 	t.Run("many commands", func(t *testing.T) { testGrowth(t, 500, true) })
 	t.Run("each larger than the reserve", func(t *testing.T) { testGrowth(t, 9000, false) })
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -42,6 +43,7 @@ func (c *testCluster) wantVoters(want []uint64, nodes ...uint64) {
 }
 
 func TestNodesWithDifferentMembersDoNotBootstrapAGroup(t *testing.T) {
+	fulltest.Only(t)
 	all := []uint64{1, 2, 3, 4, 5}
 	for name, lists := range map[string][2][]uint64{"overlapping": {{1, 2, 3}, all}, "disjoint": {{1, 2}, {3, 4, 5}}} {
 		t.Run(name, virtually(func(t *testing.T) {

@@ -60,19 +60,14 @@ prove_by() {
 prove() { prove_by "$1" tests "${@:2}"; }
 
 # long_tests prints the packages with tests that ask for -processes, and a pattern for those tests.
-long_tests() {
-	local where=(-r --include='*_test.go' 'proctest\.Long(t)' ./cmd ./example ./internal/storage ./internal/test ./server) names
-	names=$(grep -hB 2 "${where[@]}" | grep -o '^func Test[A-Za-z0-9_]*' | sed 's/^func //' | paste -sd '|')
-	grep -l "${where[@]}" | xargs -n 1 dirname | sort -u
-	printf -- '-run ^(%s)$' "$names"
-}
+long_tests() { tests_using 'proctest[.]Long' ./cmd ./example ./internal/storage ./internal/test ./server; }
 
 # benchmarks tests the bench module, and runs each study briefly.
 benchmarks() {
 	local packages
 	install_redis && packages=$(bench_packages) || return 1
 	# shellcheck disable=SC2086
-	go test -C bench $packages || return 1
+	go test -C bench -count=1 -vet=off $packages || return 1
 	(cd bench && go run . -systems bound,connect,hashicorp,connect-native,connect-typed,connect-disk -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -recovery -repetitions 1) || return 1
 	(cd bench && go run . -storage -gigabytes 0.05 -duration 100ms) || return 1
@@ -104,7 +99,7 @@ random_scripts() {
 	LC_ALL=C redis-server --port 0 --unixsocket "$socket" --save "" --dir "$work" >"$work/redis.log" &
 	server=$!
 	while [[ ! -S $socket ]] && kill -0 "$server"; do sleep 0.1; done
-	go test ./example/kv -v -timeout "$limit" -run 'TestRandomScripts' -kv.redis "$socket" -kv.scripts "$1" || status=1
+	go test ./example/kv -count=1 -v -timeout "$limit" -run 'TestRandomScripts' -kv.redis "$socket" -kv.scripts "$1" || status=1
 	kill "$server"
 	return "$status"
 }
@@ -132,11 +127,11 @@ object_store() { conda_install seaweedfs=4.18 && tests ./cmd/connect/internal/s3
 oidc_provider() {
 	install npm npm && install jq jq && install redis-cli redis-tools || return 1
 	npm install --prefix "$work/oidc" --engine-strict --no-package-lock --no-audit --no-fund --ignore-scripts oidc-provider@8.8.1 || return 1
-	go test ./example/bank -v -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
+	go test ./example/bank -count=1 -v -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
 }
 
 # kubestore_adapter checks a module that is too large for .ci/run. With -trimpath, it shares the build cache with the example's scripts.
-kubestore_adapter() (cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test ./adapter)
+kubestore_adapter() (cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test -count=1 ./adapter)
 
 # torture runs in the foreground, or Ctrl-C would not reach it.
 torture() { timeout --foreground "$limit" scripts/torture.sh "$@"; }
@@ -165,8 +160,8 @@ mutants() {
 }
 
 real_processes() {
-	prove "torture with everything on" ./internal/test/torture/everything -run '^TestEverything$' \
-		-everything.release="$latest_release" -everything.rounds=$((2 * times))
+	prove "torture with everything on, from 0.5" ./internal/test/torture/everything -run '^TestEverything$' \
+		-everything.release=af1f6804 -everything.rounds=$((2 * times))
 	prove_by "torture, fault schedule" torture -duration $((45 * times))s
 	prove_by "torture, rounds of accidents" torture -rounds $((8 * times))
 	# shellcheck disable=SC2046

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // stubRepository commits prove.sh to a new repository in $DIR. Its go command prints $OUTPUT, and fails for the package $BROKEN.
@@ -20,6 +22,7 @@ git init -q && commit
 `
 
 func TestProve(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name, script, want string

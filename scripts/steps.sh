@@ -108,9 +108,12 @@ export GORACE="clear_shadow_mmap_threshold=$((64 << 20)) ${GORACE:-}"
 # Advice of connect vet and smtest is a warning for users, but an error for the examples.
 export CONNECT_ADVICE=fail
 
+# Expensive tests run with all their seeds; see internal/test/fulltest.
+export CONNECT_TESTS=full
+
 # releases has the commits of all releases, the oldest first.
 releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b09adde0c3193 b827db0d1d8cb669638f66cd39a98bf81434a085
-	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41)
+	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41 8c8170e76303a89d31056c8ad17207cf1228b928)
 latest_release=${releases[${#releases[@]} - 1]}
 
 # slow_under_race has the packages that take minutes under the race detector.
@@ -120,11 +123,17 @@ slow_under_race=(./cmd/connect ./internal/storage/diskstate ./internal/test/shar
 # module is the directory of the module that is tested.
 module=.
 
-# tests ARGUMENTS... runs go test within a step, and adds its tests to the step's counts. A test that lacks a program is a failure.
+# tests ARGUMENTS... runs go test within a step. -count=1 disables the test cache, which does not track the programs that a test builds.
 tests() {
-	local code=0 log=$step_log.tests vet=off good bad
+	local vet=off
 	[[ $module == . ]] || vet= # no other step vets these modules
-	go test -C "$module" -count=1 -vet="$vet" -timeout "$limit" -v "$@" >"$log" 2>&1 || code=$?
+	count_tests go test -C "$module" -count=1 -vet="$vet" -timeout "$limit" -v "$@"
+}
+
+# count_tests COMMAND... runs a verbose go test, and adds its tests to the step's counts. A test that lacks a program is a failure.
+count_tests() {
+	local code=0 log=$step_log.tests good bad
+	"$@" >"$log" 2>&1 || code=$?
 	if ((code == 0)); then
 		grep -E '^(ok|\?)[[:space:]]' "$log" || true
 	else
@@ -145,6 +154,17 @@ tests() {
 	if grep -E '_test\.go:[0-9]+: not installed: ' "$log"; then code=1; fi
 	grep -B 1 '^--- SKIP' "$log" | grep -v '^--' | sed 's/^ *[^ ]*: /skipped: /' | sort | uniq -c || true
 	return "$code"
+}
+
+# tests_using PATTERN DIRECTORY... prints the arguments of go test that select the Test functions whose code matches PATTERN.
+tests_using() {
+	grep -rl --include='*_test.go' "$1" "${@:2}" | xargs awk -v pattern="$1" '/^func / { name = $2; sub(/\(.*/, "", name) }
+		name ~ /^Test/ && $0 ~ pattern {
+			dir = FILENAME; sub("/[^/]*$", "", dir)
+			if (!seen[dir]++) print dir
+			if (!seen[name]++) names = names "|" name
+		}
+		END { print "-run ^(" substr(names, 2) ")$" }'
 }
 
 # test_step NAME ARGUMENTS... is a step that runs go test.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 )
 
@@ -98,6 +99,7 @@ func TestPubSubFailsRatherThanCountTooFew(t *testing.T) {
 }
 
 func TestPubSubIsBounded(t *testing.T) {
+	fulltest.Only(t)
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, _ *radioNode) {
 		s, c, long := subscriber(t, leader.cfg, "a"), dial(t, follower.cfg), strings.Repeat("x", 60<<10)
 		subscribe := func(from, to int) {

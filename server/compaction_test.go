@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func TestCompactionOfOneMemberAtATime(t *testing.T) {
+	fulltest.Only(t)
 	fill := statemachine.Write("fill", func(s *metering, _ statemachine.Meta, count int) (bool, error) {
 		for i := range count {
 			s.Usage.Set(string(rune(i))+strings.Repeat("k", 500), -i)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -136,6 +137,7 @@ func TestDifferenceIsFound(t *testing.T) {
 }
 
 func TestStatesOnDiskAreCompared(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, storages := range [][]string{{"disk", "memory", "disk"}, {"disk", "disk", "memory"}} {
 		nettest.Virtual(t, func(t *testing.T) {
@@ -205,6 +207,7 @@ func TestRestoredMemberIsCompared(t *testing.T) {
 
 // Upgrades that leave the states equal raise no alarm, though a replay answers differently than the old program did.
 func TestUpgradesRaiseNoAlarm(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	type more struct {
 		Sold    int

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
@@ -209,6 +210,7 @@ func TestFeedWaitsForAQuorum(t *testing.T) {
 }
 
 func TestFeedPagesNeedNoReadIndexRound(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -127,6 +128,7 @@ func TestFirstKeyWhileAMemberIsDown(t *testing.T) {
 // Any group can take the whole budget for keys, which is a tenth of the memory limit. The test is not parallel, because that limit
 // applies to the heap of the process.
 func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		const groups, keys = 8, 900
 		cfg := anyPort(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -78,6 +79,7 @@ func TestInactiveWriteDoesNotPreventARollback(t *testing.T) {
 
 // This test is not parallel, because it measures the heap of the process.
 func TestIndexThatFillsTheMemoryPausesWithoutTheTimers(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		const keyBytes = 8 << 10
 		cfg := anyPort(t)

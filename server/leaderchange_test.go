@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -58,6 +59,7 @@ func (c lossyConn) Write(b []byte) (int, error) {
 
 // The leader loses its peers, and in some cases its clients too, without a connection being closed.
 func TestClientFollowsALeaderChange(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []leaderChange{
 		{}, {isSilent: true}, {isBalanced: true}, {isSilent: true, isBalanced: true}, {shards: 1}, {isSilent: true, shards: 1},

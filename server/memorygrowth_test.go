@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -121,6 +122,7 @@ func awaitMemory(t *testing.T, cfg *config.Config, what string, ok func(admin.Me
 // These tests are not parallel, because they measure the heap of the process.
 
 func TestTimersAreSuspendedUntilTheOutboxDrains(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		leader, cfg := openReporters(t, &to)

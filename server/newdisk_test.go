@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -42,6 +43,7 @@ func loseLog(t *testing.T, replaceAfter time.Duration) ([]*server.Server, []*con
 
 // A node that has kept its snapshots is a proxy too while it waits. Then it serves by itself, and its log can be replayed.
 func TestNodeWithANewLogRejoins(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		const wait = 30 * time.Second

@@ -9,11 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func TestScrubFindsCorruptionInAnIdleGroup(t *testing.T) {
+	fulltest.Only(t)
 	type customers struct {
 		Names statemachine.Map[string, bool]
 	}

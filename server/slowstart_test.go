@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -19,6 +20,7 @@ import (
 )
 
 func TestRejoinedMemberLoadsItsStateSlowly(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := openThree(t, counterService)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -29,6 +30,7 @@ func (m *slow) Snapshot(w io.Writer) error {
 // get answers, and a majority is ready. With the shorter pause the next snapshot is due before one member has written its own, so
 // it would not be enough that the members write at different entries.
 func TestSnapshotsStopNoService(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{100 * time.Millisecond, 40 * time.Millisecond} {
 		t.Run(pause.String(), func(t *testing.T) { snapshotsStopNoService(t, pause) })

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -119,6 +120,7 @@ func TestDiskStorageKeepsFootprints(t *testing.T) {
 
 // Each restarted node is so far behind that it needs a snapshot from its leader.
 func TestDiskStorageByRollingRestart(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c, count := servertest.Start(t, meteringService(nil), 3, withStorage("memory")), 0
 		client := c.Client(nettest.Dialer(t))

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/porttest"
@@ -56,6 +57,7 @@ type transferRound struct {
 // TestTransfersThatBreak kills the sender and the receiver of a snapshot, and cuts their connections, at random moments.
 // Each transfer ends all the same, sends hardly more than the snapshot has, and leaves no file of its own.
 func TestTransfersThatBreak(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	operator := proctest.NewOperator(t, "../cmd/connect")
 	for i := range *transferRounds {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // mapped returns how much of the files in a directory counts as memory of this process, in KiB.
@@ -29,6 +31,7 @@ func mapped(t *testing.T, dir string) (sum int) {
 
 // A snapshot is written and read through a map of its file. That must not make the process as large as the file.
 func TestMappedFileTakesNoMemory(t *testing.T) {
+	fulltest.Only(t)
 	const blocks, mostKiB = 60, 5 << 10
 	dir, block := t.TempDir(), strings.Repeat("x", 1<<20)
 	s, err := Open(dir, Options{})

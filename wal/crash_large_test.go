@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -19,6 +20,7 @@ func largeWorkload(t testing.TB, seed uint64) *workload {
 
 // TestCrashEnumerationLargeEntries is TestCrashEnumeration for writes that are made of parts.
 func TestCrashEnumerationLargeEntries(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	seen := newImageSet()
 	for seed := range uint64(2) {
@@ -45,6 +47,7 @@ func isLargeWrite(op *crashfs.Op) bool {
 // TestFaultLargeEntries fails each write with nothing of it on the disk, with a part that ends in
 // large data, and with all of it.
 func TestFaultLargeEntries(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, do := range []crashfs.Effect{
 		{Err: vfs.ErrNoSpace}, {Err: vfs.ErrNoSpace, Short: 5000}, {Err: crashfs.ErrIO, Short: 1 << 20},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 var imagesMax = flag.Int("wal.images", 1000,
@@ -26,7 +27,7 @@ const crashSeedsDefault = 8
 func TestCrashEnumeration(t *testing.T) {
 	t.Parallel()
 	seen, ran, crossed := newImageSet(), 0, map[string]int{}
-	for seed := range uint64(*crashSeeds) {
+	for seed := range uint64(fulltest.Count(1, *crashSeeds)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			w := newWorkload(t, seed)
 			w.runLong()

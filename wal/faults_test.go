@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -100,6 +101,7 @@ func expectPoisoned(t *testing.T, w *workload) {
 }
 
 func TestFaultEIOAtEveryOperation(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	poisoned := 0
 	fault := crashfs.Fault{Ops: opsOnDisk, Do: crashfs.Effect{Err: crashfs.ErrIO}}
@@ -406,6 +408,7 @@ func TestDamageIsNeverSilent(t *testing.T) {
 // that are cut short are left out: by the contract of the log that is a torn tail
 // (TestRowTornTail), however much was after the cut.
 func TestDamageOfKilledLogIsNeverSilent(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	refused, cut := 0, 0
 	for steps := 8; steps <= faultSteps; steps += 8 {

@@ -3,6 +3,8 @@ package wal
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestIndexAgainstSlice holds an index against a plain slice of locations, over so many terms and
@@ -21,7 +23,7 @@ func TestIndexAgainstSlice(t *testing.T) {
 		return location{term: 1 + rng.Uint64N(40), offset: rng.Uint32(), word: rng.Uint32N(1 << 20),
 			segment: 1 + rng.Uint32N(10)}
 	}
-	for step := range 20_000 {
+	for step := range fulltest.Count(2000, 20_000) {
 		switch rng.IntN(12) {
 		case 0, 1, 2:
 			p := random()

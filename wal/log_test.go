@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -307,6 +308,7 @@ func TestManyGroups(t *testing.T) {
 
 // TestProgress opens a log of more than two steps and watches.
 func TestProgress(t *testing.T) {
+	fulltest.Only(t)
 	// The test runs alone and frees its log. Otherwise the next collection would wait for five times its size.
 	t.Cleanup(runtime.GC)
 	o := testOptions(crashfs.NewMem())

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -136,6 +137,7 @@ var faults = []struct {
 }
 
 func TestFaults(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "wal")
 	l := open(t, options(dir))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -58,6 +59,7 @@ func TestDevRefuses(t *testing.T) {
 
 // TestDevKeepsProgramsApart refuses a program where another one has left its data, and takes a new version of that one.
 func TestDevKeepsProgramsApart(t *testing.T) {
+	fulltest.Only(t)
 	t.Chdir(newDevFolder(t, 1, 0).dir)
 	for _, name := range []string{"seats", "queue"} {
 		if err := os.Mkdir(name, 0o755); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // runIn runs the command line in a directory.
@@ -100,6 +101,7 @@ func TestNewKeepsSecretsOut(t *testing.T) {
 
 // TestNewBuildContextIsComplete loads a service without the directories that Docker ignores or go mod vendor replaces.
 func TestNewBuildContextIsComplete(t *testing.T) {
+	fulltest.Only(t)
 	for _, name := range []string{"certs", "documentation", "vendor", "work"} {
 		dir := t.TempDir()
 		if code, _, stderr := runIn(t, dir, "new", name); code != cli.ExitOK {

@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/example/seats/seats"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -397,6 +398,7 @@ func TestRecoverFromARejoinedReplica(t *testing.T) {
 
 // Real nodes find nothing to do in a command that is given again.
 func TestChangesAreRepeated(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	s := newSite(t, 3, "never")
 	s.begin(1, 2, 3)

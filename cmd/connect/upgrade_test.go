@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func TestUpgradeCheck(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	seats, lock := proctest.Build(t, "../../example/seats"), proctest.Build(t, "../../example/lock")
 	c := proctest.New(t, lock, 1, "")
@@ -53,6 +55,7 @@ func TestUpgradeCheck(t *testing.T) {
 }
 
 func TestUpgradeCheckComparesFormats(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	lock := proctest.Build(t, "../../example/lock")
 	c := proctest.New(t, lock, 1, "")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -26,6 +27,7 @@ func inDir(t *testing.T, dir, stdin string, environ []string, args ...string) re
 }
 
 func TestUsers(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for _, step := range []struct {

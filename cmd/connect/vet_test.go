@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 func TestVet(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, c := range []struct {
 		pattern string
@@ -26,6 +28,7 @@ func TestVet(t *testing.T) {
 }
 
 func TestVetAdvice(t *testing.T) {
+	fulltest.Only(t)
 	for advice, want := range map[string]int{"": cli.ExitOK, "fail": cli.ExitFailed} {
 		t.Setenv("CONNECT_ADVICE", advice)
 		var out strings.Builder

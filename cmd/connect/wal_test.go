@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -186,6 +187,7 @@ func TestDump(t *testing.T) {
 
 // TestLive runs the commands on a log that is written, rotated and compacted at the same moment.
 func TestLive(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	o := options(filepath.Join(t.TempDir(), "wal"))
 	o.Inline = false

@@ -16,4 +16,4 @@ if [[ ${1:-} == compare ]]; then
 	shift
 fi
 # -trimpath shares the compiled dependencies with storage-tests.sh.
-GOFLAGS="$(go env GOFLAGS) -trimpath" go test -C example/kubestore/kine/e2e -vet=off -timeout "$limit" -run "$name" -kubernetes "$@"
+GOFLAGS="$(go env GOFLAGS) -trimpath" go test -C example/kubestore/kine/e2e -count=1 -vet=off -timeout "$limit" -run "$name" -kubernetes "$@"

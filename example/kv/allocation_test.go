@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
@@ -20,6 +21,7 @@ import (
 
 // Each burst asks for twice the limit in keys of 4 MiB, and goes through a follower.
 func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "[limits]\nmemory = \"96MiB\"\n")
 	c.StartAll()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -61,6 +62,7 @@ func useOneSeed(t *testing.T) { t.Setenv("CONNECT_SEED", cmp.Or(os.Getenv("CONNE
 
 // TestReplicasAreEqual looks for whatever would let the nodes differ.
 func TestReplicasAreEqual(t *testing.T) {
+	fulltest.Only(t)
 	smtest.CheckMachine(t, newStandingMachine, draws(allTypes()...))
 }
 

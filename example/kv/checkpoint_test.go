@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -43,7 +44,7 @@ func TestRollBackUndoesAllCommands(t *testing.T) {
 			return err
 		}
 		await := func() {}
-		for round := range 200 {
+		for round := range fulltest.Count(20, 200) {
 			now = now.Add(time.Millisecond)
 			kept, ended := draw("0"), draw("1", "end")
 			if err, other := apply(s, kept), apply(twin, kept); err != nil || other != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
@@ -106,6 +107,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 // TestLostDirectoryWithAddressesOfAnotherCluster has a member come back empty, with a file in which the other members have admin
 // or client addresses of another cluster with the same id. Its clients must not get there.
 func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	production, staging := proctest.New(t, proctest.Self(t), 3, ""), proctest.New(t, proctest.Self(t), 3, "")
 	production.StartAll()

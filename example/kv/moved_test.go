@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // TestAllMachinesMove starts copies of all directories at new addresses, while the originals serve at the old ones.
 func TestAllMachinesMove(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	old := proctest.New(t, proctest.Self(t), 1, "")

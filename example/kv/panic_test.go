@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -18,6 +19,7 @@ var anyCommands = flag.Int("kv.any", 200_000, "how many commands TestNoCommandPa
 // TestNoCommandPanics gives the store commands with any arguments. One that panicked would stop every member, and again
 // after each restart.
 func TestNoCommandPanics(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(commands)), func(name string) bool {
 		return strings.HasPrefix(name, "flush") // of which there would be too many for anything to grow

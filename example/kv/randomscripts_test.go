@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -51,6 +52,7 @@ return all`
 // TestRandomScriptsOnReplicas wants the same answers and snapshots from a store that runs all scripts, and from one that
 // is often replaced by a new one with its snapshot.
 func TestRandomScriptsOnReplicas(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	g, steady, restored := readGrammar(t), newMachine(t), newMachine(t)
 	apply := func(number int, words []string) {

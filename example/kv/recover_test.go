@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
@@ -27,6 +28,7 @@ var (
 
 // TestLostMajority kills a majority under load, takes its disks away and lets the rest go on.
 func TestLostMajority(t *testing.T) {
+	fulltest.Only(t)
 	for i := range *rounds {
 		s := *seed + uint64(i)
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {

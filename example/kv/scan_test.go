@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // scans has how to add an element to what a scan goes through, and how to remove it.
@@ -22,7 +24,7 @@ func TestScanReturnsWhatStays(t *testing.T) {
 	t.Parallel()
 	for _, of := range scans {
 		t.Run(of.scan, func(t *testing.T) {
-			for seed := range uint64(50) {
+			for seed := range fulltest.Count[uint64](5, 50) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				s, now := standing(), recorded
 				for i := range 600 {

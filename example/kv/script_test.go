@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -193,6 +194,7 @@ func TestRestoredStoreEvictsTheSameScript(t *testing.T) {
 }
 
 func TestScriptsKeepReplicasEqual(t *testing.T) {
+	fulltest.Only(t)
 	useOneSeed(t)
 	checkScriptsOnReplicas(t)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -162,6 +163,7 @@ func TestMgetIsBounded(t *testing.T) {
 }
 
 func TestLposIsBounded(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	s, l := newStore(), new(list)
 	for i := range int64(responseItemsMax + 1) {

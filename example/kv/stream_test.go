@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -125,7 +126,7 @@ func TestCopiesOfStreamsStayApart(t *testing.T) {
 	shared, apart, r := standing(), standing(), rand.New(rand.NewPCG(1, 2))
 	var writing sync.WaitGroup
 	defer writing.Wait()
-	for range 30 {
+	for range fulltest.Count(3, 30) {
 		want, write := snapshot(t, shared), shared.Freeze()
 		writing.Go(func() {
 			var got bytes.Buffer

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // copiedLines is the length from which repeated code has to become a function.
@@ -41,6 +43,7 @@ func codeLines(t *testing.T, s source) (lines []codeLine) {
 }
 
 func TestNoCodeIsCopied(t *testing.T) {
+	fulltest.Only(t)
 	first := make(map[[copiedLines]string]string) // where each run of lines was seen first
 	var copies []string
 	for _, s := range sources(t) {

@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestPublicPackagesWorkFromAnotherModule runs the tests in testdata/outside as a module of their own, which cannot import
 // internal packages.
 func TestPublicPackagesWorkFromAnotherModule(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/outside")); err != nil {

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vet"
 )
 
 func TestFormsOfEachMistake(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	findings, err := vet.Check(t.Context(), "testdata/forms", ".")
 	if err != nil {

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vet"
 )
 
 func TestCommandOfAnInternalTestIsChecked(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	source, err := vet.LoadTested(t.Context(), "testdata/jobs")
 	if err != nil {

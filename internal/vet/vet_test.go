@@ -9,12 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vet"
 )
 
 var wantMark = regexp.MustCompile(`/[/*] want (.+?)( \*/.*)?$`)
 
 func TestFindingsAreTheMarkedLines(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	want := map[string]string{}
 	for _, name := range []string{"testdata/shop/shop.go", "testdata/shop/workflow.go", "testdata/shop/leader.go",
@@ -50,6 +52,7 @@ func TestFindingsAreTheMarkedLines(t *testing.T) {
 }
 
 func TestExamplesHaveNoFindings(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	if findings, err := vet.CheckStrict(t.Context(), "../..", "./example/..."); err != nil || len(findings) > 0 {
 		t.Errorf("got %v, %v", findings, err)

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -64,6 +65,7 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 
 // TestCrashes kills processes that write the state.
 func TestCrashes(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	smtest.CheckDurable(t, bolt.Buckets("lists"), draw)
 }
@@ -115,6 +117,7 @@ func snapshotOf(t *testing.T, m durable) []byte {
 // A power cut in a commit leaves some of its pages, and not the one that begins the new state: that is synced after the others.
 // So whatever there is, the state is that of the commit before.
 func TestPowerCutInACommit(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir, r := t.TempDir(), rand.New(rand.NewPCG(1, 1))
 	m, _, err := open(t, dir)

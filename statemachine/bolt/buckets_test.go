@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine/bolt"
 )
 
@@ -174,7 +175,7 @@ func (s *store) wantEqual(what string, got, want []string) {
 
 func TestSafeOperationsDoNotDependOnCommits(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range fulltest.Count[uint64](1, 4) {
 		var want []string
 		// A commit follows each operation with this probability. Without commits, each bucket stays a single node.
 		for _, probability := range []float64{0, 1, 0.3, 0.1} {

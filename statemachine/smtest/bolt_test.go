@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -23,6 +24,7 @@ func newestJob(tx *bbolt.Tx) []byte {
 }
 
 func TestUnsafeBoltCallsAreReportedBeforeCommandsRun(t *testing.T) {
+	fulltest.Only(t)
 	ran := false
 	// This command has the same name as the next one, but is not part of the test.
 	_ = statemachine.Write("push", func(tx *bbolt.Tx, _ statemachine.Meta, _ struct{}) (int, error) { return tx.ID(), nil })

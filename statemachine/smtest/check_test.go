@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -143,6 +144,7 @@ func drawBook(r *rand.Rand) (statemachine.Request, error) {
 
 // TestStatesInAnyOrder are equal although they are written differently.
 func TestStatesInAnyOrder(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Check(t, newShelf, drawBook)
 	smtest.Simulate(t, server.Typed(newShelf, shelve), drawBook)
 }

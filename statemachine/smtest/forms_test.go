@@ -19,6 +19,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -56,6 +57,7 @@ const regionVariable = "SMTEST_REGION"
 var currency = os.Getenv("SMTEST_CURRENCY")
 
 func TestFormsOfWrites(t *testing.T) {
+	fulltest.Only(t)
 	const overwrites, unchanged = "warning: the same meta.Index", "warning: never changed the state"
 	for _, f := range []form{
 		{"keys of a map", "the order of a Go map", func(d *desk, _ meta, a order) (bool, error) {
@@ -436,6 +438,7 @@ func (d *depot) store(m meta, key string) (int, error) {
 }
 
 func TestFormsOfAdvice(t *testing.T) {
+	fulltest.Only(t)
 	checks := statemachine.Timer("check", func(d *depot) *statemachine.Timers[string] { return &d.Checks }, func(*depot, meta, string) {})
 	orders := statemachine.Effect("order", func(d *depot) *statemachine.Outbox[string] { return &d.Orders },
 		func(*depot, meta, string, int, error) {})

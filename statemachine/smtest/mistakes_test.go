@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -69,6 +70,7 @@ func (d desk) setInCopy(_ meta, a order) (bool, error) {
 }
 
 func TestMistakesInWrites(t *testing.T) {
+	fulltest.Only(t)
 	const here = "at mistakes_test.go:"
 	clear(known)
 	for name, c := range map[string]struct {

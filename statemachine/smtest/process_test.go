@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -168,6 +169,7 @@ func TestChildThatWaitsIsEnded(t *testing.T) {
 }
 
 func TestWriteThatNeverReturns(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, name := range []string{"endless", "endless-receive", "endless-lock"} {
 		t.Run(name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -76,6 +77,7 @@ func TestShardedAndSplitStatesRespondLikeOne(t *testing.T) {
 }
 
 func TestShardCheck(t *testing.T) {
+	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "fail")
 	const outside = "reads or writes outside its key"
 	ownKey := func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -18,6 +19,7 @@ type club struct {
 
 // Elements that share memory are two copies after a restore. So a command that changes one in place has to store it in the other too.
 func TestElementsThatShareMemory(t *testing.T) {
+	fulltest.Only(t)
 	for name, test := range map[string]struct {
 		store func(c *club, id int, m *member, isNew bool)
 		want  string

@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
 func TestFaults(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Exempt(t, "holder")
 	smtest.Simulate(t, seatsService(), drawSeats)
 }
@@ -38,6 +40,7 @@ func TestMistake(t *testing.T) {
 
 // TestSimulate runs a test that has to fail.
 func TestSimulate(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	const seed = "CONNECT_SEED="
 	for mistake, want := range map[string]string{"clock": seed, "map": seed, "snapshot": seed, "clock in a read": seed,

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
 // The pointer is shared only after the first command, so a snapshot at a random position is unlikely to reveal it.
 func TestCheckFindsAliasingThatBreaksOnDisk(t *testing.T) {
+	fulltest.Only(t)
 	type state struct{ Counts statemachine.Map[int, *int] }
 	count := statemachine.Write("count", func(s *state, _ statemachine.Meta, _ bool) (int, error) {
 		if s.Counts.Len() == 0 {
@@ -36,6 +38,7 @@ func TestCheckFindsAliasingThatBreaksOnDisk(t *testing.T) {
 }
 
 func TestCheckWarnsOfAChangeAfterDeleteFunc(t *testing.T) {
+	fulltest.Only(t)
 	type state struct{ Counts statemachine.Map[int, *int] }
 	t.Setenv("CONNECT_ADVICE", "")
 	smtest.OneProcess(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -47,6 +48,7 @@ func drawShipments(ship func(*terminal, shipment)) smtest.Draw {
 }
 
 func TestUnusualCommandsOnlyWarnWithoutThorough(t *testing.T) {
+	fulltest.Only(t)
 	for name, ship := range map[string]func(*terminal, shipment){
 		"unknown constant": func(d *terminal, s shipment) { d.Counts[s.Kind]++ },
 		"nil element": func(d *terminal, s shipment) {

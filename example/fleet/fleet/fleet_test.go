@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/fleet/fleet"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -60,6 +61,7 @@ func usageMatchesJobs(s *fleet.State) error {
 }
 
 func TestState(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	smtest.Thorough(t)
 	smtest.Declare(t, fleet.Declarations...)

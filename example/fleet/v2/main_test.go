@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/fleet/fleet"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -152,6 +153,7 @@ func (c *cluster) listOdd() (ids []uint64, _ error) {
 }
 
 func TestLeadersAreKilledDuringTheBackfill(t *testing.T) {
+	fulltest.Only(t)
 	for _, storage := range []string{"memory", "disk"} {
 		t.Run(storage, func(t *testing.T) {
 			t.Parallel()
@@ -219,6 +221,7 @@ func TestErrorsOverHTTP(t *testing.T) {
 }
 
 func TestIndexWithoutAVersionIsRejected(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	c := newCluster(t, proctest.FastRejoin)
 	c.AwaitVoters()

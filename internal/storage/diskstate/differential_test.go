@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/typed"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -212,7 +213,7 @@ func TestDiskMatchesMemory(t *testing.T) {
 	newMachine := func() sm.Machine {
 		return must(sm.NewMachine(newMixed, mixedWrite, mixedRead, mixedTimer, mixedEffect))
 	}
-	for seed := range uint64(12) {
+	for seed := range fulltest.Count[uint64](2, 12) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			r, dir := rand.New(rand.NewPCG(seed, 2)), t.TempDir()
 			memory, disk := newMachine(), open(t, newMachine(), dir, diskstate.Options{})
@@ -221,7 +222,7 @@ func TestDiskMatchesMemory(t *testing.T) {
 			write := func() {}        // of the last background commit
 			verifyFrozen := func() {} // reads an earlier commit, once
 			defer func() { verifyFrozen() }()
-			for i := range uint64(600) {
+			for i := range fulltest.Count[uint64](150, 600) {
 				want = append(want, step(memory, seed, i))
 				for ; applied <= i; applied++ {
 					if got := step(disk, seed, applied); got != want[applied] {

@@ -9,6 +9,7 @@ import (
 	"weak"
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 type document struct {
@@ -42,6 +43,7 @@ func limitMemory(t *testing.T) {
 }
 
 func TestWriteEvictsTheElementsThatItHasRead(t *testing.T) {
+	fulltest.Only(t)
 	for count, size := range map[int]int{400: 32 << 10, 16_000: 3} {
 		m := evicting(t, count, newDocument(size))
 		for name, read := range map[string]func(*documents){

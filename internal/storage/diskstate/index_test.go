@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/typed"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -151,6 +152,7 @@ func newDirectory() sm.Machine {
 
 // A replica in memory and one on disk must stay identical through rollbacks, restarts, restores and a split.
 func TestIndexesMatchAFullScan(t *testing.T) {
+	fulltest.Only(t)
 	for seed := range uint64(2) {
 		r, dir := rand.New(rand.NewPCG(seed, 6)), t.TempDir()
 		memory, disk := newDirectory(), open(t, newDirectory(), dir, diskstate.Options{NoSync: true})

@@ -22,6 +22,7 @@ import (
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/errcode"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	sm "github.com/connectraft/connect/statemachine"
@@ -307,6 +308,7 @@ func (s *heapSampler) Read(p []byte) (int, error) {
 }
 
 func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
+	fulltest.Only(t)
 	const commands, entries, entryBytes = 8, 4 << 10, 2 << 10 // 64 MiB
 	before, dir := liveHeap(), t.TempDir()
 	source, target := openScripted[texts](t, t.TempDir(), diskstate.Options{}), openScripted[texts](t, dir, diskstate.Options{})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	sm "github.com/connectraft/connect/statemachine"
 )
 
@@ -120,7 +121,7 @@ func TestFreedPagesAreReused(t *testing.T) {
 // Space comes and goes between any two transactions, and the file must always hold an entire commit.
 func TestCommitsInStepsAreAtomic(t *testing.T) {
 	postponed, unfinished := 0, 0
-	for seed := range uint64(20) {
+	for seed := range fulltest.Count[uint64](3, 20) {
 		m, r := openHosted(t, t.TempDir(), 200, 900), rand.New(rand.NewPCG(seed, 0))
 		durable := written(t, m.Snapshot)
 		applied := durable
@@ -173,7 +174,7 @@ func TestCommitsInStepsAreAtomic(t *testing.T) {
 // Scans create gaps, which outlive the tombstones of a partly applied journal.
 func TestScansMatchAModelWhileSpaceIsShort(t *testing.T) {
 	const keys = 120
-	for seed := range uint64(20) {
+	for seed := range fulltest.Count[uint64](2, 20) {
 		m, r := openHosted(t, t.TempDir(), keys, 900), rand.New(rand.NewPCG(seed, 0))
 		m.free = func() int64 { return r.Int64N(3) * 40 << 10 }
 		var model map[int]string

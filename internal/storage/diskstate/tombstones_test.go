@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/typed/backing"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -57,6 +58,7 @@ func openLongKeys(t *testing.T, dir string, h *host) scripted[longKeys] {
 }
 
 func TestLargeDeleteIsAtomic(t *testing.T) {
+	fulltest.Only(t)
 	dir := t.TempDir()
 	m := openLongKeys(t, dir, &host{free: ample})
 	reopen := func() {
@@ -117,6 +119,7 @@ func TestLargeDeleteIsAtomic(t *testing.T) {
 
 // The disk has no space for a copy of the table or of the deleted keys. A crash between any two transactions finds an entire commit.
 func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
+	fulltest.Only(t)
 	dir, h := t.TempDir(), &host{free: ample}
 	m := openLongKeys(t, dir, h)
 	memory := inMemory[longKeys]()
@@ -165,6 +168,7 @@ func TestLargeDeleteLeavesNoMarkDuringAHold(t *testing.T) {
 
 // The marks of a delete that a crash has interrupted must not count for the next one.
 func TestMarksOfAnUncommittedDeleteAreDiscarded(t *testing.T) {
+	fulltest.Only(t)
 	dir := t.TempDir()
 	m := openLongKeys(t, dir, &host{free: ample})
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
@@ -201,6 +205,7 @@ func marksHalf(t *testing.T, m scripted[longKeys]) bool {
 }
 
 func TestGroupsShareTheBudgetForTombstones(t *testing.T) {
+	fulltest.Only(t)
 	var groups [4]scripted[longKeys]
 	for i := range groups {
 		groups[i] = openLongKeys(t, t.TempDir(), &host{free: ample})
@@ -223,6 +228,7 @@ func TestGroupsShareTheBudgetForTombstones(t *testing.T) {
 }
 
 func TestLargeDeleteIsWrittenEarlierIfMemoryIsShort(t *testing.T) {
+	fulltest.Only(t)
 	m := openLongKeys(t, t.TempDir(), &host{free: ample})
 	ballast := make([]byte, 128<<20)
 	defer runtime.KeepAlive(ballast)
@@ -239,6 +245,7 @@ func checksumOf(t *testing.T, snapshot func(io.Writer) error) uint32 {
 }
 
 func TestDeleteFuncDoesNotRetainKeys(t *testing.T) {
+	fulltest.Only(t)
 	testManyKeys(t, func(i int) string { return fmt.Sprintf("%0100d", i) })
 	testManyKeys(t, func(i int) int32 { return int32(i - 100) })
 }
@@ -268,6 +275,7 @@ func testManyKeys[K cmp.Ordered](t *testing.T, keyOf func(int) K) {
 
 // A callback that adds or removes keys invalidates the positions that DeleteFunc has recorded.
 func TestLargeDeleteFuncMatchesMemory(t *testing.T) {
+	fulltest.Only(t)
 	type state struct{ M, Other sm.Map[int, int] }
 	const at = backing.KeysPerBatch*2 + 500
 	for name, change := range map[string]func(*state){

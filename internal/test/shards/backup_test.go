@@ -25,6 +25,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
@@ -153,6 +154,7 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counterService(), "") }
 
 func TestSplitRestoreAndRecoverWithMapsOnDisk(t *testing.T) {
+	fulltest.Only(t)
 	splitRestoreAndRecover(t, counterService(), "disk")
 }
 

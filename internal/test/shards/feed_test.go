@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -81,6 +82,7 @@ func inMemoryAndOnDisk(t *testing.T, test func(t *testing.T, storage string)) {
 }
 
 func TestFeedSurvivesLeaderKillsAndMoves(t *testing.T) {
+	fulltest.Only(t)
 	inMemoryAndOnDisk(t, func(t *testing.T, storage string) {
 		c := startTopics(t, 4, storage)
 		outsider := c.Servers[slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(2) == nil })]
@@ -155,6 +157,7 @@ func (d *redirectingDialer) DialContext(ctx context.Context, network, _ string) 
 }
 
 func TestFeedCursorsAfterASplitAndRestore(t *testing.T) {
+	fulltest.Only(t)
 	inMemoryAndOnDisk(t, func(t *testing.T, storage string) {
 		c := startTopics(t, 3, storage)
 		dialer := &redirectingDialer{Dialer: nettest.Dialer(t)}

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -121,6 +122,7 @@ func TestLostDiskIsReplacedWithoutSpareNode(t *testing.T) {
 
 // Nodes 3 and 4 start without their disks for long enough to rejoin group 1, and every shard that has a quorum without them.
 func TestTwoDisksReturnAfterTheRejoin(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 5, 10, driftTicks, func(cfg *config.Config) { cfg.Raft.ReplaceAfter = 5 * time.Second })

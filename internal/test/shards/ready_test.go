@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -47,6 +48,7 @@ func (c *cluster) wantReady(path string, want int) {
 }
 
 func TestFaultOnAllReplicasKeepsNodesReady(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, fault := range []string{"panic", "hang"} {
 		t.Run(fault, func(t *testing.T) {

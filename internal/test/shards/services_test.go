@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -79,6 +80,7 @@ func TestTimersEffectsAndVersionsMoveWithTheirShard(t *testing.T) {
 }
 
 func TestFinalizeWaitsForEveryShard(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	version := statemachine.Write("version", func(_ *counters, m statemachine.Meta, _ string) (int, error) { return m.Version, nil }).Key()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ const quickMutants = 5
 // TestMutantsAreCaught puts each mutant into the product and expects a violation. A mutant that
 // survives means that the simulation does not see what it should.
 func TestMutantsAreCaught(t *testing.T) {
+	fulltest.Only(t)
 	for m := noMutant + 1; m < mutants; m++ {
 		t.Run(m.String(), func(t *testing.T) {
 			if m > noMutant+quickMutants && !*flags.mutants {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // settings are the flags of the tests.
@@ -168,6 +170,7 @@ func TestSeedsThatFoundBugs(t *testing.T) {
 
 // TestSameSeedSameRun runs a seed twice.
 func TestSameSeedSameRun(t *testing.T) {
+	fulltest.Only(t)
 	for seed := uint64(1); seed <= 5; seed++ {
 		p := drawPlan(seed, 10*time.Second)
 		secondCluster(&p)

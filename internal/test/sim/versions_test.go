@@ -9,12 +9,14 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestVersionsSideBySide holds that what is refused is refused for its format alone, in an entry and in
 // a snapshot, that no node refuses anything when all can read before any of them writes, and that in the end
 // nothing is missing.
 func TestVersionsSideBySide(t *testing.T) {
+	fulltest.Only(t)
 	var refused [2]int
 	for seed := uint64(1); seed <= 30; seed++ {
 		p := drawPlan(seed, 20*time.Second, faultUpgrade, faultChange, faultChange, faultOutage)

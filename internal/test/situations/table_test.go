@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -51,7 +52,7 @@ func table() []row {
 // TestNextStepHelps runs the first row of each situation.
 func TestNextStepHelps(t *testing.T) {
 	first, _ := splitTable()
-	runRows(t, first)
+	runRows(t, first[:fulltest.Count(3, len(first))])
 }
 
 func TestNextStepHelpsInVariants(t *testing.T) {

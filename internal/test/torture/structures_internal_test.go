@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
@@ -18,6 +19,7 @@ var kills = flag.Int("torture.kills", 1, "how many leaders TestStructuresOutlive
 
 // TestStructuresOutliveLeaders kills leaders while clients use scripts and commands that wait, and checks their histories.
 func TestStructuresOutliveLeaders(t *testing.T) {
+	fulltest.Only(t)
 	f, dir := &findings{}, t.TempDir()
 	c, err := newCluster(dir, proctest.Build(t, "../../../example/kv"), 3, rand.New(rand.NewPCG(rand.Uint64(), 1)), f)
 	must := func(err error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/internal/typed/listing"
@@ -166,6 +167,7 @@ func TestDurationsAfterClocksAreSetBack(t *testing.T) {
 }
 
 func TestRetentionAndCancellationAtFullMemory(t *testing.T) {
+	fulltest.Only(t)
 	for _, wakes := range []bool{false, true} {
 		nettest.Virtual(t, func(t *testing.T) {
 			runtime.GC()

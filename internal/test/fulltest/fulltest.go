@@ -1,0 +1,32 @@
+// Package fulltest keeps go test ./... short. Expensive tests run fewer seeds, or are skipped, unless -run selects them or the
+// environment has CONNECT_TESTS=full.
+//
+// scripts/prove.sh always sets that variable. .ci/run selects the Test functions that mention this package, so call it from
+// those, not from their helpers.
+package fulltest
+
+import (
+	"flag"
+	"os"
+	"testing"
+)
+
+func isFull() bool {
+	return os.Getenv("CONNECT_TESTS") == "full" || flag.Lookup("test.run").Value.String() != ""
+}
+
+// Count returns the number of seeds, rounds or items to use: full in a full run, and otherwise short.
+func Count[N int | uint64](short, full N) N {
+	if isFull() {
+		return full
+	}
+	return short
+}
+
+// Only skips the test, except in a full run. Use it for a test that cannot be made smaller.
+func Only(t testing.TB) {
+	t.Helper()
+	if !isFull() {
+		t.Skip("an expensive test: select it with -run, or set CONNECT_TESTS=full")
+	}
+}
