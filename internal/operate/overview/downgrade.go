@@ -34,9 +34,12 @@ func Downgrade(rows []Row) []string {
 	case used == 0:
 		return nil
 	case used >= supported:
-		line = fmt.Sprintf("downgrade: not possible, the data needs Connect %v", used)
+		line = fmt.Sprintf("downgrade: not possible below Connect %v, which the data needs", used)
 	case len(unknown) > 0:
 		line = fmt.Sprintf("downgrade: possible to Connect %v, unless a member without a report (%s) has newer data", used, IDs(unknown))
+	case used < rollout.Format05:
+		line = fmt.Sprintf("downgrade: possible to Connect %v, until a request needs a newer format "+
+			"(upgrade.hold preserves only a downgrade to %v)", used, rollout.Format05)
 	case isHeld:
 		line = fmt.Sprintf("downgrade: possible to Connect %v, until connect upgrade finalize", used)
 	default:

@@ -15,7 +15,7 @@ const (
 	Format04 Format = 4
 	// Format05 adds envelopes, which give sessions and idempotency keys their owners, and suspended timers.
 	Format05 Format = 5
-	// Format06 is the first level that a group records explicitly; see apply.ActivateFormat.
+	// Format06 is the first level that a hold defers, and that a group records explicitly; see apply.ActivateFormat.
 	Format06 Format = 6
 
 	// NewestFormat is the level of this binary.
@@ -81,6 +81,11 @@ func (g *Gate) Check(f Format) error {
 	members := g.Support()
 	if f > members.Common {
 		return ErrUnsupported
+	}
+	// Release 0.5 uses its formats despite a hold, and its clients rely on them to deduplicate retries. A cluster that has not needed
+	// them yet cannot be distinguished from one of release 0.4.
+	if f <= Format05 {
+		return nil
 	}
 	if members.IsHeld && !g.IsNewCluster.Load() && f > g.Used.Level() {
 		return ErrHeld

@@ -29,7 +29,7 @@ func wantFormat(t *testing.T, c *servertest.Cluster, want int) {
 	}
 }
 
-// login opens a session for a user, which needs a new format to record its owner.
+// login opens a session for a user, which needs format level 5 to record its owner.
 func login(t *testing.T, c *servertest.Cluster) {
 	t.Helper()
 	_, err := c.Servers[0].Node().Group(1).OpenSession(idempotency.WithUser(t.Context(), "ann"))
@@ -43,12 +43,13 @@ func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 			c := servertest.Start(t, service, 3)
 			wantFormat(t, c, 4)
 			deploy(c, 2, service, hold)
+			wantFormat(t, c, 4)
 			login(t, c)
 			c.Kill(2) // its hold still applies
 			settle()
 			login(t, c)
 			deploy(c, 2, service, hold)
-			wantFormat(t, c, 4)
+			wantFormat(t, c, 5)
 
 			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":6}`)
 			wantFormat(t, c, 6)

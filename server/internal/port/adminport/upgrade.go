@@ -61,18 +61,9 @@ func (a *Port) formats() *admin.Formats {
 		return report
 	}
 	used := gate.Used.Level()
-	if a.options.HasMapsOnDisk { // this does not open the gate, because the operator can switch back to memory
+	if a.options.HasMapsOnDisk { // this is not recorded, because the operator can switch back to memory
 		used = max(used, rollout.Format05)
 	}
 	report.Used = int(used)
-	if gate.Check(rollout.Format05) != rollout.ErrHeld {
-		return report
-	}
-	if b.Auth != nil {
-		report.Limitations = append(report.Limitations, "sessions have no owner, so one user can use or evict the sessions of another")
-	}
-	if b.MemoryStatus().Full {
-		report.Limitations = append(report.Limitations, "the memory limit cannot suspend timers or evict sessions")
-	}
 	return report
 }
