@@ -128,9 +128,9 @@ func (p *program) checkRefusal(r *root, w work, j int) {
 
 	problem := fmt.Sprintf("this change is not rolled back when the write returns the error at %s", p.place(refusal))
 	const remedy = "Check everything first, and change the state afterwards. Or declare statemachine.Atomic, which undoes a failed write."
-	// A doubtful change is an error only if its own failure aborts a batch, which leaves the earlier items applied.
+	// Other batches only get a warning, because the analysis does not recognize every way to check or undo their items.
 	switch {
-	case isCertain && (interrupts(j) || failsRange), failsUncheckedBatch && isOwnError:
+	case isCertain && (interrupts(j) || failsRange):
 		p.report(w.change, r.chain(), problem, remedy)
 	case failsUncheckedBatch, !isOwnError && interrupts(start):
 		p.advise(w.change, problem, remedy)

@@ -49,7 +49,7 @@ var _ = sm.Write("batches", func(p *Pool, m sm.Meta, sizes []int) (ids []int, _ 
 		return nil, ErrFull
 	}
 	for _, n := range sizes {
-		if err := p.addAt(m, n); err != nil { // want not rolled back
+		if err := p.addAt(m, n); err != nil { // want warning not rolled back
 			return nil, err
 		}
 	}
@@ -58,8 +58,23 @@ var _ = sm.Write("batches", func(p *Pool, m sm.Meta, sizes []int) (ids []int, _ 
 
 var _ = sm.Write("result", func(p *Pool, _ sm.Meta, sizes []int) (ids []int, _ error) {
 	for _, n := range sizes {
-		id, err := p.create(n) // want statemachine.Atomic
+		id, err := p.create(n) // want warning statemachine.Atomic
 		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
+	}
+	return ids, nil
+})
+
+// This batch is correct, so it must not be an error.
+var _ = sm.Write("closure", func(p *Pool, _ sm.Meta, sizes []int) (ids []int, _ error) {
+	before := p.Used
+	undo := func() { p.Used = before }
+	for _, n := range sizes {
+		id, err := p.create(n) // want warning not rolled back
+		if err != nil {
+			undo()
 			return nil, err
 		}
 		ids = append(ids, id)
@@ -69,7 +84,7 @@ var _ = sm.Write("result", func(p *Pool, _ sm.Meta, sizes []int) (ids []int, _ e
 
 var _ = sm.Write("name", func(p *Pool, _ sm.Meta, sizes []int) (int, error) {
 	for i := 0; i < len(sizes); i++ {
-		if err := p.addToCatalog(sizes[i]); err != nil { // want not rolled back
+		if err := p.addToCatalog(sizes[i]); err != nil { // want warning not rolled back
 			return 0, err
 		}
 	}
