@@ -14,6 +14,9 @@ type HTTP struct {
 	// UntaggedCursors selects how a []byte paging cursor in a URL is read if its field has no connect tag. "raw" never decodes it, as
 	// in release 0.3. "base64" decodes it if it is valid base64, as in 0.4. "guess" or the empty string decides for each value.
 	UntaggedCursors string
+	// OmitCursorEvent makes a feed's stream send its starting position as a bare ID, as in release 0.5, instead of as an empty event
+	// named cursor. Set it for consumers that decode every event. Clients that ignore a bare ID may skip events when they reconnect.
+	OmitCursorEvent bool
 }
 
 // origins is a list of web origins.

@@ -103,12 +103,19 @@ func (c *consumer) sendPage(after string, minIndex uint64) (next string, err err
 	}
 	next = fieldOf[string](page, "cursor")
 	if len(text) == 0 && next != after {
-		// Set Last-Event-ID, or a client that reconnects with the cursor "end" would skip events. The npm package eventsource ignores
-		// an ID without a data field. The name hides this event from onmessage, and the field has no colon, which is valid and
-		// hides it from consumers that only look for lines with "data:".
-		text = fmt.Appendf(nil, "id: %s\nevent: cursor\ndata\n\n", next)
+		text = c.encodePosition(next)
 	}
 	return next, c.send(text)
+}
+
+// encodePosition returns a message that sets Last-Event-ID. Without it, a client that reconnects with the cursor "end" would skip events.
+func (c *consumer) encodePosition(cursor string) []byte {
+	if c.backend.Config.HTTP.OmitCursorEvent {
+		return fmt.Appendf(nil, "id: %s\n\n", cursor)
+	}
+	// The npm package eventsource ignores an ID without a data field. The name hides this event from onmessage, and the field has no
+	// colon, which is valid and hides it from consumers that only look for lines with "data:".
+	return fmt.Appendf(nil, "id: %s\nevent: cursor\ndata\n\n", cursor)
 }
 
 func (c *consumer) send(text []byte) error {
