@@ -38,6 +38,7 @@ func TestKubernetes(t *testing.T) {
 	c := startCluster(t, dir)
 	t.Run("invalid values", c.testInvalidValues)
 	t.Run("nested config", c.testNestedConfig)
+	t.Run("permissions", c.testPermissions)
 	t.Run("guide", c.testGuide)
 	t.Run("defaults", c.testDefaults)
 	t.Run("rendered", c.testRendered)
@@ -83,6 +84,7 @@ func (c *cluster) testInvalidValues(t *testing.T) {
 		"replicas=33":                          "32",
 		"replicas=2":                           "needs all 3 initialMembers",
 		"shards.count=4,shards.replicas=5":     "at least shards.replicas",
+		"podGuard=true,scaleGuard=false":       "requires scaleGuard",
 		"storage.size=10":                      "size",
 		"backup.url=s3://bucket":               "requires backup.enabled",
 		"backup.enabled=true,backup.url=/data": "must be below /data/",
@@ -104,6 +106,27 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 	if roles := cfg.Access.OIDC.Roles; !slices.Equal(roles["R&D.ops"], []string{"admin"}) {
 		t.Errorf("got the roles %v", roles)
 	}
+}
+
+// testPermissions installs the chart as the owner of a namespace. The namespace has no kubelet, so hooks are skipped.
+func (c *cluster) testPermissions(t *testing.T) {
+	const deploy = `helm upgrade --install owned "$CHART" -n team --kube-as-user ann --no-hooks --set image=x`
+	c.run(t, `
+		kubectl create namespace team
+		kubectl create -n team role owner --verb '*' --resource '*.*'
+		kubectl create -n team rolebinding owner --role owner --user ann`)
+	c.await(t, "kubectl auth can-i -n team --as ann create statefulsets")
+	c.run(t, deploy+",scaleGuard=false")
+
+	c.run(t, `
+		kubectl create clusterrole policies --verb '*' --resource validatingadmissionpolicies,validatingadmissionpolicybindings
+		kubectl create clusterrolebinding policies --clusterrole policies --user ann`)
+	c.await(t, "kubectl auth can-i --as ann create validatingadmissionpolicies")
+	c.run(t, deploy+" --reset-values")
+	c.await(t, "(! kubectl scale -n team statefulset owned --replicas 1 --dry-run=server) 2>&1 | grep 'scale with helm'")
+	c.run(t, "kubectl get -n team configmap owned -o jsonpath={.data.scaleGuard} | grep -x false") // the hook must not rely on podGuard
+	c.rejects(t, deploy+",podGuard=true", "paramKind")
+	c.run(t, "helm uninstall -n team owned")
 }
 
 func (c *cluster) testGuide(t *testing.T) {
@@ -129,7 +152,7 @@ const buildKV = `cd "$ROOT"; [ -d "$IMAGES/kv" ] || docker build -t kv -f exampl
 // testDefaults runs a RESP service without TLS or users, and scales it below its initial members.
 func (c *cluster) testDefaults(t *testing.T) {
 	c.build(t, buildKV)
-	c.run(t, `helm install kv "$CHART" --wait --set image=kv,minReadySeconds=2,shutdownDelaySeconds=0`)
+	c.run(t, `helm install kv "$CHART" --wait --set image=kv,podGuard=true,minReadySeconds=2,shutdownDelaySeconds=0`)
 	c.upgrade(t, "kv", "replicas=1")
 	c.wantVoters(t, "kv", 1)
 	c.run(t, "helm rollback kv 1 --wait")
@@ -174,7 +197,7 @@ func (c *cluster) checkUpdateWaitsForFirstPod(t *testing.T) {
 func (c *cluster) testRendered(t *testing.T) {
 	c.build(t, buildKV)
 	kubectl := func(verb string, replicas int) string {
-		return fmt.Sprintf(`helm template plain "$CHART" --set image=kv,minReadySeconds=2,initialMembers=2,replicas=%d |
+		return fmt.Sprintf(`helm template plain "$CHART" --set image=kv,podGuard=true,minReadySeconds=2,initialMembers=2,replicas=%d |
 			kubectl %s -f -`, replicas, verb)
 	}
 	c.run(t, kubectl("apply", 2))

@@ -7,10 +7,13 @@ imagePullSecrets: []
 replicas: 3
 # The first pods bootstrap the cluster, and the others join it. Fixed at installation.
 initialMembers: 3
-# Rejects any change of the replica count that would stop members without removing them. Without it, only the hook is safe.
-# Also keeps a rolling update from stopping a ready pod while another is unready.
-# Needs cluster-wide permission to create ValidatingAdmissionPolicies and to read pods.
+# Rejects changes of the replica count that bypass the chart, such as kubectl scale, which stop members without removing them.
+# Needs cluster-wide permission to create ValidatingAdmissionPolicies.
 scaleGuard: true
+# Rejects a lower replica count until the surplus members are removed. Without it, only the hook is safe, so set it for kubectl apply.
+# Also keeps a rolling update from stopping a ready pod while another is unready.
+# Needs scaleGuard, and permission to read pods in all namespaces. It can also make aggregated API servers list all pods.
+podGuard: false
 
 # Fixed at installation. A count of 0 disables sharding.
 shards:

@@ -1,5 +1,6 @@
 image: bank:1
 http: true
+podGuard: true
 minReadySeconds: 5
 shards: {count: 4}
 storage: {size: 1Gi, className: fast}

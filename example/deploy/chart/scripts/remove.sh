@@ -21,7 +21,7 @@ if [ "$REPLICAS" -ge "$previous_replicas" ]; then
   exit 0
 fi
 
-# Unreachable nodes may still be serving, for example with other TLS settings. Only the scale guard can detect that.
+# Unreachable nodes may still be serving, for example with other TLS settings. Only podGuard, which this key holds, can detect that.
 grep -qsx true $previous/scaleGuard || connect member list
 
 reports_surplus() { [ -n "$(surplus "$(connect member list)")" ]; }
@@ -31,7 +31,7 @@ if [ "$REVISION" -ge "$previous_revision" ] || reports_surplus; then
   remove_surplus
 fi
 
-# The scale guard accepts the new count once the probes have found that the surplus pods do not serve. One may join meanwhile.
+# podGuard accepts the new count once the probes have found that the surplus pods do not serve. One may join meanwhile.
 while sleep "$PROBE_SECONDS" && reports_surplus; do
   remove_surplus
 done

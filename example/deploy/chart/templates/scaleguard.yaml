@@ -44,6 +44,7 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
+{{- if .Values.podGuard }}
 ---
 # Evaluated for each member's pod. A removed member is unready, but so is a voter that waits for its first startup probe.
 apiVersion: admissionregistration.k8s.io/v1
@@ -85,4 +86,5 @@ spec:
     selector: {matchLabels: {{ include "connect.labels" (list . "node") }}}
     parameterNotFoundAction: Allow
   validationActions: [Deny]
+{{- end }}
 {{- end }}

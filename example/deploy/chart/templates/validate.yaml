@@ -15,6 +15,10 @@
   {{- fail (printf "replicas and initialMembers must be at least shards.replicas, which is %v" .Values.shards.replicas) }}
 {{- end }}
 
+{{- if and .Values.podGuard (not .Values.scaleGuard) }}
+  {{- fail "podGuard requires scaleGuard=true" }}
+{{- end }}
+
 {{- if and .Values.backup.url (not .Values.backup.enabled) }}
   {{- fail "backup.url requires backup.enabled=true" }}
 {{- end }}
