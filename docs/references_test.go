@@ -35,11 +35,13 @@ func TestWhatEarlierReleasesNameExists(t *testing.T) {
 	}
 	// Their error messages name these sections.
 	for page, sections := range map[string][]string{
-		"backup": {"Restore"},
-		"errors": {"Errors of your service"},
+		"backup":             {"Restore"},
+		"changing-a-service": {"Rules"},
+		"errors":             {"Errors of your service"},
 		"incidents": {"A leader that does not serve", "A lost majority", "A service that has stopped", "Copy lost data back",
 			"Files changed under a node", "Links that connect and stall", "Recover without the majority", "Split brain",
-			"Two clusters with one id", "What to do about damage", "A node that has more than its leader", "Recover a sharded cluster"},
+			"Two clusters with one id", "What to do about damage", "A node that has more than its leader", "Recover a sharded cluster",
+			"Clocks"},
 		"members":            {"Replace a machine"},
 		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
 		"security":           {"Locked out", "Replace the CA"},

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -65,6 +66,8 @@ type run struct {
 	issuer   string // the URL of the identity provider
 	tls      *tls.Config
 	http     *http.Client
+
+	releasedFormat rollout.Format // the format level of the release, or 0 for 0.5, which reports none
 
 	members []*proctest.Node
 	spare   *proctest.Node // is not a member, and does not run

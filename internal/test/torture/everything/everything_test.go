@@ -61,7 +61,7 @@ func TestEverything(t *testing.T) {
 			r.step(faults[i].name, faults[i].inject)
 		}
 	}
-	r.step("short-lived users, with formats on hold", (*run).admitVisitors)
+	r.step("short-lived users, during the hold", (*run).admitVisitors)
 	r.step("activate version 2", (*run).activate)
 	r.step("roll back writes", (*run).revokeWrites)
 	r.step("more short-lived users", (*run).admitVisitors)

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
@@ -141,6 +142,11 @@ func (r *run) moveShards() {
 // upgrade is a rolling restart with the binary of the working tree. After the first restart, it also kills a node.
 // Afterwards, the writers use the features that the release lacks.
 func (r *run) upgrade() {
+	for _, n := range r.members {
+		if formats := n.Report().Formats; formats != nil {
+			r.releasedFormat = rollout.Format(formats.Supported)
+		}
+	}
 	for i, member := range r.random.Perm(len(r.members)) {
 		n := r.members[member]
 		r.t.Logf("  upgrading node %d", n.ID)
@@ -164,7 +170,7 @@ func (r *run) upgrade() {
 
 // downgradeOne runs the release again on one member, which upgrade.hold must allow although all members were upgraded.
 func (r *run) downgradeOne() {
-	r.requireStatus("downgrade: possible")
+	r.requireDowngrade()
 	n := r.randomMember()
 	r.connect(fmt.Sprint("snapshot --all-groups ", n.ID))
 	for _, program := range []string{"", r.upgraded} { // the cluster's default is the release
@@ -176,6 +182,15 @@ func (r *run) downgradeOne() {
 	}
 }
 
+// requireDowngrade checks that connect status allows a downgrade to the release.
+func (r *run) requireDowngrade() {
+	if r.releasedFormat == rollout.NewestFormat { // the release has activated it, because it bootstrapped the cluster with a hold
+		r.requireStatus(fmt.Sprint("downgrade: not possible below Connect ", r.releasedFormat))
+	} else {
+		r.requireStatus("downgrade: possible")
+	}
+}
+
 func (r *run) requireStatus(want string) {
 	if output := r.connect("status --wait"); !strings.Contains(output, want) {
 		r.t.Fatalf("connect status does not contain %q:\n%s", want, output)
@@ -183,7 +198,7 @@ func (r *run) requireStatus(want string) {
 }
 
 func (r *run) activate() {
-	r.requireStatus("downgrade: possible")
+	r.requireDowngrade()
 	r.maxVersion.Store(2)
 	r.connect("upgrade finalize")
 	r.minVersion.Store(2)
