@@ -67,6 +67,19 @@ func TestIdempotencyKey(t *testing.T) {
 	})
 }
 
+func TestHoldKeepsTheSpellingsOfAKeyEqual(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		closeServer(t, openWith(t, cfg, keyedService(), server.Options{})) // a new cluster would ignore the hold
+		cfg.Upgrade.Hold = true
+		web := newWebUser(t, openWith(t, cfg, keyedService(), server.Options{}), nil)
+		for _, key := range []string{`"k"`, `"k";attempt=2`, "k"} {
+			web.postKeyed("/pay", key, `{"amount":1}`).expect(200, "1")
+		}
+	})
+}
+
 func TestIdempotencyKeyInCluster(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

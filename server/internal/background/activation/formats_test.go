@@ -12,18 +12,24 @@ import (
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
 )
 
+// formatsAt returns the formats in the status of the node with an admin address.
+func formatsAt(t *testing.T, address string) *admin.Formats {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(t).DialContext, DisableKeepAlives: true}}
+	response, err := client.Get("http://" + address + "/v1/status")
+	must(t, err)
+	var status admin.Status
+	must(t, json.NewDecoder(response.Body).Decode(&status))
+	must(t, response.Body.Close())
+	return status.Formats
+}
+
 // wantFormat checks the format level that the data of each node needs.
 func wantFormat(t *testing.T, c *servertest.Cluster, want int) {
 	t.Helper()
 	settle()
-	client := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(t).DialContext, DisableKeepAlives: true}}
 	for _, m := range c.Members {
-		response, err := client.Get("http://" + m.Admin + "/v1/status")
-		must(t, err)
-		var status admin.Status
-		must(t, json.NewDecoder(response.Body).Decode(&status))
-		must(t, response.Body.Close())
-		if got := status.Formats.Used; got != want {
+		if got := formatsAt(t, m.Admin).Used; got != want {
 			t.Fatalf("the data of member %d needs format level %d, want %d", m.ID, got, want)
 		}
 	}
@@ -45,8 +51,11 @@ func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 			deploy(c, 2, service, hold)
 			wantFormat(t, c, 4)
 			login(t, c)
-			c.Kill(2) // its hold still applies
+			c.Kill(2)
 			settle()
+			if !formatsAt(t, c.Members[0].Admin).Hold {
+				t.Error("the hold of a member that is down no longer applies")
+			}
 			login(t, c)
 			deploy(c, 2, service, hold)
 			wantFormat(t, c, 5)
