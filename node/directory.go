@@ -49,6 +49,7 @@ func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
 	// files.
 	o.KeepIfEndLost = true
+	o.FailOnReadError = true // the error may be temporary, and may affect all members
 	o.Snapshots = d.intactSnapshots
 	o.Unreadable = func(group uint64) {
 		if g := n.driveGroup(group); g != nil {

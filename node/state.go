@@ -3,7 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"path/filepath"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/divergence"
@@ -20,6 +22,8 @@ type diskState struct {
 	dir     string
 	opened  bool
 	aside   bool // there may be a state that was set aside
+	// isUnfinished is true if dir is known to contain no commit.
+	isUnfinished bool
 	// hasClusterFile is true if the cluster file is known to name this node's cluster; see statecluster.go.
 	hasClusterFile bool
 }
@@ -33,6 +37,10 @@ func (s *diskState) Open() (found bool, err error) {
 		return false, err
 	}
 	entries, err := os.ReadDir(s.dir)
+	if err == nil && len(entries) > 0 {
+		// A killed process may have left its last commit in the page cache. The node is about to delete the snapshots and the log before it.
+		err = vfs.OS{}.SyncTree(s.dir)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -47,10 +55,19 @@ func (s *diskState) Open() (found bool, err error) {
 	if found || err != nil || len(entries) == 0 {
 		return found, err
 	}
-	if err := errors.Join(s.close(), os.RemoveAll(s.dir)); err != nil {
-		return false, err
+	// If neither the log nor a snapshot can replace the files, corruption may have hidden their commit.
+	if s.group.RaftLog().Mark().Index > 1 && len(s.group.Snapshots.Store.List()) == 0 {
+		return false, s.Replace()
 	}
-	return false, s.openEmpty()
+	return false, s.clear()
+}
+
+// clear deletes an unfinished state and opens an empty one.
+func (s *diskState) clear() error {
+	if err := errors.Join(s.close(), os.RemoveAll(s.dir)); err != nil {
+		return err
+	}
+	return s.openEmpty()
 }
 
 func (s *diskState) openEmpty() error {
@@ -64,15 +81,23 @@ func (s *diskState) openEmpty() error {
 	return err
 }
 
-// Replace sets the present state aside and opens an empty one.
+// Replace sets the present state aside and opens an empty one. A state that was set aside earlier may be the last copy, so only Commit
+// deletes it.
 func (s *diskState) Replace() error {
 	s.aside = true
 	s.machine.Forget()
-	return s.replace(s.dir + datadir.SetAside)
+	aside := s.dir + datadir.SetAside
+	switch {
+	case !exists(aside):
+		return s.replace(aside)
+	case s.isUnfinished:
+		return s.clear()
+	}
+	return s.replace(filepath.Join(aside, fmt.Sprintf("%s%08x", datadir.Later, rand.Uint32())))
 }
 
 func (s *diskState) replace(aside string) error {
-	err := errors.Join(s.close(), os.RemoveAll(aside))
+	err := s.close()
 	if err == nil {
 		err = os.Rename(s.dir, aside)
 	}
@@ -84,6 +109,7 @@ func (s *diskState) replace(aside string) error {
 
 // Commit commits the state, and then removes a state that was set aside.
 func (s *diskState) Commit() error {
+	s.isUnfinished = false
 	err := s.state.Commit()
 	if err == nil && !s.hasClusterFile {
 		if err = s.writeClusterFile(); errors.Is(err, vfs.ErrNoSpace) {
@@ -100,7 +126,9 @@ func (s *diskState) Commit() error {
 func (s *diskState) open() (found bool, err error) {
 	s.machine.Reset()
 	s.opened = true // a failed Open needs a Close too
-	return s.state.Open(s.dir)
+	found, err = s.state.Open(s.dir)
+	s.isUnfinished = !found && err == nil
+	return found, err
 }
 
 // close closes an open state, only once: a state machine may refuse a second Close.

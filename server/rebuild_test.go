@@ -235,3 +235,29 @@ func TestRebuildIsReportedToClients(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedStartsKeepTheLastCopyOfAState(t *testing.T) {
+	onMeteredCluster(t, 1, func(t *testing.T, c diskCluster) {
+		dir := filepath.Dir(c.file(0))
+		c.Kill(0)
+		for _, damage := range []func() error{
+			func() error { return os.Rename(c.file(0), c.file(0)+".hidden") },      // the directory seems to have no commit
+			func() error { return os.WriteFile(c.file(0), []byte("torn"), 0o600) }, // its replacement is corrupt
+			func() error { return nil },                                            // the next one is merely empty
+		} {
+			if err := damage(); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.TryRestart(0, meteringService(nil), withStorage("disk")); err == nil {
+				t.Fatal("the node has started without a state")
+			}
+		}
+		if err := os.Rename(filepath.Join(dir+".damaged", "maps.db.hidden"), c.file(0)); err != nil {
+			t.Fatal(err)
+		}
+		c.RestartWith(0, meteringService(nil), withStorage("disk"))
+		sent(meterUse, "customer")(t, c.Servers[0])
+		hasUsage("customer", 2)(t, c.Servers[0])
+		c.wantRebuilt(0)
+	})
+}

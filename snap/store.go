@@ -70,6 +70,9 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, fmt.Errorf("snap: open store: %w", err)
 	}
 	files, err := os.ReadDir(dir)
+	if err == nil && len(files) > 0 {
+		err = syncDir(dir) // a process may have been killed in publish, after the rename
+	}
 	if err != nil {
 		return nil, fmt.Errorf("snap: open store: %w", err)
 	}

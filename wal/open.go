@@ -1,11 +1,13 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -60,11 +62,15 @@ func (l *Log) recover() (err error) {
 
 	// Rebuild each group's hard state and entry index, up to the end of the log or the first torn write.
 	if err := r.readLog(); err != nil {
-		return err
+		return cmp.Or(r.readFailure(), err)
 	}
 
-	// A crash loses no fsynced data, so these two steps normally do nothing.
+	// A crash loses no fsynced data, so these steps normally do nothing.
 	if err := r.fenceCorruptGroups(); err != nil {
+		return cmp.Or(r.readFailure(), err)
+	}
+	isFenced := func(g *Group) bool { return g.corruption != nil }
+	if err := r.readFailure(); err != nil && slices.ContainsFunc(l.sortedGroups(), isFenced) {
 		return err
 	}
 	if l.o.KeepIfEndLost && l.hasLostTail() {
@@ -148,6 +154,19 @@ func (r *recovery) checkIdentity() error {
 	}
 	r.log.identity = r.identity
 	return nil
+}
+
+// readFailure returns the error of a read that has failed, if Options.FailOnReadError is set.
+func (r *recovery) readFailure() error {
+	if !r.log.o.FailOnReadError || r.dirScan == nil {
+		return nil
+	}
+	for _, f := range r.files {
+		if err := f.scan.readError(0, f.scan.size); err != nil {
+			return fmt.Errorf("wal: read segment %d: %w", f.id, err)
+		}
+	}
+	return r.log.super.readErr
 }
 
 // checkNewLog verifies that a directory without a valid superblock or segment header is really a new log. The

@@ -51,6 +51,9 @@ type Options struct {
 	// (CorruptionError.IsHole is false). The files stay unmodified, and all writes return ErrInvalid. Set it if you replace such a
 	// log instead of repairing it.
 	KeepIfEndLost bool
+	// FailOnReadError makes Open return the error of a failed read, and modify nothing, if the log needs the unreadable data. Otherwise
+	// that data counts as corrupt, and with Repair its group stays fenced even after the error has passed.
+	FailOnReadError bool
 	// Existing requires the log to exist: Open returns ErrMissing instead of creating it.
 	Existing bool
 	// Snapshots, if not nil, lists a group's intact snapshots in any order. Open calls it if entries are missing. If a

@@ -739,3 +739,29 @@ func TestSecondFrameOfAWriteReadsZero(t *testing.T) {
 		t.Errorf("damage of group 1 is %v, of group 2 %v", l.Group(1).Corruption(), l.Group(2).Corruption())
 	}
 }
+
+func TestTemporaryReadErrorLeavesTheLogIntact(t *testing.T) {
+	for _, pattern := range []string{"oldest segment", "*.wal", "superblock.*", "*"} {
+		t.Run(pattern, func(t *testing.T) {
+			disk := crashfs.NewMem()
+			o := testOptions(disk)
+			o.Repair, o.FailOnReadError = true, true
+			l := open(t, o)
+			appendEach(t, l, 2, 1, 1, 3, 40)
+			appendUntilRotation(t, l, 1, 3, 1500)
+			closeLog(t, l)
+			if pattern == "oldest segment" {
+				pattern = segmentNames(t, o)[0]
+			}
+
+			remove := disk.Inject(crashfs.Fault{Ops: crashfs.OpRead, Glob: pattern, Times: -1, Do: crashfs.Effect{Err: crashfs.ErrIO}})
+			if _, err := wal.Open(o); !errors.Is(err, crashfs.ErrIO) {
+				t.Fatalf("got %v, want the read error", err)
+			}
+			remove()
+			l = open(t, o)
+			expectEntries(t, l.Group(2), entries(2, 1, 1, 3, 40))
+			closeLog(t, l)
+		})
+	}
+}

@@ -192,6 +192,8 @@ type superblockState struct {
 	fileBytes int64
 	// suspect, if not nil, is the reason why open may have missed the newest superblock.
 	suspect *lostRegion
+	// readErr is set if open has skipped a file that the disk failed to read.
+	readErr error
 
 	// Only the appender uses the fields below.
 
@@ -231,6 +233,7 @@ func (st *superblockState) open(fs vfs.FS, dir string, repair bool) (*superblock
 		s, err := readSuperblock(f)
 		if errors.Is(err, errUnreadable) && repair {
 			st.recordSuspect(name, err.Error())
+			st.readErr = fmt.Errorf("wal: read %s: %w", name, err)
 			continue
 		}
 		if err != nil {

@@ -107,6 +107,27 @@ func (o OS) SyncName(path string) error {
 	return nil
 }
 
+// SyncTree fsyncs dir, and the directories and regular files under it. It skips those that this process may not write.
+func (o OS) SyncTree(dir string) error {
+	root := dir + string(filepath.Separator) // follows dir if it is a symbolic link
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+		case entry.IsDir():
+			err = o.SyncDir(path)
+		case entry.Type().IsRegular():
+			var f File
+			if f, err = o.OpenFile(path, os.O_RDWR); err == nil {
+				err = errors.Join(f.Sync(), f.Close())
+			}
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return nil
+		}
+		return err
+	})
+}
+
 // Lock takes an exclusive advisory lock (flock, or LockFileEx on Windows) that belongs to the
 // returned handle, so it also excludes a second Lock in the same process.
 func (OS) Lock(name string) (io.Closer, error) {

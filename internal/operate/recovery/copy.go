@@ -80,7 +80,7 @@ func (t *target) copyState(dir string, group uint64) error {
 		return nil
 	}
 	files, copied := vfs.OS{}, to+".copied"
-	if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(to+datadir.SetAside)); err != nil {
+	if err := os.RemoveAll(copied); err != nil {
 		return err
 	}
 	if err := files.MkdirAll(copied); err != nil {
@@ -89,7 +89,10 @@ func (t *target) copyState(dir string, group uint64) error {
 	if err := os.CopyFS(copied, os.DirFS(from)); err != nil {
 		return err
 	}
-	if err := syncTree(copied); err != nil {
+	if err := files.SyncTree(copied); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(to + datadir.SetAside); err != nil { // only now that its replacement is durable
 		return err
 	}
 	if err := os.Rename(to, to+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -99,22 +102,4 @@ func (t *target) copyState(dir string, group uint64) error {
 		return err
 	}
 	return files.SyncDir(filepath.Dir(to))
-}
-
-// syncTree fsyncs all files and directories under dir.
-func syncTree(dir string) error {
-	files := vfs.OS{}
-	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if entry.IsDir() {
-			return files.SyncDir(path)
-		}
-		f, err := files.OpenFile(path, os.O_RDWR)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f.Sync(), f.Close())
-	})
 }

@@ -131,14 +131,19 @@ func open(path string, options bbolt.Options) (db *bbolt.DB, err error) {
 
 // openError distinguishes a corrupt file from one that cannot be opened now.
 func openError(path string, err error) error {
-	_, isPath := errors.AsType[*fs.PathError](err)
+	if errors.Is(err, bbolterrors.ErrInvalid) {
+		err = explainInvalid(path)
+	}
+	failed, isPath := errors.AsType[*fs.PathError](err)
 	_, isSystem := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return fmt.Errorf("bolt: %s is in use by another process", path)
 	case errors.Is(err, syscall.ENOMEM):
 		return fmt.Errorf("bolt: mmap %s: %w: the process needs address space for the whole file (ulimit -v, LimitAS)", path, err)
-	case isPath || isSystem:
+	case isPath:
+		return fmt.Errorf("bolt: open database: %w", failed)
+	case isSystem:
 		return fmt.Errorf("bolt: open database: %w", err)
 	}
 	return corrupt(path, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -65,5 +66,33 @@ func TestStatesOfAllGroupsCanBeMapped(t *testing.T) {
 	}
 	if total > 100<<40 {
 		t.Errorf("%d states take %d TiB", groups, total>>40)
+	}
+}
+
+// bbolt returns ErrInvalid for a failed read too.
+func TestFailedReadIsNotCorruption(t *testing.T) {
+	dir := t.TempDir()
+	db, err := Open(dir, MapsFile, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := db.Path()
+	defer Close(db)
+	if err := openError(path, bbolterrors.ErrInvalid); errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("an intact file: %v", err)
+	}
+	writeOnly, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer writeOnly.Close()
+	if err := openError(path, checkMeta(writeOnly)); errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("an unreadable file: %v", err)
+	}
+	if _, err := writeOnly.Write(make([]byte, 2*PageBytes)); err != nil {
+		t.Fatal(err)
+	}
+	if err := openError(path, bbolterrors.ErrInvalid); !errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("a file without meta pages: %v", err)
 	}
 }

@@ -18,6 +18,8 @@ const (
 	// renamed with the suffix SetAside, and kept until the group has committed a new state.
 	State    = "state"
 	SetAside = ".damaged"
+	// Later is the prefix, followed by a random number, of a second unusable state. It is kept inside the first one.
+	Later = "later-"
 	// StateCluster is the suffix of the file that stores which cluster a state belongs to.
 	StateCluster = ".cluster"
 	// Foreign is the suffix, followed by a random number, of a state that may belong to another cluster. It is never deleted.

@@ -2,9 +2,11 @@ package diskstate
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -12,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -309,4 +313,13 @@ func TestLostPageWriteNeverReachesASnapshot(t *testing.T) {
 			t.Errorf("no snapshot has failed with %q", reason)
 		}
 	}
+}
+
+// writeSnapshot writes the state that tx contains, and verifies all its checksums and digests.
+func writeSnapshot(tx *bbolt.Tx, w io.Writer) error {
+	r, _, err := readCommit(tx)
+	if r == nil {
+		return cmp.Or(err, errors.New("the file has no commit"))
+	}
+	return r.write(tx, w, nil)
 }

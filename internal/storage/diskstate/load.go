@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -41,6 +42,9 @@ func (m *Machine) Open(dir string) (records []statemachine.Record, err error) {
 		}
 		return nil
 	})
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed // without ErrCorrupt, because the node would move a file aside that may be intact
+	}
 	if err != nil {
 		return nil, errors.Join(err, m.Close())
 	}

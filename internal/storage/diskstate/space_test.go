@@ -64,9 +64,7 @@ func fill(m *sm.Map[int, string], count, size int) {
 func (m hosted) reopen(t *testing.T) {
 	t.Helper()
 	check(t, m.Close())
-	if must(os.Stat(m.path)).Size() > 4*boltfile.PageBytes { // a new file has no commit to verify
-		boltfile.MarkSuspect(m.dir)
-	}
+	boltfile.MarkSuspect(m.dir)
 	_, err := m.Open(m.dir)
 	check(t, err)
 }
