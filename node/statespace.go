@@ -62,10 +62,10 @@ func (s *mapsState) FreeBytes() int64 {
 }
 
 // MayJournal implements diskstate.Host. The format level is not recorded, because a journal is local and temporary.
-func (s *mapsState) MayJournal() bool { return s.group.MayUse(rollout.Format06) }
+func (s *mapsState) MayJournal() bool { return s.group.MayStore(rollout.Format06) }
 
 // MayDigest implements diskstate.Host.
-func (s *mapsState) MayDigest() bool { return s.group.MayUse(rollout.Format06) }
+func (s *mapsState) MayDigest() bool { return s.group.MayStore(rollout.Format06) }
 
 // RecordDigests implements diskstate.Host.
 func (s *mapsState) RecordDigests() { s.group.Node.Formats.Used.Record(rollout.Format06) }

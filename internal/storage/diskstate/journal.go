@@ -96,6 +96,27 @@ func (s *store) applyJournal() error {
 	return nil
 }
 
+// finishJournal applies and removes the journal that a crash has left, before the state is loaded. It invalidates r.
+func (s *store) finishJournal(r *root) error {
+	unassigned := s.tables
+	defer func() { s.tables, s.changedBytes = unassigned, 0 }()
+	s.tables = nil
+	for _, ref := range r.tables {
+		s.tables = append(s.tables, r.openTable(s, ref))
+	}
+	if err := s.applyJournal(); err != nil {
+		return err
+	}
+	return s.update(anyGrowth, func(tx *writeTx) error {
+		current, _, err := readCommit(tx.Tx)
+		if err != nil {
+			return err
+		}
+		current.journal = nil
+		return current.put(tx.Tx)
+	})
+}
+
 // writeInSteps writes edits in transactions whose size adapts to the free space. It removes those that are changes of their table.
 func (s *store) writeInSteps(edits []edit) error {
 	for limit := len(edits); len(edits) > 0; {

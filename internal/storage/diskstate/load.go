@@ -24,10 +24,15 @@ func (m *Machine) Open(dir string) (records []statemachine.Record, err error) {
 	err = m.run(func(s *store) error {
 		var r *root
 		err := s.guard(func() (err error) {
-			r, records, err = readCommit(s.tx)
+			if r, records, err = readCommit(s.tx); r == nil || r.journal == nil {
+				return err
+			}
+			if err = ignoreNoSpace(s.finishJournal(r)); err == nil {
+				r, records, err = readCommit(s.tx)
+			}
 			return err
 		})
-		if r != nil {
+		if err == nil && r != nil {
 			err = m.load(s, r)
 		}
 		if err == nil {
@@ -76,7 +81,7 @@ func (m *Machine) load(s *store, r *root) error {
 		fields[f.Position] = f
 	}
 	s.recordsSum, s.hasRoot, s.hasJournal = r.recordsSum, true, r.journal != nil
-	s.lacksSpace.Store(s.hasJournal)
+	s.lacksSpace.Store(s.hasJournal) // otherwise Open would have finished it
 	for _, ref := range r.tables {
 		s.lastID = max(s.lastID, ref.id)
 		var t *table

@@ -268,3 +268,33 @@ func TestFailedWriteIsRetried(t *testing.T) {
 		t.Error("the reopened state differs")
 	}
 }
+
+func TestOpenFinishesAJournal(t *testing.T) {
+	m := openHosted(t, t.TempDir(), 500, 900)
+	before := written(t, m.Snapshot)
+	check(t, m.write(deleteEveryFourth))
+	after := written(t, m.Snapshot)
+	var crashes []string
+	m.free = func() int64 {
+		crashes = append(crashes, t.TempDir())
+		check(t, os.CopyFS(crashes[len(crashes)-1], os.DirFS(m.dir)))
+		return 1 << 20
+	}
+	check(t, m.Commit(nil))
+
+	journals := 0
+	for i, dir := range crashes {
+		restarted := openScripted[texts](t, dir, diskstate.Options{})
+		if restarted.LacksSpace() || restarted.UncommittedBytes() != 0 || restarted.GrowthBytes() != 0 {
+			t.Errorf("crash %d: the commit is still unfinished", i)
+		}
+		if got := written(t, restarted.Snapshot); bytes.Equal(got, after) {
+			journals++
+		} else if !bytes.Equal(got, before) {
+			t.Errorf("crash %d: the file holds part of a commit", i)
+		}
+	}
+	if journals == 0 {
+		t.Error("no crash has left a journal")
+	}
+}
