@@ -24,6 +24,17 @@ func (m *machine) ResetBacked() (*value.Outline, error) {
 	return m.stateType.Outline(reflect.ValueOf(m.state).Elem()), nil
 }
 
+func (m *machine) SetScope(s *backing.Scope) { m.commands.disk = s }
+
+// queryInTransaction executes a read between writes. Unlike them, it does not keep the elements that it loads from disk.
+func (c *commandTable) queryInTransaction(state any, query []byte) ([]byte, error) {
+	if c.disk != nil {
+		c.disk.IsReadOnly = true
+		defer func() { c.disk.IsReadOnly = false }()
+	}
+	return c.query(state, query)
+}
+
 func (m *machine) Reschedule() {
 	m.recountTenants()
 	if m.commands.indexes != nil {

@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"weak"
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/typed/txn"
+	sm "github.com/connectraft/connect/statemachine"
 )
 
 type document struct {
@@ -170,4 +173,33 @@ func TestElementsAreNotEvictedByDefault(t *testing.T) {
 			}
 		}
 	}))
+}
+
+func TestReadInATransactionKeepsNoElements(t *testing.T) {
+	type counters struct{ All sm.Map[int, *int] }
+	add := sm.Write("add", func(s *counters, _ sm.Meta, key int) (bool, error) {
+		if s.All.At(key) == nil {
+			s.All.Set(key, new(int))
+		}
+		*s.All.At(key)++
+		return true, nil
+	})
+	var sums []int
+	sum := sm.Read("sum", func(s *counters, _ bool) (bool, error) {
+		if first := s.All.At(2); first == s.All.At(2) {
+			t.Error("the read has kept an element")
+		}
+		sums = append(sums, *s.All.At(1)+*s.All.At(2))
+		return true, nil
+	})
+	m := open(t, must(sm.NewMachine(func() *counters { return new(counters) }, add, sum)), t.TempDir(), diskstate.Options{})
+	first, second, read := must(add.With(1)).Command, must(add.With(2)).Command, must(sum.With(true)).Command
+	must(m.Apply(sm.Meta{Index: 1}, second))
+
+	transaction := txn.Txn{Parts: []txn.Part{{Command: first}, {Command: read, IsRead: true}, {Command: second}}}
+	must(m.Apply(sm.Meta{Index: 2}, transaction.Append(nil)))
+	must(m.Query(read))
+	if !slices.Equal(sums, []int{2, 3}) {
+		t.Errorf("the sums in and after the transaction are %v, want 2 and 3", sums)
+	}
 }

@@ -68,6 +68,7 @@ func (m *Machine) reset(dir string) (err error) {
 	_ = os.Remove(filepath.Join(dir, copyFile)) // exists only after a crash during a compaction
 	s.logger = m.options.Logger
 	s.scope.MayEvict = m.options.MayEvict
+	m.inner.SetScope(&s.scope)
 	s.tables = make([]*table, len(m.outline.Maps))
 	m.store.Store(s)
 	return nil

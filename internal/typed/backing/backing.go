@@ -59,6 +59,8 @@ type Field interface {
 type Machine interface {
 	// ResetBacked replaces the state with the initial state, and returns its outline. From then on the machine reports no digest.
 	ResetBacked() (*value.Outline, error)
+	// SetScope must follow ResetBacked.
+	SetScope(*Scope)
 	// ReadState decodes a snapshot into the initial state. Reschedule must be called once the state is complete.
 	ReadState(io.Reader) error
 	Reschedule()
