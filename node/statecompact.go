@@ -21,6 +21,8 @@ const (
 	// A file is compacted if less than livePercentMin of it is data, and at least gainBytesMin can be freed.
 	livePercentMin = 40
 	gainBytesMin   = 4 << 20
+	// The share of data must also have fallen below refillPercent of its share in the last copy.
+	refillPercent = 66
 	// spareCommits is the number of commits for whose pages a file under load keeps space, because it would only grow again.
 	spareCommits = 4
 	// leaseTimeouts is the number of election timeouts for which a compaction waits for its lease.
@@ -34,6 +36,19 @@ type compactionSchedule struct {
 	isSettled bool
 	notBefore time.Time
 	backoff   time.Duration
+	// copied describes the result of the last compaction.
+	copied diskstate.FileUsage
+	// insufficientBytes raises the estimate of a copy after one did not fit, until the state changes.
+	insufficientBytes int64
+}
+
+// sparsePercent returns the share of data below which a compaction is worthwhile. With entries of uneven sizes, bbolt leaves much of a
+// copy empty too.
+func (c *compactionSchedule) sparsePercent() int64 {
+	if c.copied.Size < gainBytesMin { // too small to predict the next copy
+		return livePercentMin
+	}
+	return min(livePercentMin, refillPercent*c.copied.Live/c.copied.Size)
 }
 
 // compactStates compacts state files until the node closes. It handles one group at a time, which bounds memory and disk space.
@@ -76,9 +91,14 @@ func (s *mapsState) compactIfSparse(d *drive.Driver) error {
 	if !isIdle {
 		size -= spareCommits * u.Rewritten
 	}
-	isSparse := u.Live < size/100*livePercentMin && size-u.Live >= gainBytesMin
+	isSparse := u.Live < size/100*schedule.sparsePercent() && size-u.Live >= gainBytesMin
 	schedule.index, schedule.isSettled = index, isIdle && !isSparse
 	free, copyBytes := s.FreeBytes(), u.Live+u.Live/8 // if the pages are filled less, compact gives up
+	if isIdle {
+		copyBytes = max(copyBytes, schedule.insufficientBytes)
+	} else {
+		schedule.insufficientBytes = 0 // deletes may have made the copy smaller
+	}
 	if !isSparse || copyBytes > free-free/4 || !s.awaitLease(d) {
 		return nil
 	}
@@ -89,9 +109,16 @@ func (s *mapsState) compactIfSparse(d *drive.Driver) error {
 	}
 	defer c.Cancel()
 	if err := s.compact(d, c, free/4); err != nil {
+		if errors.Is(err, ErrDiskFull) {
+			schedule.insufficientBytes = min(free, u.Size)
+		}
 		return err
 	}
 	schedule.backoff = 0
+	if schedule.copied, err = s.maps.Usage(); err != nil {
+		return err
+	}
+	schedule.copied.Live = max(schedule.copied.Live, u.Live) // another compaction can free what was deleted during this one
 	d.Logger.Info("state file compacted", "bytes_before", u.Size, "live_bytes", u.Live, "took", time.Since(start))
 	return nil
 }

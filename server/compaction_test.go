@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -58,4 +59,30 @@ func TestCompactionOfOneMemberAtATime(t *testing.T) {
 			hasUsage("customer", 0)(t, c.Servers[0]) // the timer and its effect have run
 		})
 	}
+}
+
+func TestIdleNodeCompactsUnevenEntriesOnce(t *testing.T) {
+	type documents struct{ Parts statemachine.Map[int, []byte] }
+	fill := statemachine.Write("fill", func(s *documents, _ statemachine.Meta, count int) (bool, error) {
+		for i := range count {
+			s.Parts.Set(i, make([]byte, []int{4096, 20, 20, 20, 20}[i%5]))
+		}
+		return true, nil
+	})
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.Typed(func() *documents { return new(documents) }, fill)
+		c := diskCluster{servertest.Start(t, service, 1, withStorage("disk")), t, 1}
+		sent(fill, 3500)(t, c.Servers[0])
+		compactions := 0
+		for range 30 {
+			before, _ := os.Stat(c.file(0))
+			time.Sleep(time.Second) // in virtual time
+			if after, _ := os.Stat(c.file(0)); !os.SameFile(before, after) {
+				compactions++
+			}
+		}
+		if compactions != 1 {
+			t.Errorf("%d compactions, want 1", compactions)
+		}
+	})
 }
