@@ -11,7 +11,7 @@ const (
 	// scrubRate is the number of bytes per second that the scrub reads, for all groups together.
 	scrubRate = 2 << 20
 	// scrubStepBytes bounds how long a commit waits for the scrub.
-	scrubStepBytes = 256 << 10
+	scrubStepBytes = 64 << 10
 	// scrubPause separates two passes over one state.
 	scrubPause = time.Hour
 	// scrubPoll is the interval at which an idle scrub looks for states that are due.
@@ -36,7 +36,7 @@ func (s *mapsState) scrub(g *Group) {
 		if errors.Is(err, statemachine.ErrCorrupt) {
 			s.group.Fail(err) // an idle group would not notice
 		}
-		if err != nil { // otherwise the file is closed, for example during a restore
+		if err != nil { // otherwise a read has failed, or the file is closed; the next poll tries again
 			return
 		}
 		s.node.scrubbedBytes.Add(int64(size))

@@ -14,6 +14,8 @@ const (
 // tree is the B+ tree of a bucket.
 type tree struct {
 	root page
+	// rootID is 0 if the root is stored inline.
+	rootID uint64
 	// depth is the length of the path to every leaf, or 0 before the first search.
 	depth     int
 	leafFlags int

@@ -22,25 +22,33 @@ type Pages struct {
 	// free holds the IDs of the free pages in ascending order.
 	free    page
 	buckets map[string]tree
+
+	freelistID, directoryID uint64
+	// direct is nil outside FromDisk.
+	direct *directReader
 }
 
 // ReadPages verifies the directory of buckets, and the paths to the first and last key of each.
 func ReadPages(tx *bbolt.Tx) *Pages {
 	p := &Pages{db: tx.DB(), txID: tx.ID(), file: unsafe.Slice(mapping(tx), tx.Size()), buckets: map[string]tree{}}
 	p.readFreelist(tx)
-	root := p.page(uint64(tx.Cursor().Bucket().Root()))
-	directory, isRoot := Cursor{pages: p, tree: tree{root: root, leafFlags: bucketFlag}}, map[uint64]bool{}
-	for name, header := range directory.All {
+	p.directoryID = uint64(tx.Cursor().Bucket().Root())
+	isRoot := map[uint64]bool{}
+	for name, header := range p.directory().All {
 		c := Cursor{pages: p, tree: tree{root: header[bucketBytes:]}}
 		if id := page(header).u64(0); id != 0 {
 			require(len(header) == bucketBytes && !isRoot[id], "wrong root page")
-			c.root, isRoot[id] = p.page(id), true
+			c.root, c.rootID, isRoot[id] = p.page(id), id, true
 		}
 		c.Seek(nil)
 		c.Last()
 		p.Names, p.buckets[string(name)] = append(p.Names, string(name)), c.tree
 	}
 	return p
+}
+
+func (p *Pages) directory() *Cursor {
+	return &Cursor{pages: p, tree: tree{root: p.page(p.directoryID), leafFlags: bucketFlag}}
 }
 
 // mapping returns the first byte of the mapped file, which does not move while tx is open.
@@ -62,7 +70,8 @@ func (w *metaWriter) Write(meta []byte) (int, error) {
 func (p *Pages) readFreelist(tx *bbolt.Tx) {
 	var meta metaWriter
 	_, _ = tx.WriteTo(&meta) // always fails
-	list := p.page(meta.freelist)
+	p.freelistID = meta.freelist
+	list := p.page(p.freelistID)
 	count, ids := uint64(list.count()), list[headerBytes:]
 	if count == longFreelist {
 		count, ids = ids.u64(0), ids[idBytes:]
@@ -95,6 +104,9 @@ func (p *Pages) isFree(id uint64) bool {
 func (p *Pages) page(id uint64) page {
 	require(!p.isFree(id), "reference to a free page")
 	rest := p.file[id*PageBytes:]
+	if p.direct != nil {
+		rest = p.direct.page(int64(id) * PageBytes)
+	}
 	require(rest.u64(0) == id, "wrong page ID")
 	size := int64(rest.span()) * PageBytes
 	return rest[:size:size]
@@ -103,6 +115,9 @@ func (p *Pages) page(id uint64) page {
 // Cursor returns nil if the bucket does not exist.
 func (p *Pages) Cursor(bucket []byte) *Cursor {
 	if t, ok := p.buckets[string(bucket)]; ok {
+		if p.direct != nil && t.rootID != 0 {
+			t.root = p.page(t.rootID)
+		}
 		return &Cursor{Bucket: bucket, pages: p, tree: t}
 	}
 	return nil

@@ -196,7 +196,7 @@ func (c *Compaction) seal() bool {
 // complete copies the buckets other than tables, deletes dropped tables, and verifies the result.
 func (c *Compaction) complete(v *view) error {
 	var writes []rawWrite
-	for _, name := range [][]byte{boltfile.RecordsBucket, rootKey, journalKey, deletedKey, digestsKey} {
+	for _, name := range metadataBuckets {
 		for key, stored := range v.Cursor(name).All {
 			writes = append(writes, rawWrite{string(name), key, stored})
 		}

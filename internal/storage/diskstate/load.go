@@ -36,7 +36,7 @@ func (m *Machine) Open(dir string) (records []statemachine.Record, err error) {
 			err = m.load(s, r)
 		}
 		if err == nil {
-			_, _, err = m.Scrub(openScrubBytes)
+			err = s.verifyStart()
 		}
 		if err != nil {
 			return err

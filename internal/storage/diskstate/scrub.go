@@ -1,12 +1,19 @@
 package diskstate
 
 import (
+	"fmt"
 	"maps"
 	"strings"
+
+	"github.com/connectraft/connect/statemachine"
 )
 
-// openScrubBytes is the first step of the scrub, which Open runs. A small state is thus verified before it serves a read.
-const openScrubBytes = 64 << 10
+const (
+	// openScrubBytes is how much Open verifies. A small state is thus verified before it serves a read.
+	openScrubBytes = 64 << 10
+	// scrubAttempts is the number of consecutive read errors that count as corruption. A temporary error may affect all members.
+	scrubAttempts = 6
+)
 
 // scrub is a pass over all tables. Each step has its own transaction, because a long one would prevent the reuse of pages.
 //
@@ -27,6 +34,8 @@ func (p *scrub) hasPassed(bucket string, key []byte) bool {
 // Scrub verifies about limit further bytes of the file, and returns their number. At the end of the file it compares the digests and
 // sets isComplete; the next call starts again. A file without digests gains them at the next commit after that, if the Host allows it.
 //
+// On Linux it reads from the disk, not from the page cache. After a read error the next call repeats the step.
+//
 // It may be called from any goroutine, and delays commits while it runs. After statemachine.ErrCorrupt, commands and reads fail too.
 func (m *Machine) Scrub(limit int) (size int, isComplete bool, err error) {
 	s := m.store.Load()
@@ -34,15 +43,59 @@ func (m *Machine) Scrub(limit int) (size int, isComplete bool, err error) {
 		return 0, false, errNotOpen
 	}
 	in := &s.integrity
+	if !in.isScrubbing.Load() { // the records may be large, so this does not hold the lock
+		err := s.inspect(func(v *view) error {
+			return in.fromDisk(v, func() { v.Compare(metadataBuckets...) })
+		})
+		if err != nil {
+			return 0, false, err
+		}
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	err = s.inspect(func(v *view) error {
-		if size, isComplete = in.scrub.advance(v, limit, func(rawWrite) {}); !isComplete {
+		next := in.scrub
+		next.found = maps.Clone(next.found)
+		err := in.fromDisk(v, func() {
+			v.CompareMeta()
+			size, isComplete = next.advance(v, limit, func(rawWrite) {})
+		})
+		if err != nil {
+			return err
+		}
+		in.scrub = next
+		in.readErrors.Store(0)
+		in.isScrubbing.Store(!isComplete)
+		if !isComplete {
 			return nil
 		}
 		return in.finishScrub(v)
 	})
 	return size, isComplete, err
+}
+
+// fromDisk is like v.FromDisk, but reports a persistent read error as corruption.
+func (in *integrity) fromDisk(v *view, access func()) error {
+	err := v.FromDisk(access)
+	if err != nil && in.readErrors.Add(1) >= scrubAttempts {
+		return fmt.Errorf("%w: %w", statemachine.ErrCorrupt, err)
+	}
+	return err
+}
+
+// verifyStart verifies the first entries as reads will see them, through the page cache.
+func (s *store) verifyStart() error {
+	in := &s.integrity
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return s.inspect(func(v *view) error {
+		var pass scrub
+		if _, isComplete := pass.advance(v, openScrubBytes, func(rawWrite) {}); !isComplete {
+			return nil
+		}
+		in.scrub = pass
+		return in.finishScrub(v)
+	})
 }
 
 // advance verifies about limit bytes of entries, and passes each to visit.

@@ -17,6 +17,9 @@ type integrity struct {
 	lastTx atomic.Int64
 	// isStored is set once the file contains the digests.
 	isStored atomic.Bool
+	// isScrubbing is set between the steps of a pass, and readErrors counts the failed attempts at the next step.
+	isScrubbing atomic.Bool
+	readErrors  atomic.Int32
 
 	// mu serializes write transactions and the steps of the scrub, and guards the following fields.
 	mu sync.Mutex
