@@ -101,6 +101,9 @@ func TestFollowFetchesTheLogBeforeAWholeBackup(t *testing.T) {
 	if next := files[1]; next.Number != 2 || next.IsFull {
 		t.Errorf("want the log first: %v", files)
 	}
+	if h, err := backup.ReadHeader(backup.Local{}, files[1].Path); err != nil || h.Previous != 1 {
+		t.Errorf("the log does not name its predecessor: %+v, %v", h, err)
+	}
 }
 
 func TestAgeOnly(t *testing.T) {

@@ -116,3 +116,53 @@ func TestRestoreOfALostLogAlone(t *testing.T) {
 		t.Errorf("restore says:\n%s", said)
 	}
 }
+
+// writeLog writes a log backup with one empty entry, taken at the hour of its number.
+func writeLog(dir string, number, previous, group, index uint64) {
+	var sent, stored bytes.Buffer
+	w, err := backup.NewWriter(&sent, backup.Header{Cluster: "test", Taken: time.Date(2026, 3, 1, int(number), 0, 0, 0, time.UTC)})
+	must(err)
+	g := backup.Group{ID: group, After: backup.Position{Index: index - 1, Term: 2}, Position: backup.Position{Index: index, Term: 2}}
+	must(errors.Join(w.Begin(g), w.Entry(2, nil), w.Close()))
+	_, err = backup.Link(&stored, &sent, previous)
+	must(errors.Join(err, os.WriteFile(filepath.Join(dir, backup.FileName(number, false)), stored.Bytes(), 0o600)))
+}
+
+func TestGapWithoutTheCheckedFile(t *testing.T) {
+	t.Parallel()
+	config := filepath.Join(t.TempDir(), "cluster.toml")
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	for _, test := range []struct {
+		name            string
+		previous, index uint64 // of file 4; there is no file 3
+		command, want   string
+		code            int
+	}{
+		{"failed full backup", 2, 11, "restore", "as of 2026-03-01T04", 0},
+		{"missing log", 3, 11, "backup verify", "is INCOMPLETE", 1},
+		{"missing log", 3, 11, "backup verify --age-only", "is INCOMPLETE", 1},
+		{"missing log", 3, 11, "backup verify --allow-gaps", "is INCOMPLETE", 0},
+		{"missing log", 3, 11, "restore", "is INCOMPLETE", 1},
+		{"missing log", 3, 11, "restore --allow-gaps", "as of 2026-03-01T02", 0},
+		{"missing log", 3, 11, "restore --until 2026-03-01T02:00:00Z", "restored", 0},
+		{"missing log", 3, 11, "restore --until 2026-03-01T04:00:00Z", "does not cover", 1},
+		{"missing log", 3, 11, "restore --until 2026-03-01T04:00:00Z --allow-gaps", "INCOMPLETE", 0},
+		{"missing entries", 3, 12, "restore --allow-gaps", "group 2 ends at index 10", 0},
+		{"release 0.6", 0, 11, "backup verify", "may be INCOMPLETE", 0},
+		{"release 0.6", 0, 11, "restore --until 2026-03-01T04:00:00Z", "may be INCOMPLETE", 0},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			dir := t.TempDir()
+			followedFile(t, dir, 1, map[uint64]uint64{1: 10, 2: 10})
+			writeLog(dir, 2, 1, 1, 11)
+			writeLog(dir, 4, test.previous, 2, test.index)
+			args := append(strings.Fields(test.command), dir)
+			if args[0] == "restore" {
+				args = append(args, "--config", config, "--data", t.TempDir())
+			}
+			if got := expect(t, test.code, args...); !strings.Contains(got.stdout+got.stderr, test.want) {
+				t.Errorf("%s: want %q in %s%s", test.command, test.want, got.stdout, got.stderr)
+			}
+		})
+	}
+}

@@ -107,6 +107,13 @@ func ListAll(store Store, dir string) ([]File, error) {
 	return files, err
 }
 
+// LacksPrevious reports whether the file that a log backup continues is missing from files, although it is newer than the full backup
+// with the number base.
+func (h *Header) LacksPrevious(files []File, base uint64) bool {
+	_, found := slices.BinarySearchFunc(files, h.Previous, func(f File, number uint64) int { return cmp.Compare(f.Number, number) })
+	return h.Previous > base && !found
+}
+
 // Cut selects the data to restore for a group: one snapshot, and the subsequent entries up to Last.
 type Cut struct {
 	State uint64 // snapshot index
@@ -121,6 +128,13 @@ type End struct {
 	Position
 	// IsLost is set if the subsequent entries are unavailable. The group's backup can resume only with a snapshot.
 	IsLost bool
+}
+
+// AcceptGap marks a group's log as lost if g does not continue it. Add then ignores g instead of failing.
+func (e Ends) AcceptGap(g *Group) {
+	if end, seen := e[g.ID]; seen && g.After.Index > end.Index {
+		e[g.ID] = End{Position: end.Position, IsLost: true}
+	}
 }
 
 // Add adds a group of the next backup, and reports whether it contains new data. The group's data may overlap earlier data. A gap

@@ -43,7 +43,7 @@ func (h *Header) Confirms(last uint64, history *History) bool {
 }
 
 // LacksLogs reports whether files contains the full backup that a result of [ReadChecked] names, but not all log backups after it.
-// The files alone cannot show that: a log backup omits idle groups, and a failed full backup also leaves an unused number.
+// File names cannot show that: a log backup omits idle groups, and a failed full backup also leaves an unused number.
 func (h *Header) LacksLogs(files []File) bool {
 	if h == nil {
 		return false

@@ -22,6 +22,7 @@ type Reader struct {
 	crc    uint32
 	hash   hash.Hash
 	offset int64
+	copy   *Writer // if set, receives the frames between the header and the digest
 
 	frame []byte // current frame, without its checksum
 	kind  byte
@@ -183,6 +184,9 @@ func (b *Reader) next() error {
 		return io.EOF
 	}
 	b.accept(frame)
+	if b.copy != nil {
+		return b.copy.put(kind, b.frame[frameHeadBytes:])
+	}
 	if kind == kindKeepAlive && b.OnKeepAlive != nil {
 		return b.OnKeepAlive()
 	}

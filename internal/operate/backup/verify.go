@@ -27,8 +27,31 @@ func Verify(r io.Reader, onGroupStart func(*Group)) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
+	return b.verify(onGroupStart)
+}
+
+// Link verifies a log backup, and copies it to w with [Header.Previous] set. Members of earlier releases could not add that field.
+// The summary has the header and the digest of the copy.
+func Link(w io.Writer, r io.Reader, previous uint64) (*Summary, error) {
+	b, err := NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	b.header.Previous = previous
+	if b.copy, err = NewWriter(w, b.header); err != nil {
+		return nil, err
+	}
+	s, err := b.verify(nil)
+	if err != nil {
+		return s, err
+	}
+	s.Digest = [sha256.Size]byte(b.copy.hash.Sum(nil))
+	return s, b.copy.Close()
+}
+
+func (b *Reader) verify(onGroupStart func(*Group)) (*Summary, error) {
 	s := &Summary{Header: b.Header()}
-	err = b.Each(func(g *Group) error {
+	err := b.Each(func(g *Group) error {
 		if onGroupStart != nil {
 			onGroupStart(g)
 		}

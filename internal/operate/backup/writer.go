@@ -56,6 +56,9 @@ type Header struct {
 	// backup, and Logs counts the log backups after it.
 	Base uint64 `json:"base,omitempty"`
 	Logs int    `json:"logs,omitempty"`
+	// Previous is the number of the file that a log backup continues: the previous log backup, or the full backup at which the log
+	// starts. Releases up to 0.6 neither set nor read it.
+	Previous uint64 `json:"previous,omitempty"`
 	// Shards is the number of shards, or 0 if the cluster is not sharded.
 	Shards int `json:"shards,omitempty"`
 	// IsRecovered marks the output of connect recover, in which parts of a group's log can follow its state.

@@ -55,6 +55,8 @@ type Target struct {
 	Store backup.Store
 	// Cuts selects the groups and log ranges to restore. If it is nil, everything is restored.
 	Cuts map[uint64]backup.Cut
+	// AllowsGaps ends a group at a gap in its log, which is otherwise an error.
+	AllowsGaps bool
 	// Shards is the sharding of the new cluster. Its Zones must have an element for each of Voters.
 	Shards placement.Config
 	// Progress, if set, is called before a group's snapshot is written.
@@ -302,6 +304,9 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	return b.Each(func(g *backup.Group) error {
 		if w.Cuts != nil && !w.cut(g) {
 			return nil
+		}
+		if w.AllowsGaps {
+			w.ends.AcceptGap(g)
 		}
 		end := w.ends[g.ID].Position
 		isNew, err := w.ends.Add(g)

@@ -24,11 +24,14 @@ type Plan struct {
 	Identity []byte
 	// Ahead is the maximum by which log timestamps were ahead of the sending member's clock.
 	Ahead time.Duration
+	// MayLackLogs is set if the plan crosses an accepted gap, or an unused number in the files of a release up to 0.6.
+	MayLackLogs bool
 }
 
 // PlanFor returns the plan for the state just before target. It reads the newest full backup that contains no later writes, and
 // the log from there to the first full backup after target. It reads other full backups only if a group needs their snapshot.
-func PlanFor(store backup.Store, dir string, target time.Time) (*Plan, error) {
+// With allowsGaps, a missing file prevents a plan only if a later one shows which entries it had.
+func PlanFor(store backup.Store, dir string, target time.Time, allowsGaps bool) (*Plan, error) {
 	checked, err := backup.ReadChecked(store, dir)
 	if err != nil {
 		return nil, err
@@ -41,6 +44,7 @@ func PlanFor(store backup.Store, dir string, target time.Time) (*Plan, error) {
 	if s == nil {
 		return nil, cmp.Or(err, ErrNotCovered)
 	}
+	s.allowsGaps = allowsGaps
 	s.findGaps(files, checked)
 	for _, f := range files[base+1:] {
 		if !f.IsFull || s.cover() == nil {
@@ -110,7 +114,7 @@ func findBase(store backup.Store, files []backup.File, target time.Time) (*scan,
 }
 
 func (s *scan) plan(spans map[uint64]*span) *Plan {
-	p := &Plan{Base: s.base.Header, Cuts: map[uint64]backup.Cut{}, Ahead: s.ahead,
+	p := &Plan{Base: s.base.Header, Cuts: map[uint64]backup.Cut{}, Ahead: s.ahead, MayLackLogs: s.mayLackLogs,
 		Identity: fmt.Appendf(nil, "%x until %d", s.base.digest, s.until)}
 	last, hasState := 0, map[int]bool{}
 	for _, id := range slices.Sorted(maps.Keys(spans)) {

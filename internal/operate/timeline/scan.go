@@ -28,8 +28,14 @@ type scan struct {
 	latest  int64 // latest timestamp in any log range
 	// ahead is reported as Plan.Ahead.
 	ahead time.Duration
-	// afterGap holds the numbers of the files that may follow a missing log backup.
+	// afterGap has a key for each file that follows an unexplained number, and is true if that counts as a missing log backup. It
+	// applies only to files that do not name their predecessor.
 	afterGap map[uint64]bool
+	// files lists the directory, and lastFull is the number of the last intact full backup that was read.
+	files    []backup.File
+	lastFull uint64
+	// allowsGaps makes the scan assume that a missing file had no entries for idle groups. mayLackLogs is reported in the Plan.
+	allowsGaps, mayLackLogs bool
 }
 
 // group accumulates the coverage of one Raft group.
@@ -69,10 +75,16 @@ func (s *scan) read(store backup.Store, f backup.File) error {
 	if s.base == nil && !f.IsFull {
 		return nil
 	}
-	if s.afterGap[f.Number] {
-		s.skip(backup.File{Number: f.Number - 1})
-	}
 	c, err := readContent(store, f.Path, s.until)
+	isGap, isSuspect := s.afterGap[f.Number]
+	if err == nil && c.Previous != 0 {
+		isGap, isSuspect = c.LacksPrevious(s.files, s.lastFull), false
+	}
+	if isGap && !s.allowsGaps {
+		s.skip(backup.File{Number: f.Number - 1})
+	} else if isGap || isSuspect {
+		s.mayLackLogs = s.mayLackLogs || s.cover() == nil
+	}
 	if err == nil {
 		if err = s.history.Add(&c.Header); err == nil {
 			err = s.add(f, c)
@@ -109,7 +121,7 @@ func (s *scan) findGaps(files []backup.File, checked *backup.Header) {
 	}
 	lacksFiles := checked.Base > latestFull || checked.LacksLogs(files)
 	hasCount := !lacksFiles && checked.Base >= files[0].Number
-	s.afterGap = map[uint64]bool{}
+	s.files, s.afterGap = files, map[uint64]bool{}
 	for i, f := range files[1:] {
 		isConsecutive := f.Number <= files[i].Number+1
 		isCounted := hasCount && checked.Base < f.Number && f.Number <= checked.Follows
@@ -131,6 +143,9 @@ func (s *scan) skip(f backup.File) {
 
 func (s *scan) add(f backup.File, c *content) error {
 	s.base, s.intact = cmp.Or(s.base, c), append(s.intact, f)
+	if f.IsFull {
+		s.lastFull = f.Number
+	}
 	s.ahead = max(s.ahead, c.ahead())
 	taken := c.Taken.UnixNano()
 	for i := range c.parts {

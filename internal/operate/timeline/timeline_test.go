@@ -39,6 +39,8 @@ type world struct {
 	only   bool // the follower asks for some groups only
 	number uint64
 	ahead  int64 // the clock of the member that is asked
+
+	previous uint64 // the last log backup; 0 writes files like release 0.6
 }
 
 type group struct {
@@ -107,7 +109,11 @@ func (w *world) file(isWhole, lags bool) (*backup.Writer, func() string) {
 	w.now++
 	w.number++
 	path, content := filepath.Join(w.dir, backup.FileName(w.number, isWhole)), &bytes.Buffer{}
-	b, err := backup.NewWriter(content, backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.only})
+	h := backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.only}
+	if !isWhole && w.previous != 0 {
+		h.Previous, w.previous = w.previous, w.number
+	}
+	b, err := backup.NewWriter(content, h)
 	w.must(err)
 	return b, func() string {
 		w.must(errors.Join(b.Close(), os.WriteFile(path, content.Bytes(), 0o600)))
@@ -170,7 +176,7 @@ func (w *world) damage(path string) { w.must(os.Truncate(path, 60)) }
 // of that moment.
 func (w *world) plan(moment int64) *timeline.Plan {
 	w.Helper()
-	p, err := timeline.PlanFor(backup.Local{}, w.dir, at(moment))
+	p, err := timeline.PlanFor(backup.Local{}, w.dir, at(moment), false)
 	if errors.Is(err, timeline.ErrNotCovered) {
 		return nil
 	}
@@ -264,6 +270,26 @@ func TestRanges(t *testing.T) {
 			w.must(os.Remove(w.poll()))
 			w.poll()
 			w.write(2)
+			w.poll()
+		}},
+		{"a missing predecessor with the last write of a group", "[[2 2]]", func(w *world) {
+			w.previous = w.number
+			w.write(2)
+			w.must(os.Remove(w.poll()))
+			w.write(1)
+			w.poll()
+		}},
+		{"a missing predecessor before a full backup", "[[2 2] [4 6]]", func(w *world) {
+			w.previous = w.number
+			w.write(2)
+			w.must(os.Remove(w.poll()))
+			w.whole() // 5
+			w.poll()
+		}},
+		{"a failed full backup between linked logs", "[[2 4]]", func(w *world) {
+			w.previous = w.number
+			w.poll()
+			w.number++
 			w.poll()
 		}},
 		{"a restart that goes on from a whole backup", "[[2 2] [5 6]]", func(w *world) {
@@ -410,7 +436,7 @@ func TestArchivedFilesExpire(t *testing.T) {
 		store.uploaded[path] = at(w.now)
 	}
 	w.whole()
-	if _, err := timeline.PlanFor(store, w.dir, at(3)); !backup.IsArchived(err) {
+	if _, err := timeline.PlanFor(store, w.dir, at(3), false); !backup.IsArchived(err) {
 		t.Errorf("a plan that needs an archived file: %v", err)
 	}
 	w.must(timeline.Prune(store, w.dir, at(3)))
@@ -430,9 +456,9 @@ func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 	w.poll()
 	content, err := backup.Checked(backup.Header{Cluster: "test", Taken: at(w.now), Base: 1, Logs: 2}, w.number)
 	w.must(errors.Join(err, os.WriteFile(filepath.Join(w.dir, backup.CheckedName), content, 0o600)))
-	_, err = timeline.PlanFor(backup.Local{}, w.dir, at(w.now))
+	_, err = timeline.PlanFor(backup.Local{}, w.dir, at(w.now), false)
 	w.must(errors.Join(err, os.Remove(path)))
-	if _, err := timeline.PlanFor(backup.Local{}, w.dir, at(w.now)); !errors.Is(err, timeline.ErrNotCovered) {
+	if _, err := timeline.PlanFor(backup.Local{}, w.dir, at(w.now), false); !errors.Is(err, timeline.ErrNotCovered) {
 		t.Errorf("a plan without the write to group 2: %v", err)
 	}
 }

@@ -48,6 +48,9 @@ func (v *Verified) ageText(path string, now time.Time) string {
 	if v.isIncomplete {
 		text += "the directory is INCOMPLETE: some files were deleted or not copied, so their writes are missing\n"
 	}
+	if v.mayLackLogs {
+		text += gapWarning
+	}
 	if v.hasArchived {
 		text += "some older files are archived: they were not verified, and the ranges exclude them\n"
 	}
@@ -69,8 +72,8 @@ func checkAge(path string, now, asOf time.Time, limit time.Duration) error {
 
 // readAsOf returns the time up to which a backup contains all writes, assuming that it is intact. It reads only the header of the
 // full backup, and the log backups that are newer than the [backup.CheckedName] file.
-func readAsOf(store backup.Store, path string) (asOf time.Time, err error) {
-	files, checked, err := listChain(store, path)
+func readAsOf(store backup.Store, path string, allowsGaps bool) (asOf time.Time, err error) {
+	files, checked, err := listChain(store, path, allowsGaps)
 	if err != nil {
 		return asOf, err
 	}
@@ -80,7 +83,7 @@ func readAsOf(store backup.Store, path string) (asOf time.Time, err error) {
 	}
 	var history backup.History
 	_ = history.Add(full) // the first header always matches
-	asOf, logs := full.Taken, files[1:]
+	asOf, logs, chain := full.Taken, files[1:], numbered(files)
 	if checked.Confirms(fileNumber(files[len(files)-1]), &history) && checked.Taken.After(asOf) {
 		asOf, logs = checked.Taken, slices.DeleteFunc(logs, func(log string) bool { return fileNumber(log) <= checked.Follows })
 	}
@@ -88,6 +91,9 @@ func readAsOf(store backup.Store, path string) (asOf time.Time, err error) {
 		s, err := verifyFile(store, log)
 		if err != nil || slices.ContainsFunc(s.Groups, func(g backup.Content) bool { return g.IsLost() }) {
 			return asOf, err
+		}
+		if s.LacksPrevious(chain, chain[0].Number) && !allowsGaps {
+			return asOf, gapError(log, &s.Header)
 		}
 		if !s.Lagging {
 			asOf = s.Taken

@@ -33,6 +33,8 @@ type backupClient struct {
 	onData func()
 	// validate, if set, can reject a downloaded backup before it is renamed into place.
 	validate func(*backup.Header) error
+	// previous, unless it is 0, is stored in each backup as backup.Header.Previous.
+	previous uint64
 	// source is the member that sent the last backup. It is tried first, without querying the others.
 	source admin.Member
 	// lagged records when each member was last abandoned for lagging. These members are tried last.
@@ -180,7 +182,12 @@ func (t *backupClient) takeFrom(ctx context.Context, address string, request *ad
 	}
 	defer func() { _ = response.Body.Close() }()
 	from := &pacedReader{ctx: ctx, from: response.Body, rate: t.rate, idleTimer: idleTimer}
-	s, err := backup.Verify(io.TeeReader(from, w), t.onGroupStart)
+	var s *backup.Summary
+	if t.previous != 0 {
+		s, err = backup.Link(w, from, t.previous)
+	} else {
+		s, err = backup.Verify(io.TeeReader(from, w), t.onGroupStart)
+	}
 	if err == nil || from.err == nil {
 		return s, err
 	}

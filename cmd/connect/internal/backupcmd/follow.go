@@ -173,7 +173,7 @@ func (c *chain) resume() error {
 	if err := c.loadHistory(files); err != nil {
 		return cli.Failf("%w", err)
 	}
-	v, err := verifyLatest(c.store, c.dir)
+	v, err := verifyLatest(c.store, c.dir, false)
 	if errors.Is(err, backup.ErrUnavailable) && !backup.IsArchived(err) {
 		return cli.Failf("%w", err)
 	}
@@ -182,7 +182,7 @@ func (c *chain) resume() error {
 		return nil
 	}
 	c.full, c.fullAt, c.logBytes, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.AsOf()
-	c.needed = v.files
+	c.needed, c.previous = v.files, fileNumber(v.files[len(v.files)-1])
 	c.health.setAsOf(c.asOf)
 	for group, end := range v.Ends {
 		if end.IsLost {
@@ -281,6 +281,9 @@ func (c *chain) startFull(ctx context.Context) {
 	number, fullDone := c.number, make(chan fullResult, 1)
 	c.fullDone, c.needsFull, c.fullAt, c.logBytes = fullDone, false, time.Now(), 0
 	isFirst := c.full == nil
+	if isFirst {
+		c.previous = number
+	}
 	t := &backupClient{Cluster: c.Clone(), store: c.store, rate: c.rate, validate: c.validate,
 		onGroupStart: func(g *backup.Group) { c.startGroup(g, isFirst) }}
 	go func() {
@@ -402,7 +405,7 @@ func (c *chain) fetchLog(ctx context.Context) error {
 // addLog advances the positions past a saved log backup.
 func (c *chain) addLog(path string, s *backup.Summary) {
 	c.number++
-	c.newest = c.number
+	c.newest, c.previous = c.number, c.number
 	c.logBytes += s.Bytes
 	c.needed = append(c.needed, path)
 	c.mu.Lock()

@@ -26,6 +26,7 @@ import (
 func NewRestore() *cobra.Command {
 	var file, id, data, after, until string
 	var attempt uint
+	var allowsGaps bool
 	command := &cobra.Command{Use: "restore FILE|DIR", Short: "Restore a backup into the data directories of a new cluster",
 		Args: cobra.ExactArgs(1),
 		Long: `Create the data directories of a new cluster from a backup file, or from a directory created with --follow.
@@ -52,6 +53,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted, incompl
 			"generation are rejected")
 	f.StringVar(&until, "until", "",
 		"restore the state as of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the latest state)")
+	f.BoolVar(&allowsGaps, "allow-gaps", false, allowGapsUsage)
 	command.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := withCleanExit(c.Context())
 		defer stop()
@@ -99,7 +101,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted, incompl
 		}
 		var source *restoreSource
 		err = untilInterrupted(ctx, func() (err error) {
-			source, err = sourceOf(store, path, restorePoint)
+			source, err = sourceOf(store, path, restorePoint, allowsGaps)
 			return err
 		})
 		if err != nil {
@@ -116,7 +118,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted, incompl
 			source.at.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
 		for i := range members { // check all directories before writing any
 			m := &members[i]
-			m.Generation, m.Cuts, m.Store = g, source.cuts, store
+			m.Generation, m.Cuts, m.Store, m.AllowsGaps = g, source.cuts, store, allowsGaps
 			if restore.IsWritten(*m) {
 				continue
 			}
@@ -183,12 +185,12 @@ type restoreSource struct {
 }
 
 // sourceOf verifies a backup and returns the state just before until, or the latest state if until is zero.
-func sourceOf(store backup.Store, path string, until time.Time) (*restoreSource, error) {
+func sourceOf(store backup.Store, path string, until time.Time, allowsGaps bool) (*restoreSource, error) {
 	if !until.IsZero() {
-		return sourceUntil(store, path, until)
+		return sourceUntil(store, path, until, allowsGaps)
 	}
 	now := time.Now()
-	v, err := verifyLatest(store, path)
+	v, err := verifyLatest(store, path, allowsGaps)
 	if err != nil {
 		return nil, err
 	}

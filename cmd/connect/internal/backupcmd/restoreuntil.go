@@ -17,11 +17,11 @@ import (
 const maxClockSkew = 5 * time.Second
 
 // sourceUntil plans a point-in-time restore of the state just before until.
-func sourceUntil(store backup.Store, dir string, until time.Time) (*restoreSource, error) {
+func sourceUntil(store backup.Store, dir string, until time.Time, allowsGaps bool) (*restoreSource, error) {
 	if isDir, err := store.IsDir(dir); err == nil && !isDir {
 		return nil, fmt.Errorf("--until needs a directory written by connect backup --follow: %s is a single backup", dir)
 	}
-	plan, err := timeline.PlanFor(store, dir, until)
+	plan, err := timeline.PlanFor(store, dir, until, allowsGaps)
 	if errors.Is(err, timeline.ErrNotCovered) {
 		return nil, outOfRangeError(store, dir, until)
 	}
@@ -29,6 +29,9 @@ func sourceUntil(store backup.Store, dir string, until time.Time) (*restoreSourc
 		return nil, err
 	}
 	text := fmt.Sprintf("restored the state as of just before %s\n", until.Format(time.RFC3339Nano))
+	if plan.MayLackLogs {
+		text += gapWarning
+	}
 	if plan.Ahead > maxClockSkew {
 		text += fmt.Sprintf("log timestamps were up to %s ahead of a member's clock, so the state may be that much older than requested: "+
 			"use a timestamp from connect backup log %s\n", ageText(plan.Ahead), overview.ShellQuote(dir))

@@ -23,7 +23,7 @@ import (
 )
 
 func newBackupVerify() *cobra.Command {
-	var asJSON, isAgeOnly bool
+	var asJSON, isAgeOnly, allowsGaps bool
 	var maxAge string
 	command := &cobra.Command{Use: "verify FILE|DIR", Short: "Verify a backup and summarize its contents",
 		Args: cobra.ExactArgs(1),
@@ -36,6 +36,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 	command.Flags().StringVar(&maxAge, "max-age", "0s", "fail if the latest state is older than this `duration`, "+
 		"such as 5m or 2d; 0s = no limit")
 	command.Flags().BoolVar(&isAgeOnly, "age-only", false, "check only the age, without downloading or verifying the history")
+	command.Flags().BoolVar(&allowsGaps, "allow-gaps", false, allowGapsUsage)
 	command.RunE = func(c *cobra.Command, args []string) error {
 		limit, err := parsePeriod(maxAge)
 		if err != nil {
@@ -54,9 +55,9 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 			return err
 		}
 		if isAgeOnly {
-			asOf, err := readAsOf(store, args[0])
+			asOf, err := readAsOf(store, args[0], allowsGaps)
 			if errors.Is(err, os.ErrNotExist) { // see verifyLatest
-				asOf, err = readAsOf(store, args[0])
+				asOf, err = readAsOf(store, args[0], allowsGaps)
 			}
 			if err != nil {
 				return err
@@ -73,7 +74,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 			}
 			return cmp.Or(err, checkAge(args[0], started, s.Taken, limit))
 		}
-		v, err := verifyDirectory(store, args[0])
+		v, err := verifyDirectory(store, args[0], allowsGaps)
 		if err != nil {
 			return err
 		}
@@ -83,8 +84,8 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 }
 
 // verifyDirectory verifies both the latest state and the retained history.
-func verifyDirectory(store backup.Store, dir string) (*Verified, error) {
-	v, err := verifyLatest(store, dir)
+func verifyDirectory(store backup.Store, dir string, allowsGaps bool) (*Verified, error) {
+	v, err := verifyLatest(store, dir, allowsGaps)
 	coverage, scanErr := timeline.Scan(store, dir)
 	switch {
 	case scanErr != nil:
@@ -136,7 +137,9 @@ type Verified struct {
 	checked      time.Time        // when an up-to-date member last confirmed that the backup was current
 	ranges       []timeline.Range // set only by verifyDirectory
 	hasArchived  bool             // set only by verifyDirectory
-	isIncomplete bool             // files of a local directory are missing
+	isIncomplete bool             // files are missing
+	mayLackLogs  bool             // a log backup that names no predecessor follows an unused number
+	gapAt        time.Time        // AsOf before the first accepted gap, or zero
 }
 
 // Verify verifies the files needed to restore the latest state.
@@ -145,44 +148,15 @@ func Verify(path string) (*Verified, error) {
 	if err != nil {
 		return nil, err
 	}
-	return verifyLatest(store, path)
+	return verifyLatest(store, path, false)
 }
 
-func verifyLatest(store backup.Store, path string) (*Verified, error) {
-	v, err := verifyChain(store, path)
+func verifyLatest(store backup.Store, path string, allowsGaps bool) (*Verified, error) {
+	v, err := verifyChain(store, path, allowsGaps)
 	if errors.Is(err, os.ErrNotExist) { // connect backup --follow may have replaced the files with a new full backup
-		return verifyChain(store, path)
+		return verifyChain(store, path, allowsGaps)
 	}
 	return v, err
-}
-
-// listChain returns the results of [backup.Chain] and, for a directory, of [backup.ReadChecked].
-func listChain(store backup.Store, path string) (files []string, checked *backup.Header, err error) {
-	checked, checkedErr := backup.ReadChecked(store, path)
-	files, err = backup.Chain(store, path)
-	if err != nil || files[0] == path {
-		return files, nil, err
-	}
-	// A local directory that lacks the newest files may have been copied while they were added. It remains usable, with a warning.
-	_, isLocal := store.(backup.Local)
-	mayBeLiveCopy := isLocal && checked != nil && checked.Follows > fileNumber(files[len(files)-1])
-	if lacksFiles(files, checked) && !mayBeLiveCopy {
-		return nil, nil, cli.Failf("%s is INCOMPLETE: some of its files up to number %d are missing; use restore --until for an earlier "+
-			"state, or delete %s to accept that writes may be missing", path, checked.Follows, store.Join(path, backup.CheckedName))
-	}
-	return files, checked, checkedErr
-}
-
-// lacksFiles reports whether a chain lacks files that existed when checked was written.
-func lacksFiles(chain []string, checked *backup.Header) bool {
-	if checked == nil {
-		return false
-	}
-	files := make([]backup.File, len(chain))
-	for i, path := range chain {
-		files[i] = backup.File{Path: path, Number: fileNumber(path), IsFull: i == 0}
-	}
-	return checked.Base > files[0].Number || checked.Follows > files[len(files)-1].Number || checked.LacksLogs(files)
 }
 
 func fileNumber(path string) uint64 {
@@ -190,16 +164,20 @@ func fileNumber(path string) uint64 {
 	return number
 }
 
-func verifyChain(store backup.Store, path string) (*Verified, error) {
-	files, checked, err := listChain(store, path)
+func verifyChain(store backup.Store, path string, allowsGaps bool) (*Verified, error) {
+	files, checked, err := listChain(store, path, allowsGaps)
 	if err != nil {
 		return nil, err
 	}
 	v := &Verified{store: store, files: files, Ends: make(backup.Ends), taken: make(map[uint64]time.Time)}
+	chain := numbered(files)
 	for i, name := range files {
 		s, err := verifyFile(store, name)
+		if err == nil && i > 0 {
+			err = v.checkPrevious(chain, i, &s.Header, checked, allowsGaps)
+		}
 		if err == nil {
-			if addErr := v.add(s); addErr != nil {
+			if addErr := v.add(s, allowsGaps); addErr != nil {
 				err = cli.Failf("%s: %w", name, addErr)
 			}
 		}
@@ -211,14 +189,14 @@ func verifyChain(store backup.Store, path string) (*Verified, error) {
 			return nil, err
 		}
 	}
-	v.isDirectory, v.isIncomplete = files[0] != path, lacksFiles(files, checked)
+	v.isDirectory, v.isIncomplete = files[0] != path, lacksFiles(files, checked) || !v.gapAt.IsZero()
 	if checked.Confirms(fileNumber(files[len(files)-1]), &v.history) && checked.Taken.After(v.checked) {
 		v.checked = checked.Taken
 	}
 	return v, nil
 }
 
-func (v *Verified) add(s *backup.Summary) error {
+func (v *Verified) add(s *backup.Summary, allowsGaps bool) error {
 	if v.Full == nil {
 		v.Full = s
 	} else {
@@ -229,6 +207,9 @@ func (v *Verified) add(s *backup.Summary) error {
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i].Group
+		if allowsGaps {
+			v.Ends.AcceptGap(g)
+		}
 		if _, err := v.Ends.Add(g); err != nil {
 			return err
 		}
@@ -271,7 +252,7 @@ func (v *Verified) lostSince(group uint64) time.Time {
 
 // AsOf returns the time up to which the backup contains all writes of all groups.
 func (v *Verified) AsOf() time.Time {
-	at := v.checked
+	at := cmp.Or(v.gapAt, v.checked)
 	for _, group := range v.lost() {
 		if since := v.lostSince(group); since.Before(at) {
 			at = since
@@ -282,16 +263,17 @@ func (v *Verified) AsOf() time.Time {
 
 // directoryReport is the --json output for a backup directory.
 type directoryReport struct {
-	Directory  string           `json:"directory"`
-	Intact     bool             `json:"whole"`
-	Files      int              `json:"files"`
-	Bytes      int64            `json:"bytes"`
-	Last       time.Time        `json:"last"`  // when the last file was started
-	AsOf       time.Time        `json:"as_of"` // see Verified.AsOf
-	Groups     []groupEnd       `json:"groups"`
-	Ranges     []timeline.Range `json:"ranges"` // valid times for restore --until
-	Incomplete bool             `json:"incomplete,omitempty"`
-	Archived   bool             `json:"archived,omitempty"`
+	Directory   string           `json:"directory"`
+	Intact      bool             `json:"whole"`
+	Files       int              `json:"files"`
+	Bytes       int64            `json:"bytes"`
+	Last        time.Time        `json:"last"`  // when the last file was started
+	AsOf        time.Time        `json:"as_of"` // see Verified.AsOf
+	Groups      []groupEnd       `json:"groups"`
+	Ranges      []timeline.Range `json:"ranges"` // valid times for restore --until
+	Incomplete  bool             `json:"incomplete,omitempty"`
+	MayLackLogs bool             `json:"may_lack_logs,omitempty"`
+	Archived    bool             `json:"archived,omitempty"`
 	backup.Header
 }
 
@@ -304,7 +286,8 @@ type groupEnd struct {
 // print prints the position up to which each group can be restored.
 func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) error {
 	report := directoryReport{Directory: dir, Intact: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
-		Last: v.last.Taken, AsOf: v.AsOf(), Ranges: v.ranges, Incomplete: v.isIncomplete, Archived: v.hasArchived, Header: v.Full.Header}
+		Last: v.last.Taken, AsOf: v.AsOf(), Ranges: v.ranges, Incomplete: v.isIncomplete, MayLackLogs: v.mayLackLogs,
+		Archived: v.hasArchived, Header: v.Full.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.Ends)) {
 		report.Groups = append(report.Groups, groupEnd{id, v.Ends[id].Position, v.Ends[id].IsLost})
 	}
