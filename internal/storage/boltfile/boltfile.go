@@ -44,6 +44,9 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		}
 	}
 	path := filepath.Join(dir, name)
+	if isPartlyCreated(path) {
+		_ = os.Truncate(path, 0) // otherwise it is reported as corrupt
+	}
 	options := bbolt.Options{PageSize: PageBytes, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes(path)}
 	options.NoStatistics = name != MapsFile // package diskstate counts its free pages
 	db, err := open(path, options)
@@ -62,6 +65,16 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		return nil, errors.Join(fmt.Errorf("bolt: open database: %w", err), Close(db))
 	}
 	return db, nil
+}
+
+// isPartlyCreated reports whether a process was killed while bbolt wrote the four pages of a new file. The first commit would have
+// changed the transaction ID in page 0.
+func isPartlyCreated(path string) bool {
+	if info, err := os.Stat(path); err != nil || info.Size() >= 4*PageBytes {
+		return false
+	}
+	content, _ := os.ReadFile(path)
+	return len(content) >= PageBytes && page(content).u64(metaChecksumAt-idBytes) == 0
 }
 
 // Close closes the result of Open. It waits for running transactions.

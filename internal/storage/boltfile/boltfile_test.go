@@ -96,3 +96,16 @@ func TestFailedReadIsNotCorruption(t *testing.T) {
 		t.Errorf("a file without meta pages: %v", err)
 	}
 }
+
+func TestOpenRepeatsAnInterruptedCreation(t *testing.T) {
+	dir := t.TempDir()
+	for pages := range int64(4) {
+		db, err := Open(dir, BucketsFile, nil)
+		if err != nil {
+			t.Fatalf("%d pages: %v", pages, err)
+		}
+		if err := errors.Join(Close(db), os.Truncate(filepath.Join(dir, BucketsFile), (pages+1)*PageBytes)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
