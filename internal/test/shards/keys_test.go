@@ -2,6 +2,7 @@ package shards
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -202,7 +203,9 @@ type keysConn struct {
 }
 
 func (c keysConn) Write(b []byte) (int, error) {
-	c.dialer.writes.Add(1)
+	if isProbe := bytes.HasSuffix(b, []byte("leader")); !isProbe { // the client probes while it waits, as during a leader change
+		c.dialer.writes.Add(1)
+	}
 	return c.Conn.Write(b)
 }
 
