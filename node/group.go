@@ -45,6 +45,8 @@ type Group struct {
 	queries    *queries
 	divergence *divergence.Group
 
+	snapshotHealth snapshotHealth
+
 	starting sync.WaitGroup
 	// startupWake wakes runDeferredStart, for example after a response from a peer.
 	startupWake chan struct{}

@@ -260,7 +260,8 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 			shared.DiskState = store
 		}
 	}
-	var observed drive.ReplicatedState = timedState{state, &g.timer}
+	g.snapshotHealth.init(g, state)
+	var observed drive.ReplicatedState = timedState{&g.snapshotHealth, &g.timer}
 	if m, ok := machine.(spans.Linker); ok && n.options.tracer != nil {
 		observed = tracedState{observed, g, m}
 	}

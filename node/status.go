@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -39,8 +40,10 @@ type Status struct {
 	// Failed is the error that stopped the group on this node, if any.
 	Failed string `json:"failed,omitempty"`
 	// Differs describes any divergence between this replica and its peers, and how to resolve it; see
-	// [Group.Divergences].
+	// [Group.Divergences]. It also reports a snapshot that the state machine has only partly restored.
 	Differs string `json:"differs,omitempty"`
+	// SnapshotError is set while the state machine repeatedly fails to write a snapshot.
+	SnapshotError string `json:"snapshot_error,omitempty"`
 	// Absent, if not empty, explains why this node is not a member of the group: it was removed, is rejected by its
 	// peers, or has not been added yet. [Group.Ready] returns the same explanation as an error.
 	Absent string `json:"absent,omitempty"`
@@ -80,7 +83,8 @@ func (g *Group) Status() Status {
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
 	s.ServiceVersion, _ = d.Applier.ServiceVersion()
-	s.Differs = g.describeDivergences()
+	s.Differs = cmp.Or(private.Of(g).PartialRestore(), g.describeDivergences())
+	s.SnapshotError = g.snapshotHealth.describeFailures()
 	if err := d.ParticipationError(); err != nil {
 		s.Absent = err.Error()
 	}

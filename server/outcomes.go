@@ -2,10 +2,10 @@ package server
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
@@ -37,9 +37,7 @@ func (s *Server) rejectUncheckedSwitch(dir string, log *wal.Log) error {
 
 // postponeSnapshot fails a snapshot while a new binary's replay is still being checked. The previous binary might be unable to
 // read that snapshot, which would prevent the rollback. The node tries again after the next snapshot interval.
-func postponeSnapshot(io.Writer) error {
-	return errors.New("snapshot postponed until this binary has replayed the log")
-}
+func postponeSnapshot(io.Writer) error { return apply.ErrSnapshotPostponed }
 
 // positions implements outcomes.Node.
 type positions struct{ node *node.Node }

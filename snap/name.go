@@ -31,3 +31,6 @@ func parseName(name string) (identity, bool) {
 func newer(a, b identity) int {
 	return cmp.Or(cmp.Compare(b.index, a.index), cmp.Compare(b.term, a.term))
 }
+
+// FileName returns the name of a snapshot's file.
+func (*privateStore) FileName(m Meta) string { return m.identity().name() }

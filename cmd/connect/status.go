@@ -23,9 +23,10 @@ func newStatus() *cobra.Command {
 and health. The progress of snapshot transfers, and of members that are rejoining with a new disk, is shown
 below the table. One reachable member is enough to discover the others.
 
-With --wait, the command waits up to --timeout for the cluster to become healthy. It reports a slow leader without
-waiting or failing. It also does not wait for members that are serving but have diverged. With --may-differ,
-diverged members do not affect the exit code, so that a rolling restart can deploy a fix.
+With --wait, the command waits up to --timeout for the cluster to become healthy. It reports a slow leader and
+failing snapshots without waiting or failing. It also does not wait for members that are serving but have diverged,
+or have only partly restored a snapshot. With --may-differ, these do not affect the exit code,
+so that a rolling restart can deploy a fix.
 
 In a sharded cluster, a summary of the shards follows the table. Moves do not make the cluster unhealthy; use
 --settled to wait until they have ended and the old replicas are deleted.
@@ -48,7 +49,7 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 		rows := overview.Rows(answers, group)
 		judged := func() []overview.Row { // the rows that decide the exit code
 			if wait {
-				return overview.IgnoreSlowness(rows)
+				return overview.IgnoreDegraded(rows)
 			}
 			return rows
 		}

@@ -54,7 +54,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state of group {{ $labels.group }} on {{ $labels.instance }} has diverged from another member"
-          description: "The state machine is not deterministic. Run connect status to see which members diverged."
+          description: "The state machine is not deterministic, or has only partly restored a snapshot. Run connect status."
+
+      - alert: ConnectSnapshotsFail
+        expr: connect_raft_snapshot_failing > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} cannot take snapshots on {{ $labels.instance }}"
+          description: "Backups and rejoins fail, and the log grows. Run connect status for the state machine's error."
 
       - alert: ConnectNodeNotReady
         expr: connect_groups - on (job, instance) sum by (job, instance) (connect_raft_ready) > 0

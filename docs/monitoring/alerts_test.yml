@@ -57,6 +57,7 @@ tests:
       - {series: 'connect_raft_ready{job="connect", instance="a", group="2"}', values: "0x150"}
       - {series: 'connect_raft_failed{job="connect", instance="a", group="2"}', values: "1x150"}
       - {series: 'connect_raft_differs{job="connect", instance="a", group="1"}', values: "1x150"}
+      - {series: 'connect_raft_snapshot_failing{job="connect", instance="a", group="1"}', values: "1x150"}
       - {series: 'connect_raft_commit_index{job="connect", instance="a", group="1"}', values: "100000x150"}
       - {series: 'connect_raft_applied_index{job="connect", instance="a", group="1"}', values: "500x150"}
       - {series: 'connect_command_seconds_bucket{job="connect", instance="a", kind="write", le="1.6384"}', values: "0x150"}
@@ -118,6 +119,7 @@ tests:
           - {labels: '{alertname="ConnectPeerLost"}', value: 1}
           - {labels: '{alertname="ConnectReplicasDiffer"}', value: 1}
           - {labels: '{alertname="ConnectSnapshotPauses"}', value: 1}
+          - {labels: '{alertname="ConnectSnapshotsFail"}', value: 1}
           - {labels: '{alertname="ConnectWritesSlow"}', value: 1}
 
   # The targets of one cluster vanish, as the pods of a deleted namespace do. Those of another are replaced one by one.

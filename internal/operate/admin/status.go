@@ -82,6 +82,9 @@ type Status struct {
 	Files   Files   `json:"files,omitzero"`
 	// Differing has the first groups in which this node differs from another member, at most 16.
 	Differing []uint64 `json:"differing,omitempty"`
+	// SnapshotError and PartialRestore describe the first group whose Snapshot fails repeatedly, or whose Restore has left data unread.
+	SnapshotError  string `json:"snapshot_error,omitempty"`
+	PartialRestore string `json:"partial_restore,omitempty"`
 	// Memory is zero from a node of a release that does not measure it.
 	Memory Memory `json:"memory,omitzero"`
 	// Watchers is nil from a node of a release without watches.

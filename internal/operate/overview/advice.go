@@ -82,7 +82,10 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 	list = append(list, diskAdvice(responses, rows, adminArg)...)
 	list = append(list, memoryAdvice(rows, adminArg)...)
 	list = append(list, otherGroupsAdvice(rows)...)
-	list = append(list, divergenceAdvice(rows, group, adminArg)...)
+	list = append(list, snapshotAdvice(rows)...)
+	if !slices.ContainsFunc(rows, Row.isPartlyRestored) { // otherwise the outvoted member may be the only intact one
+		list = append(list, divergenceAdvice(rows, group, adminArg)...)
+	}
 	list = append(list, slowMemberAdvice(rows, adminArg)...)
 	list = append(list, certificateAdvice(rows)...)
 	list = append(list, usersAdvice(rows)...)
@@ -128,7 +131,7 @@ func (r *Row) isUnresponsive() bool {
 // an unresponsive node could be a removed member that is still listed in the cluster file.
 func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	switch {
-	case r.Healthy, r.onlyDiverged, r.onlySlow, r.ID == 0:
+	case r.Healthy, r.onlyDiverged, r.onlyDegraded, r.ID == 0:
 		return nil
 	case r.cause == causeNotQueried:
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not yet in this node's membership. To query all members and "+

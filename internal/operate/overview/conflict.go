@@ -61,7 +61,7 @@ func markConflicts(rows []Row, responses []Response) {
 		}
 		if isForeign {
 			r.hasConflict, r.member = true, true
-			r.Healthy, r.serves, r.onlyDiverged, r.onlySlow = false, false, false, false
+			r.Healthy, r.serves, r.onlyDiverged, r.onlyDegraded = false, false, false, false
 			r.Error = cmp.Or(r.Error, "belongs to a different cluster that has the same name (cluster.id)")
 		}
 	}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -152,6 +153,8 @@ func divergedMembers(rows []Row, group uint64) (all, outliers []uint64) {
 func divergenceVerdict(rows []Row) error {
 	all, outliers := divergedMembers(rows, 0)
 	switch {
+	case slices.ContainsFunc(rows, Row.isPartlyRestored):
+		return errors.New("the cluster is available, but a snapshot was only partly restored")
 	case len(outliers) == 1:
 		return fmt.Errorf("the cluster is available, but member %d has diverged from the majority", outliers[0])
 	case len(outliers) > 1:

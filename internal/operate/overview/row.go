@@ -68,7 +68,9 @@ type Row struct {
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
-	onlySlow       bool   // slowness is the member's only problem
+	onlyDegraded   bool   // slowness or failing snapshots are the member's only problems
+
+	snapshotError, partialRestore string // as in admin.Status
 
 	member  bool // counts toward the cluster's health
 	serves  bool // is this group's serving leader, regardless of other groups
@@ -197,6 +199,7 @@ func Rows(responses []Response, group uint64) []Row {
 	markShards(rows, PlacementOf(responses))
 	addHelp(rows, membership)
 	markDiverged(rows, responses, group, membership)
+	markFailingSnapshots(rows)
 	markSlow(rows)
 	markSplitBrain(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
@@ -245,6 +248,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.TimeOffset = s.TimeOffset
 	r.Indexes = s.Indexes
+	r.snapshotError, r.partialRestore = s.SnapshotError, s.PartialRestore
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0

@@ -16,17 +16,17 @@ const MemberSlow Situation = "member-slow"
 func markSlow(rows []Row) {
 	for i := range rows {
 		if r := &rows[i]; r.Healthy && r.Slow != nil && r.Slow.Leads {
-			r.Healthy, r.Error, r.onlySlow = false, "slow: "+slowText(r.Slow), true
+			r.Healthy, r.Error, r.onlyDegraded = false, "slow: "+slowText(r.Slow), true
 		}
 	}
 }
 
-// IgnoreSlowness returns a copy of rows in which slowness does not make a leader unhealthy. Slowness can last as long as the
-// load, and does not make it unsafe to stop another member.
-func IgnoreSlowness(rows []Row) []Row {
+// IgnoreDegraded returns a copy of rows in which slowness and failing snapshots do not make a member unhealthy. Waiting
+// does not resolve them, and they must not stop the rolling restart that deploys a fix.
+func IgnoreDegraded(rows []Row) []Row {
 	rows = slices.Clone(rows)
 	for i := range rows {
-		rows[i].Healthy = rows[i].Healthy || rows[i].onlySlow
+		rows[i].Healthy = rows[i].Healthy || rows[i].onlyDegraded
 	}
 	return rows
 }
@@ -48,7 +48,7 @@ func slowText(s *admin.Slow) string {
 // slowMemberAdvice skips members that have another problem, which is more urgent and may be the cause.
 func slowMemberAdvice(rows []Row, adminArg string) (list []Advice) {
 	for _, r := range rows {
-		if r.Slow == nil || !r.member || !r.Healthy && !r.onlySlow {
+		if r.Slow == nil || !r.member || !r.Healthy && !r.onlyDegraded {
 			continue
 		}
 		a := Advice{Situation: MemberSlow, Member: r.ID, Text: fmt.Sprintf("Member %d is slow: %s. ", r.ID, slowText(r.Slow))}

@@ -41,7 +41,7 @@ func leaderOf(side []*Row) *Row {
 // markSplitBrain marks the members of all sides as unhealthy, even though they report no problem.
 func markSplitBrain(rows []Row) {
 	for _, r := range slices.Concat(sides(rows)...) {
-		r.member, r.Healthy, r.onlyDiverged, r.onlySlow = true, false, false, false
+		r.member, r.Healthy, r.onlyDiverged, r.onlyDegraded = true, false, false, false
 		r.Error = cmp.Or(r.Error, "another generation of the cluster is also serving")
 	}
 }

@@ -4,7 +4,7 @@ import "slices"
 
 // canVote reports whether the member counts toward the quorum of the rows' group now. One that is catching up does not.
 func (r *Row) canVote() bool {
-	return r.Healthy || r.onlyDiverged || r.onlySlow || r.onlyMemoryFull
+	return r.Healthy || r.onlyDiverged || r.onlyDegraded || r.onlyMemoryFull
 }
 
 // voterSet is a set of members from which a group needs a quorum.

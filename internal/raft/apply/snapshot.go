@@ -16,6 +16,8 @@ const (
 	// blockBytesMax exceeds the size of any valid block. The largest block is a full session, which can hold up to two
 	// responses beyond its byte limit.
 	blockBytesMax = 1 << 30
+	// UnreadBytesMax is how much of a snapshot a correct state machine may leave unread, such as a final newline or padding.
+	UnreadBytesMax = 512
 )
 
 // Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by any

@@ -11,6 +11,8 @@ const (
 	// WAL and Snap hold the log and the snapshots of all groups.
 	WAL  = "wal"
 	Snap = "snap"
+	// Unread, followed by a group's ID, is a directory in Snap that keeps a snapshot which was only partly restored.
+	Unread = "unread-"
 	// Segment is the suffix of the WAL's segments, and Superblock is the prefix of the two copies of its superblock.
 	Segment    = ".wal"
 	Superblock = "superblock."

@@ -60,6 +60,25 @@ func serviceRows() []row {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
+		{situation: overview.SnapshotsFail, nodes: 1, says: "failed: a mistake", byHand: correct(failsSnapshots), cause: func(d *drill) {
+			d.spoil(d.Nodes[0], failsSnapshots)
+			d.write()
+			for range 2 {
+				d.wantFailure("snapshot 1")
+			}
+			d.wantFailure("status")
+			d.connect("status --wait")
+		}},
+		{situation: overview.PartlyRestored, nodes: 1, says: "drain the reader", byHand: correct(stopsEarly), cause: func(d *drill) {
+			d.spoil(d.Nodes[0], bloats)
+			d.spoil(d.Nodes[0], stopsEarly)
+			d.write()
+			d.connect("snapshot 1")
+			d.Kill(d.Nodes[0])
+			d.StartAll()
+			d.connect("status --wait --may-differ")
+			d.wantFailure("status --wait")
+		}},
 		{situation: overview.MembersDiverged, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
 			d.spoil(d.Nodes[2], miscounts)
 			d.await("the members notice", func() bool {
@@ -67,6 +86,12 @@ func serviceRows() []row {
 				return len(d.Nodes[2].Report().Differing) > 0
 			})
 		}},
+	}
+}
+
+func (d *drill) wantFailure(command string) {
+	if d.try("connect "+command+d.flags) == 0 {
+		d.t.Fatalf("connect %s succeeded:\n%s", command, d.shown)
 	}
 }
 

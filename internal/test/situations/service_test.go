@@ -2,6 +2,7 @@ package situations
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"os"
 	"slices"
@@ -38,11 +39,13 @@ const (
 
 // The mistakes that a node's program can have. Each is turned on by a file: the path of the data directory with this suffix.
 const (
-	panics    = ".panics"
-	hangs     = ".hangs"
-	miscounts = ".miscounts"
-	bloats    = ".bloats" // its snapshots have 3.5 MiB more
-	hoards    = ".hoards" // each write leaves it with 750 MiB of live heap, which is never touched
+	panics         = ".panics"
+	hangs          = ".hangs"
+	miscounts      = ".miscounts"
+	failsSnapshots = ".fails-snapshots"
+	stopsEarly     = ".stops-early" // its Restore does not read what bloats adds
+	bloats         = ".bloats"      // its snapshots have 3.5 MiB more
+	hoards         = ".hoards"      // each write leaves it with 750 MiB of live heap, which is never touched
 )
 
 func has(mistake string) bool {
@@ -74,9 +77,19 @@ func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 }
 
 func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
-func (c *counter) Restore(r io.Reader) error           { return binary.Read(r, binary.BigEndian, &c.n) }
+
+func (c *counter) Restore(r io.Reader) error {
+	err := binary.Read(r, binary.BigEndian, &c.n)
+	if err == nil && !has(stopsEarly) {
+		_, err = io.Copy(io.Discard, r)
+	}
+	return err
+}
 
 func (c *counter) Snapshot(w io.Writer) error {
+	if has(failsSnapshots) {
+		return errors.New("a mistake")
+	}
 	state := binary.BigEndian.AppendUint64(nil, uint64(c.n))
 	if has(bloats) {
 		state = append(state, make([]byte, 7<<19)...)

@@ -110,6 +110,8 @@ func (a *Port) report(only uint64) *admin.Status {
 		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {
 			st.Stop = s
 		}
+		st.SnapshotError = cmp.Or(st.SnapshotError, status.SnapshotError)
+		st.PartialRestore = cmp.Or(st.PartialRestore, private.Of(g).PartialRestore())
 		if status.Differs != "" && len(st.Differing) < differingShown {
 			st.Differing = append(st.Differing, status.Group)
 		}

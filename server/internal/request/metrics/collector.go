@@ -162,6 +162,8 @@ func groupMetrics(g *node.Group) []groupMetric {
 			zeroOrOne(s.Failed != "")},
 		{"connect_raft_differs", "1 if this replica's state has diverged from another member's; see /status for details.",
 			zeroOrOne(s.Differs != "")},
+		{"connect_raft_snapshot_failing", "1 if the state machine repeatedly fails to write a snapshot; see /status for the error.",
+			zeroOrOne(s.SnapshotError != "")},
 		{"connect_raft_voters", "Number of voters in this node's view of the membership.",
 			float64(len(membership.Voters))},
 		{"connect_raft_learners", "Number of learners in this node's view of the membership.",

@@ -1,0 +1,36 @@
+package overview
+
+import "fmt"
+
+// Situations that the service's own Snapshot and Restore methods cause.
+const (
+	SnapshotsFail  Situation = "snapshots-fail"
+	PartlyRestored Situation = "partly-restored"
+)
+
+// markFailingSnapshots marks the members whose snapshots fail as unhealthy. They still serve, so other errors take precedence.
+func markFailingSnapshots(rows []Row) {
+	for i := range rows {
+		if r := &rows[i]; r.Healthy && r.snapshotError != "" {
+			r.Healthy, r.Error, r.onlyDegraded = false, r.snapshotError, true
+		}
+	}
+}
+
+func snapshotAdvice(rows []Row) (list []Advice) {
+	const guide = ` See "Broken snapshots" in docs/state-machine.md.`
+	for _, r := range rows {
+		if r.isPartlyRestored() {
+			list = append(list, Advice{Situation: PartlyRestored, Member: r.ID, Text: fmt.Sprintf("On member %d, %s. Restart no other "+
+				"member with this binary. Fix Restore, and deploy the fix one node at a time, running \"connect status --wait "+
+				"--may-differ\" after each restart.%s", r.ID, r.partialRestore, guide)})
+		}
+		if r.member && r.snapshotError != "" {
+			list = append(list, Advice{Situation: SnapshotsFail, Member: r.ID, Text: fmt.Sprintf("On member %d, %s. Backups, rejoining "+
+				"members and log compaction need snapshots. Fix Snapshot, and deploy the fix.%s", r.ID, r.snapshotError, guide)})
+		}
+	}
+	return list
+}
+
+func (r Row) isPartlyRestored() bool { return r.member && r.partialRestore != "" }

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+)
+
+// snapshotHealth wraps the state of a group, and records the mistakes of its Snapshot and Restore methods for the status. Any
+// goroutine may read the atomic fields.
+type snapshotHealth struct {
+	drive.ReplicatedState
+	group *Group
+	// failures counts the consecutive snapshots that failed in the state machine, and lastFailure is the error of the last one.
+	failures    atomic.Int64
+	lastFailure atomic.Value
+	// unreadDir keeps the first snapshot that Restore did not read to its end. Later snapshots lack the same data, so the replica
+	// is reported for as long as that file exists, also after a restart.
+	unreadDir string
+	// mayHaveUnread is false if unreadDir is known to be empty.
+	mayHaveUnread atomic.Bool
+	// keepFailure is the text of the error if that snapshot could not be kept.
+	keepFailure atomic.Value
+}
+
+func (h *snapshotHealth) init(g *Group, state drive.ReplicatedState) {
+	h.ReplicatedState, h.group = state, g
+	h.unreadDir = filepath.Join(g.node.options.Dir, datadir.Snap, fmt.Sprint(datadir.Unread, g.id))
+	h.mayHaveUnread.Store(h.hasUnread())
+}
+
+func (h *snapshotHealth) Snapshot(w io.Writer) error { return h.write(h.ReplicatedState.Snapshot, w) }
+
+func (h *snapshotHealth) Freeze() func(io.Writer) error {
+	view := h.ReplicatedState.Freeze()
+	if view == nil {
+		return nil
+	}
+	return func(w io.Writer) error { return h.write(view, w) }
+}
+
+// write writes a snapshot and records the result. It ignores failures of w, because the status already reports the disk.
+func (h *snapshotHealth) write(snapshot func(io.Writer) error, w io.Writer) (err error) {
+	out := &errorTrackingWriter{Writer: w}
+	defer func() {
+		if err == nil {
+			h.failures.Store(0)
+		} else if out.err == nil && !errors.Is(err, apply.ErrSnapshotPostponed) {
+			h.lastFailure.Store(err.Error())
+			h.failures.Add(1)
+		}
+	}()
+	err = errors.New("panic; see the node's log") // unless snapshot returns
+	return snapshot(out)
+}
+
+// errorTrackingWriter records the first error of a writer.
+type errorTrackingWriter struct {
+	io.Writer
+	err error
+}
+
+func (w *errorTrackingWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	w.err = cmp.Or(w.err, err)
+	return n, err
+}
+
+// describeFailures returns the text for Status.SnapshotError.
+func (h *snapshotHealth) describeFailures() string {
+	if n := h.failures.Load(); n > 1 {
+		return fmt.Sprintf("the last %d snapshots of group %d failed: %.300s", n, h.group.id, h.lastFailure.Load())
+	}
+	return ""
+}
+
+func (h *snapshotHealth) Restore(at apply.Position, r io.Reader) error {
+	if err := h.ReplicatedState.Restore(at, r); err != nil {
+		return err
+	}
+	h.failures.Store(0) // they concerned the previous state
+	unread, err := io.Copy(io.Discard, r)
+	if err != nil {
+		return err
+	}
+	name := private.Of(h.group.node.snaps).FileName(snap.Meta{Group: h.group.id, Index: at.Index, Term: at.Term})
+	path, kept := filepath.Join(filepath.Dir(h.unreadDir), name), filepath.Join(h.unreadDir, name)
+	if unread <= apply.UnreadBytesMax {
+		_ = os.Remove(kept) // it exists only if a fixed binary has now read the same snapshot
+		return nil
+	}
+	if disk := (vfs.OS{}); !h.hasUnread() {
+		if err := cmp.Or(disk.MkdirAll(h.unreadDir), os.Link(path, kept), disk.SyncDir(h.unreadDir)); err != nil {
+			h.keepFailure.Store(err.Error())
+		}
+	}
+	h.mayHaveUnread.Store(true)
+	h.group.log.Error("snapshot was only partly restored", "index", at.Index, "unread_bytes", unread,
+		"detail", private.Of(h.group).PartialRestore())
+	return nil
+}
+
+func (h *snapshotHealth) hasUnread() bool {
+	files, _ := os.ReadDir(h.unreadDir) // it rarely exists
+	return len(files) > 0
+}
+
+// PartialRestore describes a snapshot that the state machine has not read to its end, or returns "".
+func (g *privateGroup) PartialRestore() string {
+	const problem = "Restore left part of a snapshot unread, so data may be missing (to skip data on purpose, drain the reader)"
+	h := &g.snapshotHealth
+	if h.mayHaveUnread.Load() && h.hasUnread() {
+		return fmt.Sprintf("%s; the snapshot is kept in %s", problem, h.unreadDir)
+	}
+	if failure := h.keepFailure.Load(); failure != nil {
+		return fmt.Sprintf("%s; copy the snapshot now, because it could not be kept: %s", problem, failure)
+	}
+	return ""
+}
