@@ -60,6 +60,10 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}
+	if store, ok := machine.(typed.StoreAdapter); ok {
+		store.AfterOpen(func() { hooked.afterLoad(nil) })
+		hooked.outcomes.IsOnDisk = true
+	}
 	s.warnOfLargeUndoLog(group, machine)
 	if s.hasMapsOnDisk() {
 		return hooked, s.moveToDisk(group, hooked)

@@ -257,6 +257,9 @@ func (s *Server) startNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.prepareInitialState(machine); err != nil {
+		return err
+	}
 	s.backend.DefaultGroup, err = n.StartGroup(backend.FirstGroup, machine)
 	if err == nil && !stop() {
 		return node.ErrClosed // ctx ended during a part of the load that cannot be interrupted

@@ -37,7 +37,7 @@ type Service struct {
 	internal []*typed.Declaration
 	// isStateMachine is set by New.
 	isStateMachine bool
-	// isDurable is set by OnDisk. Such a service manages its own storage.
+	// isDurable is set by OnDisk, and for a statemachine.Store. Such a service manages its own storage.
 	isDurable bool
 	// whileLeader is the function passed to WhileLeader, or nil.
 	whileLeader func(context.Context, statemachine.Caller)

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
+	"runtime"
+	"time"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -18,25 +21,37 @@ import (
 // encoding, make both []byte. extra adds further declarations, such as a [statemachine.Upgrade].
 //
 // newMachine must return a new machine in its initial state, and have no side effects. It is called for each Raft group, before
-// each Restore, and at startup, to check that a snapshot of the initial state can be restored.
+// each Restore, and at startup, to check that a snapshot of the initial state can be restored. A restart resets the machine
+// with Restore before it replays the log, except that a [statemachine.Store] resumes from its last commit.
 //
 // The machine may implement Querier, Waker, Freezer, Hasher and Versioner of package statemachine. The server fails to start if
-// a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, on-disk state, timers, effects
+// a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, Maps on disk, timers, effects
 // and feeds, which require [Typed].
 func New[M statemachine.StateMachine[C, R], C, R any](newMachine func() M, extra ...statemachine.On[M]) Service {
 	if newMachine == nil {
 		return Service{err: errors.New("server: New requires a function that creates the state machine")}
 	}
+	defer warnIfBlocked(newMachine).Stop()
 	apply, query := statemachine.Methods[M, C, R](newMachine)
 	service := Typed(newMachine, append([]statemachine.On[M]{apply, query}, extra...)...)
 	service.isStateMachine = true
 	if service.err == nil {
 		service.err = checkOptionalMethods(newMachine(), reflect.TypeFor[statemachine.Querier[C, R]]())
 	}
-	if service.err == nil {
+	if service.err == nil && !service.isDurable {
 		service.err = checkRestore(newMachine(), newMachine())
 	}
 	return service
+}
+
+// warnIfBlocked names the constructor in the log unless the timer is stopped soon. It uses the default logger, because New runs
+// before a server exists.
+func warnIfBlocked(constructor any) *time.Timer {
+	return time.AfterFunc(3*time.Second, func() {
+		slog.Warn("the state machine's constructor, or its first Snapshot or Restore, is blocked; the constructor runs several times, "+
+			"so it must not lock a file: to open a database, implement statemachine.Store",
+			"constructor", runtime.FuncForPC(reflect.ValueOf(constructor).Pointer()).Name())
+	})
 }
 
 // checkRestore restores a snapshot of one new machine into another. Otherwise a mistake would surface only at a restart, after
@@ -59,7 +74,7 @@ func checkRestore(from, to statemachine.Snapshotter) error {
 func checkOptionalMethods(machine any, querier reflect.Type) error {
 	switch machine.(type) {
 	case statemachine.Durable:
-		return fmt.Errorf("server: %T implements statemachine.Durable, which New does not support: use OnDisk", machine)
+		return fmt.Errorf("server: %T implements statemachine.Durable, which New does not support: remove View, or use OnDisk", machine)
 	case Publisher, Invalidator:
 		return fmt.Errorf("server: %T implements Publisher or Invalidator, which New does not support: use RESP", machine)
 	}

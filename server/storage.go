@@ -30,7 +30,7 @@ func (s Service) checkStorage(storage string) (err error) {
 	case storage == "":
 	case storage == storageMemory:
 		if s.isDurable {
-			err = errors.New("a service created with OnDisk is always on disk")
+			err = errors.New("a service with its own store, or created with OnDisk, is always on disk")
 		}
 	case storage != storageDisk:
 		err = fmt.Errorf("want %q or %q", storageMemory, storageDisk)

@@ -36,6 +36,7 @@ func (s Service) storedTypes() *stored.Types {
 		return nil
 	}
 	types := s.stateTypes()
+	types.IsOnDisk = s.isDurable
 	types.Writes, types.Rules = map[string]value.Layout{}, typed.AllRules(s.internal)
 	for name, spec := range s.commands {
 		if d := spec.Declaration; d != nil && !d.IsRead {

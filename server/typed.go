@@ -28,7 +28,7 @@ func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 // opens the machine later, in the data directory.
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return newMachine(commands...) }
-	state := stored.Types{State: value.OwnLayout("a state on disk"), IsOnDisk: true}
+	state := stored.Types{State: value.OwnLayout("a state on disk")}
 	service := typedService(create, func() stored.Types { return state }, commands)
 	service.isDurable = true
 	return service
@@ -51,6 +51,8 @@ func typedService[S any](create func() (statemachine.Machine, error), state func
 		machine, err := create()
 		return machine, nil, err
 	}
-	_, err := create()
-	return Service{machines: machines, stateTypes: state, commands: table, internal: internal, err: errors.Join(tableErr, err)}
+	machine, err := create()
+	_, hasStore := machine.(typed.StoreAdapter)
+	return Service{machines: machines, stateTypes: state, commands: table, internal: internal, isDurable: hasStore,
+		err: errors.Join(tableErr, err)}
 }

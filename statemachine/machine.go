@@ -36,6 +36,10 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	if err := m.initFields(); err != nil {
 		return nil, fmt.Errorf("statemachine: %w", err)
 	}
+	if m.hasStore() {
+		return &storeMachine{machine: m}, nil
+	}
+	m.reschedule(m.state)
 	return m, nil
 }
 
@@ -76,7 +80,6 @@ func (m *machine) initState() error {
 	if v.Kind() == reflect.Pointer && v.IsNil() {
 		return fmt.Errorf("statemachine: the initial state is a nil %T: want a non-nil pointer", m.state)
 	}
-	m.reschedule(m.state)
 	if _, ok := m.state.(Snapshotter); ok {
 		return nil
 	}

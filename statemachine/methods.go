@@ -14,6 +14,7 @@ import (
 func Methods[M StateMachine[C, R], C, R any](newMachine func() M) (apply, query *Command[M, C, R]) {
 	apply, query = Write("apply", callApply[M, C, R]), Read("query", callQuery[M, C, R])
 	attributeToMethods(reflect.TypeFor[M](), apply.untyped.declaration, query.untyped.declaration)
+	apply.untyped.declaration.Query = query.untyped.declaration
 	return apply, query
 }
 

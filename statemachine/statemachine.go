@@ -70,6 +70,8 @@
 //   - [Hasher] to let replicas compare their entire state;
 //   - [Versioner] to support the Redis command WATCH per key.
 //
+// A StateMachine that keeps its state in its own database implements [Store].
+//
 // # Other kinds of state machine
 //
 // A RESP service defines its own commands in the Redis protocol (RESP): it implements [StateMachine] and runs with server.RESP.
@@ -113,7 +115,7 @@ type StateMachine[C, R any] interface {
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
 	// Restore replaces the whole state with the snapshot in r. Release any existing state before reading, or the node
-	// needs memory for both states. With server.New, Restore is always called on a new machine.
+	// needs memory for both states. With server.New, Restore is called on a new machine, unless that is a [Store].
 	Restore(r io.Reader) error
 }
 

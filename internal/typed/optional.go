@@ -42,6 +42,9 @@ type Declarer interface {
 // Wrapper is a machine that adds behavior to another. M is statemachine.Machine, which this package cannot import.
 type Wrapper[M any] interface{ Unwrap() M }
 
+// StoreAdapter is the machine of a statemachine.Store. AfterOpen sets a function that runs whenever the store has been opened.
+type StoreAdapter interface{ AfterOpen(func()) }
+
 // Freezer is statemachine.Freezer.
 type Freezer interface{ Freeze() func(io.Writer) error }
 

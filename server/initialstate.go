@@ -1,0 +1,95 @@
+package server
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// A machine of [New] may keep data outside its process, so that its constructor returns the state of the last run. Replaying the
+// log would then apply each command twice. Restoring a snapshot prevents that, and until there is one, this file takes its place:
+//
+//	u8 format = 1 │ the output of Snapshot at the first start │ u32 CRC-32 of the preceding bytes, little endian
+//
+// Unlike a Raft snapshot it has no service version, which statemachine.Oldest would later reject. Only group 1 has such a file:
+// a constructor does not know its group, so it cannot find the external data of several.
+const (
+	initialStateFile   = "initial"
+	initialStateFormat = 1
+)
+
+// prepareInitialState saves the state of group 1 in a new data directory, and restores it if the whole log is about to be replayed.
+func (s *Server) prepareInitialState(machine statemachine.Machine) error {
+	if !s.service.isStateMachine || s.service.isDurable {
+		return nil
+	}
+	wal, snapshots := private.Of(s.backend.Node).Storage()
+	log, dir := wal.Group(backend.FirstGroup), s.backend.Config.Node.Data
+	if log.LastIndex() == 0 {
+		return saveInitialState(dir, machine)
+	}
+	if isCompacted := log.Mark().Index > 1; isCompacted {
+		return nil
+	}
+	// The node ignores a snapshot that does not match its log, or is corrupt.
+	for _, m := range snapshots.List(backend.FirstGroup) {
+		if term, err := log.Term(m.Index); err != nil || term != m.Term {
+			continue
+		}
+		if r, err := snapshots.Load(backend.FirstGroup, m.Index); err == nil {
+			return r.Close()
+		}
+	}
+	return restoreInitialState(dir, machine)
+}
+
+func saveInitialState(dir string, machine statemachine.Machine) error {
+	content := bytes.NewBuffer([]byte{initialStateFormat})
+	if err := machine.Snapshot(content); err != nil {
+		return fmt.Errorf("server: Snapshot of the initial state: %w", err)
+	}
+	sum := crc32.ChecksumIEEE(content.Bytes())
+	return vfs.ReplaceFile(vfs.OS{}, filepath.Join(dir, initialStateFile), binary.LittleEndian.AppendUint32(content.Bytes(), sum))
+}
+
+func restoreInitialState(dir string, machine statemachine.Machine) error {
+	path := filepath.Join(dir, initialStateFile)
+	content, err := os.ReadFile(path)
+	end := len(content) - crc32.Size
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil // an earlier release has created the directory
+	case err != nil:
+	case end < 1 || binary.LittleEndian.Uint32(content[end:]) != crc32.ChecksumIEEE(content[:end]):
+		err = errors.New("checksum mismatch")
+	case content[0] != initialStateFormat:
+		err = fmt.Errorf("unsupported format %d", content[0])
+	default:
+		err = restoreIfChanged(machine, content[1:end])
+	}
+	if err != nil {
+		return fmt.Errorf("server: restore the initial state from %s: %w; if the machine keeps all its state in memory, "+
+			"delete that file", path, err)
+	}
+	return nil
+}
+
+// restoreIfChanged skips Restore if the machine already has the state. A program of an earlier release may never have continued from
+// an empty snapshot, after which it might have a nil map.
+func restoreIfChanged(machine statemachine.Machine, snapshot []byte) error {
+	var current bytes.Buffer
+	if err := machine.Snapshot(&current); err == nil && bytes.Equal(current.Bytes(), snapshot) {
+		return nil
+	}
+	return machine.Restore(bytes.NewReader(snapshot))
+}

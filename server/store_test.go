@@ -1,0 +1,248 @@
+package server_test
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// storedJournal is a statemachine.Store. Its methods panic unless it is open.
+type storedJournal struct {
+	*Journal
+	path    string
+	records map[string]statemachine.Record
+}
+
+type journalFile struct {
+	Data    []byte
+	Records []statemachine.Record
+}
+
+func (j *storedJournal) Open(dir string) ([]statemachine.Record, error) {
+	j.path, j.records = filepath.Join(dir, "maps.db"), map[string]statemachine.Record{} // Connect uses that name too
+	var file journalFile
+	content, err := os.ReadFile(j.path)
+	if !errors.Is(err, fs.ErrNotExist) && json.Unmarshal(content, &file) != nil {
+		return nil, statemachine.ErrCorrupt
+	}
+	for _, r := range file.Records {
+		j.records[string(r.Key)] = r
+	}
+	j.Journal = &Journal{file.Data}
+	return file.Records, nil
+}
+
+func (j *storedJournal) Commit(changed []statemachine.Record) error {
+	for _, r := range changed {
+		j.records[string(r.Key)] = r
+	}
+	file := journalFile{Data: j.data}
+	for _, r := range j.records {
+		if r.Value != nil {
+			file.Records = append(file.Records, r)
+		}
+	}
+	content, err := json.Marshal(file)
+	return errors.Join(err, os.WriteFile(j.path, content, 0o600))
+}
+
+func (j *storedJournal) Close() error { j.Journal = nil; return nil }
+
+func (j *storedJournal) Restore(r io.Reader) error {
+	clear(j.records)
+	return j.Journal.Restore(r)
+}
+
+func (j *storedJournal) Hash() uint64 { return uint64(len(j.data)) }
+
+// NextWake returns the time that the journal holds, if any.
+func (j *storedJournal) NextWake() time.Time {
+	at, _ := time.Parse(time.RFC3339, string(j.data))
+	return at
+}
+
+func (j *storedJournal) Wake(statemachine.Meta) { j.data = []byte("woken") }
+
+func storedJournalService() server.Service {
+	return server.New(func() *storedJournal { return new(storedJournal) })
+}
+
+func appendToJournal(t *testing.T, s *server.Server, text string) {
+	t.Helper()
+	awaitReady(t, s)
+	if _, err := client.For[[]byte, []byte](s).Apply(t.Context(), []byte(text)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantJournal(t *testing.T, s *server.Server, want string) {
+	t.Helper()
+	awaitReady(t, s)
+	if got, err := client.For[[]byte, []byte](s).Query(t.Context(), nil); string(got) != want || err != nil {
+		t.Fatalf("the journal is %.50q, %v, want %.50q", got, err, want)
+	}
+}
+
+func snapshotJournal(t *testing.T, s *server.Server) error {
+	_, err := s.Node().Group(1).Snapshot(t.Context())
+	return err
+}
+
+func TestStoreUpgradesResumesAndRejoins(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		fast := func(c *config.Config) { c.Raft.ReplaceAfter = time.Second }
+		c := servertest.Start(t, server.New(NewJournal), 3, fast)
+		want := ""
+		for _, i := range []int{0, 1, 2, 0, 1} { // the first restart of each node adds the store
+			want += "x"
+			appendToJournal(t, c.Servers[i], "x")
+			if err := snapshotJournal(t, c.Servers[1]); err != nil {
+				t.Fatal(err)
+			}
+			c.Kill(i)
+			c.RestartWith(i, storedJournalService(), fast)
+			wantJournal(t, c.Servers[i], want)
+		}
+		c.Kill(2)
+		c.Dirs[2] = t.TempDir()
+		c.RestartWith(2, storedJournalService(), fast)
+		wantJournal(t, c.Servers[2], want)
+	})
+}
+
+func TestStoreWakesAfterRestart(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, storedJournalService(), 1)
+		appendToJournal(t, c.Servers[0], time.Now().Add(5*time.Second).Format(time.RFC3339))
+		c.Kill(0)
+		c.Restart(0)
+		time.Sleep(8 * time.Second) // virtual time
+		wantJournal(t, c.Servers[0], "woken")
+	})
+}
+
+func TestRestartResetsExternalState(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		type external struct{ *Journal }
+		journal := &Journal{[]byte("initial ")}
+		service := server.New(func() external { return external{journal} }, statemachine.Oldest[external](2))
+		c := servertest.Start(t, service, 1)
+		appendToJournal(t, c.Servers[0], "x")
+		c.Kill(0)
+		c.Restart(0)
+		wantJournal(t, c.Servers[0], "initial x")
+		c.Kill(0)
+
+		path := filepath.Join(c.Dirs[0], "initial")
+		got, _ := os.ReadFile(path)
+		if golden, err := os.ReadFile("testdata/initial-v1"); string(got) != string(golden) || err != nil {
+			t.Fatalf("the file is %q, want %q, %v", got, golden, err)
+		}
+		got[3]++
+		if err := os.WriteFile(path, got, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.TryRestart(0, service); err == nil || !strings.Contains(err.Error(), "checksum") {
+			t.Fatalf("got %v, want a checksum error", err)
+		}
+
+		if err := os.Remove(path); err != nil { // as in a directory of an earlier release
+			t.Fatal(err)
+		}
+		journal.data = nil
+		c.Restart(0)
+		wantJournal(t, c.Servers[0], "x")
+		if _, err := os.Stat(path); err == nil {
+			t.Error("an existing directory got an initial state")
+		}
+	})
+}
+
+// faultyJournal restores at most one byte, and appends a mark. Its Snapshot panics while the journal ends with "!".
+type faultyJournal struct{ Journal }
+
+func (j *faultyJournal) Restore(r io.Reader) error {
+	return j.Journal.Restore(io.MultiReader(io.LimitReader(r, 1), strings.NewReader("?")))
+}
+
+func (j *faultyJournal) Snapshot(w io.Writer) error {
+	if strings.HasSuffix(string(j.data), "!") {
+		panic("a mistake")
+	}
+	return j.Journal.Snapshot(w)
+}
+
+func faultyJournalService() server.Service {
+	return server.New(func() *faultyJournal { return new(faultyJournal) })
+}
+
+func TestRestartKeepsAnUnchangedInitialState(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, faultyJournalService(), 1)
+		appendToJournal(t, c.Servers[0], "x")
+		c.Kill(0)
+		c.Restart(0)
+		wantJournal(t, c.Servers[0], "x")
+	})
+}
+
+func TestRepeatedSnapshotFailuresAreReported(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s := servertest.Start(t, faultyJournalService(), 1).Servers[0]
+		for i, text := range []string{"!", "!", "x", "!"} {
+			appendToJournal(t, s, text)
+			err := snapshotJournal(t, s)
+			if got := s.Node().Group(1).Status().SnapshotError; (got != "") != (i == 1) {
+				t.Errorf("snapshot %d returned %v, and the status is %q", i, err, got)
+			}
+		}
+	})
+}
+
+func TestPartlyRestoredSnapshotIsKept(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, faultyJournalService(), 1)
+		dir := filepath.Join(c.Dirs[0], "snap", "unread-1")
+		differs := func() string { return c.Servers[0].Node().Group(1).Status().Differs }
+		var first string
+		for _, size := range []int{2000, 2000, 1, 1} { // the small snapshots appear to be restored
+			appendToJournal(t, c.Servers[0], strings.Repeat("x", size))
+			if err := snapshotJournal(t, c.Servers[0]); err != nil {
+				t.Fatal(err)
+			}
+			c.Kill(0)
+			c.Restart(0)
+			wantJournal(t, c.Servers[0], "x?")
+			kept, _ := os.ReadDir(dir)
+			if len(kept) != 1 || !strings.Contains(differs(), "drain the reader") {
+				t.Fatalf("kept %v, and the status is %q", kept, differs())
+			}
+			if first != "" && kept[0].Name() != first {
+				t.Fatalf("%v has replaced %s", kept, first)
+			}
+			first = kept[0].Name()
+		}
+		if err := os.RemoveAll(dir); err != nil || differs() != "" {
+			t.Errorf("after the removal, the status is %q, %v", differs(), err)
+		}
+	})
+}
