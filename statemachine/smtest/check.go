@@ -46,7 +46,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - two replicas return different responses or reach different states. The replicas run with different clocks, random
 //     numbers and map iteration orders, and in a child process with a different time zone;
 //   - a replica responds differently after restoring a snapshot, because Snapshot omits data or Restore retains old
-//     data;
+//     data. The Query method of a StateMachine also receives the commands that were generated for Apply;
 //   - a replica with its Maps on disk differs from one in memory, across random commits, crashes and restores. This is
 //     only a warning, unless the environment has CONNECT_ADVICE=fail;
 //   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
@@ -66,11 +66,17 @@ func seeds(t testing.TB, count int) (list []uint64) {
 // Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
 // synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
 // the test in a child process only if the service's source code uses an input that differs between processes; see
-// [OneProcess]. [Strict] and [Thorough] enable further checks.
+// [OneProcess]. [Strict], [Thorough] and [Pedantic] enable further checks.
+//
+// For a [statemachine.Store], Check runs the checks of [CheckDurable] instead, and those of snapshots.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	declared := optionsOf(t).declared
-	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
+	run := CheckMachine
+	if _, ok := any(newState()).(statemachine.Store); ok {
+		run = checkDurable
+	}
+	run(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
 		commands, err := commandsOf[S](declared, requests)
 		if err != nil {
 			return nil, err
@@ -84,6 +90,9 @@ func commandsOf[S any](declared []*typed.Declaration, requests []statemachine.Re
 	declared = slices.Clone(declared)
 	for _, r := range requests {
 		declared = append(declared, private.Of(r).Declaration())
+	}
+	if i := slices.IndexFunc(declared, func(d *typed.Declaration) bool { return d != nil && d.Query != nil }); i >= 0 {
+		declared = append(declared, declared[i].Query) // for roundTrip
 	}
 	known := map[string]bool{}
 	for _, d := range declared {
@@ -110,6 +119,9 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 		}
 		if err := c.compareCopies(); err != nil {
 			return err
+		}
+		if err := c.orRareDifference(c.checkRoundTrips(c.inMemory)); err != nil {
+			return blameRead(t, c.inMemory, err)
 		}
 		return blameRead(t, c.inMemory, c.orRareDifference(c.checkRestart()))
 	})
@@ -205,7 +217,7 @@ func (c *check) compareCopies() (err error) {
 	if c.hasClock { // so no goroutine uses the state
 		c.judgeKeys()
 	}
-	if err := cmp.Or(c.judgeValues(c.first), c.probeArguments(basicProbe)); err != nil {
+	if err := cmp.Or(c.judgeValues(c.first), c.probeArguments(c.inMemory, basicProbe)); err != nil {
 		return err
 	}
 	return c.probeThoroughly()

@@ -88,6 +88,9 @@ func (d *durability) run(t testing.TB) error {
 	if err := d.checkShards(d.onDisk); err != nil {
 		return err
 	}
+	if err := d.checkRoundTrips(d.onDisk); err != nil {
+		return err
+	}
 	whole, err := d.open("a replica that was never killed", filepath.Join(d.dir, "whole"))
 	if err != nil {
 		return err
@@ -259,8 +262,9 @@ func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 		view    func([]byte) ([]byte, error)
 	}
 	var reads []read
+	_, lacksView := k.machine.(typed.StoreAdapter)
 	for _, r := range k.requests {
-		if r.IsRead && !isVolatile(r) && len(reads) < 5 {
+		if !lacksView && r.IsRead && !isVolatile(r) && len(reads) < 5 {
 			want, err := k.machine.Query(r.Command)
 			if err != nil {
 				return nil, err

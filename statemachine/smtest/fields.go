@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // fields is a state for people: the text of each of its values by path, such as Seats["1A"].Who. It includes unexported fields,
@@ -29,7 +30,9 @@ func fieldsWithZones(state any) fields { return walkFields(state, true) }
 
 func walkFields(state any, hasZones bool) fields {
 	w := fieldWalk{found: fields{}, seen: map[seenPointer]string{}, hasZones: hasZones}
-	w.add("state", reflect.ValueOf(state))
+	if _, isStore := state.(statemachine.Store); !isStore { // a database has goroutines and mapped memory
+		w.add("state", reflect.ValueOf(state))
+	}
 	return w.found
 }
 

@@ -31,6 +31,12 @@ func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess 
 // its subtests.
 func Thorough(t testing.TB) { configure(t, func(o *options) { o.isThorough = true }) }
 
+// Pedantic enables [Strict] and [Thorough] in this test and its subtests. It also makes [Check] fail, instead of warn, if a zero, large
+// or unusual value stops a state that has its own Snapshot method, or does not survive Restore. Later releases may add findings.
+func Pedantic(t testing.TB) {
+	configure(t, func(o *options) { o.isStrict, o.isThorough, o.isPedantic = true, true, true })
+}
+
 // options are the settings of one test.
 type options struct {
 	exempt        []string
@@ -38,6 +44,7 @@ type options struct {
 	hasOneProcess bool
 	isStrict      bool
 	isThorough    bool
+	isPedantic    bool
 	invariants    []func(state any) error
 	declared      []*typed.Declaration
 	results       map[string]resultFunc // by effect name
@@ -82,6 +89,7 @@ func optionsOf(t testing.TB) (all options) {
 			all.hasOneProcess = all.hasOneProcess || o.hasOneProcess
 			all.isStrict = all.isStrict || o.isStrict
 			all.isThorough = all.isThorough || o.isThorough
+			all.isPedantic = all.isPedantic || o.isPedantic
 			all.invariants = append(all.invariants, o.invariants...)
 		}
 	}

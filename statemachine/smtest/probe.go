@@ -18,7 +18,7 @@ const probeBytes = 1 << 30
 
 // probeThoroughly runs the probe that only Thorough makes an error, so that existing tests keep passing.
 func (c *check) probeThoroughly() error {
-	err := c.probeArguments(thoroughProbe)
+	err := c.probeArguments(c.inMemory, thoroughProbe)
 	if err == nil || c.isThorough {
 		return err
 	}
@@ -28,7 +28,7 @@ func (c *check) probeThoroughly() error {
 
 // probeArguments tries typed writes with the arguments that any client can send and a Draw rarely does. It fails if a write panics
 // or does not return.
-func (c *check) probeArguments(kind probeKind) error {
+func (c *check) probeArguments(withCopy copies, kind probeKind) error {
 	if isOnVirtualClock() { // which stands still during an endless loop
 		return nil
 	}
@@ -36,7 +36,7 @@ func (c *check) probeArguments(kind probeKind) error {
 	ended := make(chan error, 1)
 	go func() {
 		defer close(ended) // the write may call t.Fatal
-		ended <- c.probe(kind, &running)
+		ended <- withCopy(func(r *replica) error { return c.probe(r, kind, &running) })
 	}()
 	const interval = 50 * time.Millisecond
 	ticker, limit := time.NewTicker(interval), c.timeLimit()
@@ -67,11 +67,8 @@ func heapBytes() uint64 {
 }
 
 // probe applies the writes and their variants to a copy. While one runs, running has the text for its failure.
-func (c *check) probe(kind probeKind, running *atomic.Pointer[string]) error {
-	r, err := c.copyOf("a replica")
-	if err != nil {
-		return err
-	}
+func (c *check) probe(r *replica, kind probeKind, running *atomic.Pointer[string]) (err error) {
+	r.name = "a replica"
 	probes, places := map[string]int{}, map[string]string{}
 	for i, request := range c.requests {
 		d := private.Of(request).Declaration()
@@ -100,6 +97,7 @@ func (c *check) probe(kind probeKind, running *atomic.Pointer[string]) error {
 			probes[d.Name]++
 			commands = append(commands, kind.variants(d, request.Command)...)
 		}
+		checksSnapshots := kind.restored != nil && len(commands) > 1
 		if kind.isThorough && !c.exempts(d.Name) {
 			commands = append(commands, request.Command)
 		}
@@ -108,8 +106,11 @@ func (c *check) probe(kind probeKind, running *atomic.Pointer[string]) error {
 				"unless Validate rejects them. smtest.Exempt(t, %q) disables this check", describe(request), place, kind.description, d.Name)
 			running.Store(&text)
 			_, err := r.execute(request, c.meta(i))
+			if err == nil && checksSnapshots { // now, because the next variant may overwrite the value
+				err = kind.restored.checkVariant(r, c.meta(i), request)
+			}
 			running.Store(nil)
-			if _, ok := errors.AsType[*panicError](err); ok {
+			if _, isPanic := errors.AsType[*panicError](err); isPanic || (err != nil && checksSnapshots) {
 				return fmt.Errorf("a replica failed on %s.\n%w", text, err)
 			} else if err != nil {
 				return nil // the service has chosen to stop

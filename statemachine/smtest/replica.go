@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
@@ -157,9 +158,11 @@ func (r *replica) write() (_ []byte, err error) {
 	return snapshot.Bytes(), nil
 }
 
-func (r *replica) restore(snapshot []byte) error {
+func (r *replica) restore(snapshot []byte) error { return r.restoreFrom(bytes.NewReader(snapshot)) }
+
+func (r *replica) restoreFrom(snapshot io.Reader) error {
 	r.lacksVersion = true
-	if err := guarded(func() error { return r.machine.Restore(bytes.NewReader(snapshot)) }); err != nil {
+	if err := guarded(func() error { return r.machine.Restore(snapshot) }); err != nil {
 		return fmt.Errorf("smtest: Restore%s cannot read the output of Snapshot: %w", r.methodPlace("Restore"), err)
 	}
 	return nil

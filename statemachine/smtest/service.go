@@ -34,6 +34,11 @@ func NewService[S any](t testing.TB, newState func() S, declarations ...statemac
 	var err error
 	s.machine, err = statemachine.NewMachine(newState, declarations...)
 	s.must(err)
+	if store, ok := s.machine.(statemachine.Durable); ok {
+		_, err = store.Open(t.TempDir())
+		t.Cleanup(func() { s.must(store.Close()) })
+		s.must(err)
+	}
 	_, s.declared = s.machine.(typed.Declarer).Declared()
 	s.meta = statemachine.Meta{Time: startTime, Group: testGroup, Version: typed.VersionsOf(s.declared).Oldest}
 	return s

@@ -33,7 +33,7 @@ const (
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
 	if m, err := service.NewMachine(); err == nil && apply.DurableOf(m) != nil {
-		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster")
+		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster, or Check for a statemachine.Store")
 	}
 	s := newServiceSubject(t, simulateSeeds, service, draw)
 	s.isSimulated = true

@@ -158,6 +158,16 @@ func (c *check) advise(topic string, err error) error {
 	return nil
 }
 
+// pedantic is like advise, for the findings that [Pedantic] also turns into failures.
+func (c *check) pedantic(topic string, err error) error {
+	if err == nil || c.failsPedantically() {
+		return err
+	}
+	return c.advise(topic, fmt.Errorf("%w\nThis is a failure after smtest.Pedantic(t)", err))
+}
+
+func (s *subject) failsPedantically() bool { return s.isPedantic || vet.AdviceFails() }
+
 // note reports a part of the test that could not run.
 func (s *subject) note(format string, args ...any) {
 	s.notes = append(s.notes, fmt.Sprintf(format, args...))

@@ -13,17 +13,21 @@ type probeKind struct {
 	description string
 	// isThorough adds repeats, unknown values and the parts of fields, and checks the invariants.
 	isThorough bool
+	// restored, if set, receives a snapshot after each variant. The probe then adds the values that encodings tend to lose.
+	restored *replica
 }
 
 var (
-	basicProbe    = probeKind{"commands with an omitted or negative field", false}
-	thoroughProbe = probeKind{"repeated commands, and commands with a zero, negative, nil or unknown value", true}
+	basicProbe    = probeKind{description: "commands with an omitted or negative field"}
+	thoroughProbe = probeKind{description: "repeated commands, and commands with a zero, negative, nil or unknown value", isThorough: true}
 )
 
 const (
 	// unknownNumber and unknownText are unlikely to be an ID or a constant of the service. The number is harmless as a size.
 	unknownNumber = 101
 	unknownText   = "unknown"
+	// largeTextBytes exceeds a 16-bit length, and the line limit of a bufio.Scanner.
+	largeTextBytes = 70_000
 	// variantDepth limits the nesting of the values that are varied.
 	variantDepth = 5
 )
@@ -98,6 +102,15 @@ func (k probeKind) replacements(v reflect.Value) []reflect.Value {
 		list = append(list, reflect.ValueOf(-1))
 	case v.Kind() == reflect.String:
 		list = append(list, reflect.ValueOf(unknownText))
+	}
+	isText := v.Kind() == reflect.String || reflect.TypeFor[[]byte]().AssignableTo(v.Type())
+	switch {
+	case k.restored == nil:
+	case isText:
+		list = append(list, reflect.ValueOf(strings.Repeat("x", largeTextBytes)), reflect.ValueOf("a b,c=d:e\t\"é\"\nf"))
+	case !k.restored.failsPedantically(): // a large number may exhaust the memory, which cannot be just a warning
+	case v.CanInt(), v.CanUint():
+		list = append(list, reflect.ValueOf(int64(1<<53+1))) // fits neither 32 bits nor a float64
 	}
 	return list
 }
