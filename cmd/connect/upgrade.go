@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/operate/stored"
 )
 
 func newUpgrade() *cobra.Command {
@@ -72,11 +73,13 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allowBreaking bool) error {
 	var checks []admin.UpgradeCheckResponse
 	var unknown []error
+	program, err := stored.ParseBinary(types) // the members report an error
+	hasOwnEncoding := err == nil && program.State.IsOwn()
 	for _, a := range c.Survey(ctx, remote.FirstGroup) {
 		if a.IsRemoved() {
 			continue
 		}
-		var check admin.UpgradeCheckResponse
+		check := admin.UpgradeCheckResponse{IsStateUnchecked: hasOwnEncoding}
 		err := a.Err
 		if err == nil {
 			err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.UpgradeCheckRequest{Types: types}, &check)
@@ -126,6 +129,8 @@ func (c *cluster) printChecks(checks []admin.UpgradeCheckResponse, startsOnAll b
 			c.printList(member+"be rejected", check.Rejections)
 		case len(check.Incompatibilities) > 0:
 			c.printList(member+"not be rejected, but is incompatible with data written before types were recorded", check.Incompatibilities)
+		case check.IsStateUnchecked:
+			c.Printf("%saccept the stored commands\n", member)
 		default:
 			c.Printf("%sstart\n", member)
 		}
@@ -135,7 +140,10 @@ func (c *cluster) printChecks(checks []admin.UpgradeCheckResponse, startsOnAll b
 		return
 	}
 	c.printList("until all members are upgraded, do not use", unusable)
-	if len(rollbackBlockers) > 0 {
+	if checks[0].IsStateUnchecked {
+		c.Printf("not checked: whether each version can read the other's snapshots or store, because the program encodes its own state\n")
+		c.printList("rollback is impossible once", rollbackBlockers)
+	} else if len(rollbackBlockers) > 0 {
 		c.printList("rollback remains possible until", rollbackBlockers)
 	} else {
 		c.Printf("rollback remains possible\n")

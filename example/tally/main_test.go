@@ -81,6 +81,10 @@ func TestRecoveryAndTools(t *testing.T) {
 	if code, out := operator.Try("state --config", cluster.Config); code == 0 || !strings.Contains(out, "its own Snapshot") {
 		t.Errorf("connect state exited with %d: %s", code, out)
 	}
+	out := operator.Run("upgrade check", binary, "--config", cluster.Config)
+	if !strings.Contains(out, "not checked") || strings.Contains(out, "will start") || strings.Contains(out, "remains possible") {
+		t.Errorf("connect upgrade check claims too much: %s", out)
+	}
 	backup := filepath.Join(t.TempDir(), "backup")
 	operator.Run("backup --output", backup, "--config", cluster.Config)
 	cluster.Restore(operator, backup)

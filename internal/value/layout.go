@@ -51,6 +51,9 @@ var forms = [...]string{kindBool: formBool, kindInt: formInt, kindUint: formUint
 // OwnLayout returns the layout of a state with a custom snapshot format.
 func OwnLayout(name string) Layout { return Layout{{Name: name, Form: formOwn}} }
 
+// IsOwn reports whether l is a result of OwnLayout.
+func (l Layout) IsOwn() bool { return len(l) > 0 && l[0].Form == formOwn }
+
 // Layout returns the layout of the type.
 func (t *Type) Layout() Layout {
 	var l Layout

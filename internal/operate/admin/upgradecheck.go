@@ -18,6 +18,8 @@ type UpgradeCheckResponse struct {
 	MustNotBeUsed []string `json:"must_not_be_used,omitempty"`
 	// RollbackBlockers lists the events that would make a rollback to the running binary impossible.
 	RollbackBlockers []string `json:"way_back_closed_by,omitempty"`
+	// IsStateUnchecked is set by connect upgrade check if the new binary encodes its own state, so that only commands were compared.
+	IsStateUnchecked bool `json:"state_unchecked,omitempty"`
 	// Clients is nil if the node or the new binary uses Connect 0.3, which does not describe responses and reads.
 	Clients *ClientCheck `json:"clients,omitempty"`
 }
