@@ -151,7 +151,7 @@ save_settings() { printf 'nodes=%s\napp=%s\nbase=%s\nshards=%s\n' "$nodes" "$app
 
 build() {
 	if [[ $app != */* ]]; then
-		(cd "$root" && go build -o "$dir/bin/${app##*/}" "./example/$app") || fail "example/$app does not build"
+		(cd "$root/example/$app" && go build -o "$dir/bin/$app" .) || fail "example/$app does not build"
 	elif [[ -d $app ]]; then
 		(cd "$app" && go build -o "$dir/bin/${app##*/}" .) || fail "$app does not build"
 	else
