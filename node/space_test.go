@@ -38,7 +38,13 @@ func (h *heap) Snapshot(w io.Writer) error {
 	return err
 }
 
-func (h *heap) Restore(r io.Reader) error { return binary.Read(r, binary.LittleEndian, &h.size) }
+func (h *heap) Restore(r io.Reader) error {
+	if err := binary.Read(r, binary.LittleEndian, &h.size); err != nil {
+		return err
+	}
+	_, err := io.Copy(io.Discard, r) // or the node keeps the snapshot
+	return err
+}
 
 // smallDisks is a cluster of heaps, each on a disk of its own.
 type smallDisks struct {

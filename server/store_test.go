@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/client"
@@ -122,6 +124,44 @@ func TestStoreUpgradesResumesAndRejoins(t *testing.T) {
 		c.RestartWith(2, storedJournalService(), fast)
 		wantJournal(t, c.Servers[2], want)
 	})
+}
+
+type slowStoredJournal struct{ storedJournal }
+
+func (j *slowStoredJournal) Snapshot(w io.Writer) error {
+	time.Sleep(15 * time.Second) // virtual time; longer than a node keeps an unused snapshot
+	return j.storedJournal.Snapshot(w)
+}
+
+// A leader hands over before a blocking snapshot, and its successor needs one too.
+func TestStoreRejoinsFromSlowBlockingSnapshots(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.New(func() *slowStoredJournal { return new(slowStoredJournal) })
+		fast := func(c *config.Config) { c.Raft.ReplaceAfter = time.Second }
+		c := servertest.Start(t, service, 3, fast)
+		appendToJournal(t, c.Servers[0], "x")
+		c.Kill(2)
+		c.Dirs[2] = t.TempDir()
+		c.RestartWith(2, service, fast)
+		wantJournal(t, c.Servers[2], "x")
+	})
+}
+
+func newBlockedJournal() *Journal {
+	time.Sleep(time.Minute) // virtual time
+	return NewJournal()
+}
+
+func TestNewNamesABlockedConstructor(t *testing.T) {
+	var output strings.Builder
+	previous := log.Writer()
+	log.SetOutput(&output)
+	synctest.Test(t, func(*testing.T) { server.New(newBlockedJournal) })
+	log.SetOutput(previous)
+	if !strings.Contains(output.String(), "newBlockedJournal") {
+		t.Errorf("the log is %q", &output)
+	}
 }
 
 func TestStoreWakesAfterRestart(t *testing.T) {

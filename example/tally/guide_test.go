@@ -86,6 +86,7 @@ func (kv *KV) Hash() (sum uint64) {
 }
 
 func TestKV(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1") // enough to keep the guide correct
 	smtest.Pedantic(t)
 	smtest.Declare(t, Version2)
 	apply, query := statemachine.Methods(newKV)
