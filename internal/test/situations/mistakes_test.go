@@ -60,7 +60,7 @@ func serviceRows() []row {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
-		{situation: overview.SnapshotsFail, nodes: 1, says: "failed: a mistake", byHand: correct(failsSnapshots), cause: func(d *drill) {
+		{situation: overview.SnapshotsFail, says: "failed: a mistake", byHand: correct(failsSnapshots), cause: func(d *drill) {
 			d.spoil(d.Nodes[0], failsSnapshots)
 			d.write()
 			for range 2 {
@@ -69,7 +69,7 @@ func serviceRows() []row {
 			d.wantFailure("status")
 			d.connect("status --wait")
 		}},
-		{situation: overview.PartlyRestored, nodes: 1, says: "drain the reader", byHand: correct(stopsEarly), cause: func(d *drill) {
+		{situation: overview.PartlyRestored, says: "drain the reader", byHand: correct(stopsEarly), cause: func(d *drill) {
 			d.spoil(d.Nodes[0], bloats)
 			d.spoil(d.Nodes[0], stopsEarly)
 			d.write()
