@@ -3,9 +3,12 @@ package machine
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
+	"time"
 )
 
 // Written returns how many bytes the processes have written to storage, or 0 if the operating system does not report it.
@@ -14,6 +17,25 @@ func Written(processes []int) (total int64) {
 		total += procField(process, "io", "write_bytes")
 	}
 	return total
+}
+
+// SampleSpace is like SampleMemory, for the size of the files in dir and of the deleted files that the process has open.
+func SampleSpace(process int, dir string) (stop func() float64) {
+	return samplePeak(50*time.Millisecond, func() (total int64) {
+		add := func(path string) {
+			if info, err := os.Stat(path); err == nil { // the process may have removed the file
+				total += info.Size()
+			}
+		}
+		_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { add(path); return nil })
+		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", process))
+		for _, path := range descriptors {
+			if target, _ := os.Readlink(path); strings.HasSuffix(target, " (deleted)") {
+				add(path)
+			}
+		}
+		return total
+	})
 }
 
 // procField returns a numeric field of a file in /proc/PID, or 0 if it is unavailable.

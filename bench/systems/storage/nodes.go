@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -53,41 +55,54 @@ func (b *benchmark) member() harness.Member {
 }
 
 func (b *benchmark) joinWithMemory(ctx context.Context, binary string) error {
-	sender := machine.SampleMemory(b.group.Processes()[0])
-	receiver, err := b.join(ctx, binary, "time to join by snapshot, in s")
-	b.outcome.Record("peak memory of the sender, in MiB", sender())
-	b.outcome.Record("peak memory of the receiver, in MiB", receiver)
+	cost, err := b.join(ctx, binary, nil)
+	b.outcome.Record("time to join by snapshot, in s", cost.seconds)
+	b.outcome.Record("peak memory of the sender, in MiB", cost.senderMemory)
+	b.outcome.Record("peak memory of the receiver, in MiB", cost.receiverMemory)
 	return err
 }
 
-// join adds a learner, records the time until it has caught up, and removes it. It returns the learner's peak memory.
-func (b *benchmark) join(ctx context.Context, binary, metric string) (peakMiB float64, _ error) {
+// joinCost is the duration of a join, and the peak memory and disk space of both nodes in MiB.
+type joinCost struct {
+	seconds                      float64
+	senderMemory, receiverMemory float64
+	senderSpace, receiverSpace   float64
+}
+
+// join adds a learner, waits until it has caught up, and removes it. onReady, if set, is called before the removal.
+func (b *benchmark) join(ctx context.Context, binary string, onReady func()) (cost joinCost, _ error) {
 	a, err := servers.Addresses(3)
 	if err != nil {
-		return 0, err
+		return cost, err
 	}
 	index := len(b.group.Processes())
 	m := harness.Member{ID: uint64(index + 1), Peer: a[0], Client: a[1], Admin: a[2], Join: true}
 	file, name := filepath.Join(b.directory, "join.toml"), fmt.Sprint(m.ID)
 	if err := harness.WriteConfig(file, "bench", []harness.Member{b.member(), m}, defaultRate); err != nil { // Only the sender's rate counts.
-		return 0, err
+		return cost, err
 	}
 	if err := b.group.Start(name, binary, append([]string{"serve"}, harness.NodeArgs(file, m.ID, name)...)...); err != nil {
-		return 0, err
+		return cost, err
 	}
-	start, learner, memory := time.Now(), harness.AdminClient{Address: m.Admin}, machine.SampleMemory(b.group.Processes()[index])
+	sender, receiver, dir := b.group.Processes()[0], b.group.Processes()[index], filepath.Join(b.directory, name)
+	senderMemory, receiverMemory := machine.SampleMemory(sender), machine.SampleMemory(receiver)
+	senderSpace, receiverSpace := machine.SampleSpace(sender, filepath.Join(b.directory, "1")), machine.SampleSpace(receiver, dir)
+	start, learner := time.Now(), harness.AdminClient{Address: m.Admin}
 	add := fmt.Sprintf(`{"learn":[{"id":%d,"peer":%q,"client":%q,"admin":%q}]}`, m.ID, m.Peer, m.Client, m.Admin)
 	if err := b.changeMembers(ctx, add); err != nil {
-		return 0, err
+		return cost, err
 	}
 	if err := harness.Poll(ctx, 10*time.Minute, func() error { return learner.Ready(ctx) }); err != nil {
-		return 0, err
+		return cost, err
 	}
-	b.outcome.Record(metric, time.Since(start).Seconds())
+	cost = joinCost{time.Since(start).Seconds(), senderMemory(), receiverMemory(), senderSpace(), receiverSpace()}
+	if onReady != nil {
+		onReady()
+	}
 	if _, err := b.group.Fail(index, trial.Killed); err != nil {
-		return 0, err
+		return cost, err
 	}
-	return memory(), b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID))
+	return cost, errors.Join(b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID)), os.RemoveAll(dir))
 }
 
 func (b *benchmark) changeMembers(ctx context.Context, change string) error {

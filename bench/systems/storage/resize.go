@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"path/filepath"
 	"time"
 
 	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/test/harness"
 )
@@ -23,20 +26,58 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 		return err
 	}
 	b.outcome.Metrics = nil // The time to fill is not comparable, because other systems receive every value over the network.
-	if _, err := b.join(ctx, binary, trial.JoinTime); err != nil {
+	cost, err := b.join(ctx, binary, nil)
+	if err != nil {
 		return err
 	}
+	b.outcome.Record(trial.JoinTime, cost.seconds)
+	b.recordPeaks("that join", cost)
 	if err := b.restartAtDefaultRate(ctx); err != nil {
 		return err
 	}
-	if _, err := b.join(ctx, binary, "join at the default rate, in s"); err != nil {
+	if cost, err = b.join(ctx, binary, nil); err != nil {
 		return err
 	}
+	b.outcome.Record("join at the default rate, in s", cost.seconds)
+	b.outcome.Record("file size / default rate, in s", b.stateBytes()/float64(config.Default().Snapshot.Rate))
 	b.outcome.Record(trial.SizeWhenFull, b.stateBytes()/b.row.DataBytes())
-	if !*deletes {
-		return nil
+	if err := b.joinDuringWrites(ctx, binary); err != nil || !*deletes {
+		return err
 	}
 	return b.deleteMost(ctx)
+}
+
+// joinDuringWrites compares the latency of writes to random keys with and without a join. Their rate is fixed, so that a pause counts
+// for every write that it delays.
+func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
+	writers := b.row
+	writers.Rate = 1000
+	alone, err := writers.Run(ctx, b.dial)
+	if err != nil {
+		return err
+	}
+	writers.WarmUp, writers.Duration = 0, time.Hour
+	writing, stop := context.WithCancel(ctx)
+	result := make(chan *load.Result)
+	go func() { result <- load.Run(writing, writers.Plan, b.dial, func(load.Second) {}) }()
+	cost, err := b.join(ctx, binary, stop)
+	stop()
+	during := <-result
+	if len(during.Failures) > 0 {
+		return errors.Join(err, fmt.Errorf("a write has failed during the join: %s", during.Failures[0].First))
+	}
+	b.outcome.Record("join at the default rate with 1,000 writes/s, in s", cost.seconds)
+	b.outcome.Record("p99 of those writes, in ms", during.Writes.P99)
+	b.outcome.Record("p99 without a join, in ms", alone.Writes.P99)
+	b.recordPeaks("the join with writes", cost)
+	return err
+}
+
+func (b *benchmark) recordPeaks(join string, cost joinCost) {
+	b.outcome.Record("sender's peak memory in "+join+", in MiB", cost.senderMemory)
+	b.outcome.Record("receiver's peak memory in "+join+", in MiB", cost.receiverMemory)
+	b.outcome.Record("sender's peak disk space in "+join+", in MiB", cost.senderSpace)
+	b.outcome.Record("receiver's peak disk space in "+join+", in MiB", cost.receiverSpace)
 }
 
 func (b *benchmark) restartAtDefaultRate(ctx context.Context) error {
