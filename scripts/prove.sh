@@ -166,6 +166,7 @@ real_processes() {
 	prove_by "torture, rounds of accidents" torture -rounds $((8 * times))
 	# shellcheck disable=SC2046
 	prove "long tests of real processes" $(long_tests) -processes
+	prove "power failures of disk storage" ./internal/test/torture/accidents -run '^TestPowerLoss' -powerloss.samples=$((2 * times))
 	prove "interrupted snapshot transfers" ./server -run 'TransfersThatBreak' -transfer.rounds=$((2 * times))
 	prove "quorum loss" ./example/kv -run 'TestLostMajority$' -recover.rounds=$((2 * times))
 	prove "orders and killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=$((10 * times))
