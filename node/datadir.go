@@ -115,6 +115,7 @@ func (d dataDir) statesOnDisk() (groups []uint64) {
 
 // removeState removes the state of a group that was removed.
 func (d dataDir) removeState(group uint64) error {
+	d.removeReceivedOf(group)
 	path := datadir.StatePath(string(d), group)
 	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+datadir.SetAside), os.RemoveAll(path+datadir.StateCluster))
 }

@@ -186,6 +186,7 @@ func (d *directory) removeUnfinished() bool {
 	for _, group := range private.Of(d.node.snaps).PartialGroups() {
 		d.node.snaps.RemovePartials(group, math.MaxUint64)
 	}
+	d.removeReceived(isPartial)
 	return errors.Join(d.node.snaps.RemoveUnfinished(), lock.Close()) == nil
 }
 

@@ -20,6 +20,8 @@ type features struct {
 	SuspendsTimers bool `json:"suspends_timers,omitempty"`
 	// Format is the release's format level. Releases up to 0.5 omit it. New formats need a level instead of another field.
 	Format rollout.Format `json:"format,omitempty"`
+	// StateLayout is equal on nodes that can use each other's state files. Releases up to 0.6 omit it.
+	StateLayout [32]byte `json:"state_layout,omitzero"`
 }
 
 // formatLevel returns the format level that the release supports, or 0 for releases up to 0.3.
@@ -38,7 +40,7 @@ func (f features) formatLevel() rollout.Format {
 // ownFeatures returns the features that this node announces.
 func (n *Node) ownFeatures() features {
 	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold, IdempotencyKeys: true,
-		SuspendsTimers: true, Envelopes: true, Format: rollout.NewestFormat}
+		SuspendsTimers: true, Envelopes: true, Format: rollout.NewestFormat, StateLayout: n.options.stateLayout}
 }
 
 // peerFeatures returns the features of the other members of all groups, including learners, by member ID. A member is listed in

@@ -66,6 +66,8 @@ type budgets struct {
 	forwarded budget // for commands that other nodes forward
 	// backgroundCommitBytes is the size of the changes that on-disk states are writing in the background.
 	backgroundCommitBytes atomic.Int64
+	// fileSendSlots maps a member ID to a semaphore for the state files that are sent to it.
+	fileSendSlots sync.Map
 }
 
 // peerState holds the node's information about its peers.

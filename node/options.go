@@ -177,6 +177,7 @@ type Options struct {
 	Logger *slog.Logger
 
 	mayFree, isEssential func(command []byte) bool // as in drive.Disk
+	stateLayout          [32]byte                  // see SetStateTypes; zero if the node exchanges no state files
 
 	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it
 	spaceOf    func(dir string) (vfs.Space, bool) // likewise for its disks

@@ -159,6 +159,12 @@ func (p *peerCommands) peersWithout(has func(features) bool) []uint64 {
 	return replicaid.Members(slices.DeleteFunc(members, func(id uint64) bool { return has(p.lastFeaturesLocked(id)) }))
 }
 
+func (p *peerCommands) lastFeatures(peer uint64) features {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lastFeaturesLocked(peer)
+}
+
 // lastFeaturesLocked returns the features that a peer has announced since it last started, or the zero value.
 func (p *peerCommands) lastFeaturesLocked(peer uint64) features {
 	a := p.mu.announced[peer]

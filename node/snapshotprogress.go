@@ -65,6 +65,12 @@ func (t *snapshotsInFlight) begin(one SnapshotTransfer, halted *atomic.Bool) (m 
 	}
 }
 
+// beginSend lists an outgoing snapshot until end is called.
+func (s *snapshots) beginSend(to, index uint64, size int64) (m *snapshotProgress, end func()) {
+	rate := max(0, s.group.node.options.SnapshotRate)
+	return s.inFlight.begin(SnapshotTransfer{Peer: to, Index: index, Sending: true, Bytes: size, Rate: rate}, &s.group.drive.Halted)
+}
+
 // list returns the progress of each snapshot.
 func (t *snapshotsInFlight) list() (list []SnapshotTransfer) {
 	t.mu.Lock()
@@ -93,16 +99,21 @@ func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 	return at, err
 }
 
-// incoming is the body that a peer is sending. It counts what is read.
-type incoming struct {
+// countingReader counts what is read.
+type countingReader struct {
 	io.Reader
 	progress *snapshotProgress
-	to       *snapshots
+}
+
+func (c countingReader) Read(p []byte) (int, error) { return c.progress.read(c.Reader, p) }
+
+// incoming is the body of a snapshot that a peer is sending.
+type incoming struct {
+	countingReader
+	to *snapshots
 }
 
 var _ snap.Resumer = incoming{}
-
-func (i incoming) Read(p []byte) (int, error) { return i.progress.read(i.Reader, p) }
 
 // Resume implements snap.Resumer. It refuses a snapshot whose rest does not fit.
 func (i incoming) Resume(have int64) (from int64, err error) {
@@ -119,6 +130,9 @@ func (i incoming) Resume(have int64) (from int64, err error) {
 // removePartials removes partly received snapshots that their groups no longer need: a new leader may have sent the entries
 // instead.
 func (n *Node) removePartials() {
+	if n.options.exchangesStateFiles() {
+		n.directory.removeReceived(n.isSuperseded)
+	}
 	for _, id := range private.Of(n.snaps).PartialGroups() {
 		if g := n.Group(id); g != nil {
 			n.snaps.RemovePartials(id, g.drive.Applier.Applied())

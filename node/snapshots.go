@@ -94,9 +94,18 @@ func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, done func(error
 // send streams a snapshot to a peer, and logs the result.
 func (s *snapshots) send(to uint64, m *pb.Message) error {
 	g, index, start := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
-	if err := s.stream(g.node.ctx, to, m); err != nil {
-		g.log.Warn("failed to send snapshot", "to", to, "index", index, "error", err)
+	var err error
+	if drive.IsStateFile(m.GetSnapshot()) {
+		index, err = g.drive.DiskState.(*mapsState).sendFile(g.node.ctx, g, to, m)
+	} else if err = s.stream(g.node.ctx, to, m); err != nil {
 		s.checkCorruption(index, err)
+	}
+	if errors.Is(err, errNotOffered) {
+		g.log.Info("falling back to a snapshot", "to", to, "reason", err)
+		return err
+	}
+	if err != nil {
+		g.log.Warn("failed to send snapshot", "to", to, "index", index, "error", err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: to, Index: index, Detail: "not sent: " + err.Error()})
 		return err
 	}
@@ -112,8 +121,7 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	}
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
-	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size,
-		Rate: max(0, g.node.options.SnapshotRate)}, &g.drive.Halted)
+	progress, finish := s.beginSend(to, file.Manifest().Index, size)
 	defer finish()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, progress})
 }
@@ -185,10 +193,16 @@ func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifes
 	}
 	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.Halted)
-	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress, s})
+	var err error
+	if manifest.Machine == drive.StateFile {
+		err = g.receiveStateFile(ctx, manifest, countingReader{body, progress})
+	} else {
+		err = s.store().ReceiveContext(ctx, manifest, incoming{countingReader{body, progress}, s})
+	}
 	finish()
 	s.recordStoreResult(from, &manifest, err)
 	if g.drive.GroupRemoved.Load() { // the removal may have deleted the group's files before this one was stored
+		g.node.directory.removeReceivedOf(g.id)
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
 	if err != nil {

@@ -250,7 +250,10 @@ func (l *eventLoop) FlushAfter(d time.Duration) {
 }
 
 // OnStart starts the apply stage. Until then, tasks are only queued.
-func (s groupEnvironment) OnStart() { s.tasks.start() }
+func (s groupEnvironment) OnStart() {
+	s.node.directory.removeReceivedOf(s.id) // the group has started without them, so Raft has not accepted them
+	s.tasks.start()
+}
 
 // Enqueue queues a task for the apply stage: a pooled goroutine that calls Group.apply for each of the group's tasks in
 // order.

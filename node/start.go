@@ -166,6 +166,7 @@ func (n *Node) openStorage() (err error) {
 		return errors.Join(n.directory.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
 	}
 	// This process now holds the WAL's lock, so no other process can be writing a snapshot.
+	n.directory.removeReceived(isPartial)
 	err = n.snaps.RemoveUnfinished()
 	if check := n.options.CheckStorage; err == nil && check != nil {
 		err = check(n.wal(), n.snaps)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/diskspace"
@@ -25,6 +26,8 @@ type mapsState struct {
 	commitScale int
 	// scrubbedAt is when the last pass of the scrub ended.
 	scrubbedAt time.Time
+	// receiving is locked while a state file is being received.
+	receiving sync.Mutex
 }
 
 var (

@@ -143,11 +143,16 @@ func (m *hookedMachine) afterLoad(err error) {
 	}
 }
 
-// restore restores the service's machine. Pub/Sub subscribers are disconnected even if the machine panics.
+// restore restores the service's machine.
 func (m *hookedMachine) restore(r io.Reader) error {
 	if len(m.dropped) > 0 {
 		r = value.Skipping(r, m.dropped)
 	}
+	return m.aroundReplace(func() error { return m.Machine.Restore(r) })
+}
+
+// aroundReplace runs a function that replaces the state with a later one. Pub/Sub subscribers are disconnected even if it panics.
+func (m *hookedMachine) aroundReplace(replace func() error) error {
 	if m.blocking != nil {
 		m.blocking.BeforeRestore()
 	}
@@ -155,7 +160,7 @@ func (m *hookedMachine) restore(r io.Reader) error {
 		m.pubsub.BeforeRestore()
 		defer m.pubsub.AfterRestore()
 	}
-	return m.Machine.Restore(r)
+	return replace()
 }
 
 // Freeze forwards the optional [statemachine.Freezer] interface.

@@ -305,6 +305,9 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
+	if s.hasMapsOnDisk() {
+		private.Of(&o).SetStateTypes(s.service.storedTypes().Digest())
+	}
 	// The machine of an OnDisk service cannot retry a commit, so a delete that finds no space for its pages would stop the group.
 	if !s.service.isDurable {
 		private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)

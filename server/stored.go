@@ -10,7 +10,6 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/raft/rollout"
-	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -89,7 +88,7 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 			return err
 		}
 		data.ReadCommit = func(group uint64, read func(*diskstate.Commit) error) error {
-			return diskstate.ReadCommit(datadir.StatePath(dir, group), read)
+			return diskstate.ReadCommit(diskstate.Locate(dir, group, log.Group(group).Mark().Index), read)
 		}
 	} else if err := rejectMapsOnDisk(dir); err != nil {
 		return err

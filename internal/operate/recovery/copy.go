@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -21,13 +22,13 @@ func (t *target) copyGroup(c *Choice) error {
 			return err
 		}
 	}
-	if err := t.copyState(c.Best.Dir, c.Group); err != nil {
-		return err
-	}
-	if from.ahead != nil {
-		return t.resetLog(c.Group, from.ahead)
-	}
 	return offline.ViewStopped(c.Best.Dir, func(_ wal.Identity, groups map[uint64]*wal.Group, _ offline.Snapshots) error {
+		if err := t.copyState(diskstate.Locate(c.Best.Dir, c.Group, groups[c.Group].Mark().Index), c.Group); err != nil {
+			return err
+		}
+		if from.ahead != nil {
+			return t.resetLog(c.Group, from.ahead)
+		}
 		return t.copyLog(c.Group, groups[c.Group])
 	})
 }
@@ -74,8 +75,8 @@ func (t *target) copySnapshot(dir string, from *Group) error {
 
 // copyState copies the on-disk state, if any, and renames the complete copy into place. The target's old state is kept with the
 // suffix that a node uses for an unusable state, replacing any earlier one.
-func (t *target) copyState(dir string, group uint64) error {
-	from, to := datadir.StatePath(dir, group), datadir.StatePath(t.Dir, group)
+func (t *target) copyState(from string, group uint64) error {
+	to := datadir.StatePath(t.Dir, group)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

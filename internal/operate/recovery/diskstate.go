@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -28,7 +27,7 @@ func readRecords(dir string) (records []statemachine.Record, err error) {
 // exportDiskState writes an on-disk state as a snapshot. Package bolt modifies a state when it opens it, so such a state is first
 // copied to the directory temp.
 func (r *reader) exportDiskState(w io.Writer, temp string) error {
-	dir := datadir.StatePath(r.dir, r.group)
+	dir := diskstate.Locate(r.dir, r.group, r.log.Mark().Index)
 	if diskstate.Exists(dir) {
 		return diskstate.ReadCommit(dir, func(c *diskstate.Commit) error { return apply.SnapshotDiskState(w, commitMachine{commit: c}, dir) })
 	}

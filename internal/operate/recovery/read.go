@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -141,7 +142,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 			r.base, r.Shards, covered = &m, shards, true
 		}
 	}
-	dir := datadir.StatePath(r.dir, r.group)
+	dir := diskstate.Locate(r.dir, r.group, r.log.Mark().Index)
 	records, err := readRecords(dir)
 	switch {
 	case err != nil:

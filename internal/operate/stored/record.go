@@ -46,7 +46,7 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		fallthrough
 	case before == nil:
 		before = &Record{Types: *binary, Since: data.lastIndexes()}
-	case before.Program == binary.digest():
+	case before.Program == binary.Digest():
 		return before, nil
 	}
 	c := newCheck(before, binary)

@@ -37,7 +37,8 @@ func (t *Types) validate() error {
 	return errors.Join(errs...)
 }
 
-func (t *Types) digest() string {
+// Digest is equal for equal types.
+func (t *Types) Digest() string {
 	text, _ := json.Marshal(t) // cannot fail for strings, numbers and booleans
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }

@@ -380,11 +380,17 @@ func (a *Applier) loadSnapshot(index uint64) error {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
 	}
 	a.partlyRestored = false
+	a.publishLoaded()
+	return nil
+}
+
+// publishLoaded publishes a state that has replaced the previous one.
+func (a *Applier) publishLoaded() {
+	g := a.group
 	g.replicatedClock.Observe(a.state.Position().Clock, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.entriesSince, a.bytesSince = 0, 0
-	return nil
 }
 
 // restoreState calls [apply.State.Restore] and converts a panic into an error. The recover in Do is not enough: it does not
@@ -400,15 +406,24 @@ func (a *Applier) restoreState(r SnapshotReader) (err error) {
 func (a *Applier) installSnapshot(index uint64) error {
 	clock := a.group.Node.Clock
 	start := clock.Now().Mono
-	if err := a.loadSnapshot(index); err != nil {
+	isFile, err := a.installStateFile(index)
+	if err != nil {
 		return err
 	}
-	if err := a.persistRestoredDiskState(); err != nil {
-		return err
+	if !isFile {
+		if err := a.loadSnapshot(index); err != nil {
+			return err
+		}
+		if err := a.persistRestoredDiskState(); err != nil {
+			return err
+		}
 	}
 	took := time.Duration(clock.Now().Mono - start)
-	a.group.Logger.Info("snapshot restored", "index", index, "took", took)
+	a.group.Logger.Info("snapshot restored", "index", index, "took", took, "state_file", isFile)
 	a.group.Observer.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
+	if isFile {
+		return nil
+	}
 	if err := a.publishSnapshot(index); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 //
 //   - Each commit of the state records its applied index, and a restart replays the log from there. The log is compacted up to
 //     that index, except for a tail that lets slow followers catch up without a snapshot.
-//   - A snapshot is written only when a peer needs one, and is deleted afterwards.
+//   - A snapshot is written only when a peer needs one and cannot use the state's file (statefile.go), and is deleted afterwards.
 //   - A state that is corrupted, missing, or older than the start of the log is restored from a local snapshot or a peer's.
 //
 // Invariants: an entry is durable in the log before it is applied, so a state that is ahead of the log proves that the log has

@@ -257,8 +257,8 @@ func (a *Applier) finishSnapshot(c *snapshotResult) {
 // files with a higher index: they were received from a leader, and raft has not accepted them yet.
 func (a *Applier) publishSnapshot(index uint64) error {
 	g, s := a.group, &a.group.Snapshots
-	if index < s.index() {
-		return nil // a newer snapshot has already been published
+	if index < max(s.index(), a.stateCommits.installed) {
+		return nil // a newer snapshot or state file has superseded it
 	}
 	keep := snapshotsRetained
 	if g.Node.Disk.Shortage() >= Tight {

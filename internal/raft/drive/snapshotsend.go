@@ -24,10 +24,13 @@ import (
 //  5. Applier.installSnapshot restores the state machine from the file (applier.go).
 
 // Snapshot implements raft.Storage. It returns the manifest of the newest snapshot, unless an interrupted transfer of an
-// older snapshot can be resumed.
+// older snapshot can be resumed, or the state file can be sent (statefile.go).
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	if resumable := s.driver.resumableSnapshot(); resumable != nil {
 		return resumable, nil
+	}
+	if offer := s.driver.offerStateFile(); offer != nil {
+		return offer, nil
 	}
 	snapshot, err := s.driver.Snapshots.ForPeers()
 	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
@@ -48,6 +51,11 @@ func (s *Snapshots) ForPeers() (*pb.Snapshot, error) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	s.lastUsed.Store(s.group.Node.Peers.Ticks())
+	return RaftSnapshot(m)
+}
+
+// RaftSnapshot converts a manifest to raft's form.
+func RaftSnapshot(m *snap.Manifest) (*pb.Snapshot, error) {
 	data, err := m.AppendBinary(nil)
 	if err != nil {
 		return nil, fmt.Errorf("node: encode manifest of snapshot %d: %w", m.Index, err)
@@ -154,7 +162,7 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 	for _, p := range d.pins {
 		index := p.snapshotIndex()
 		isCorrupt := p.corrupt || index == s.corruptIndex.Load()
-		if p.state != pinSendFailed || isCorrupt || s.stale.Load() {
+		if p.state != pinSendFailed || isCorrupt || s.stale.Load() || IsStateFile(p.snapshot) {
 			continue
 		}
 		hasLogGap := index+1 < d.RaftLog().FirstIndex()

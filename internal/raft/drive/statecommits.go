@@ -42,6 +42,7 @@ type stateCommits struct {
 	trimmedTo     uint64        // the last argument of trimTo
 	minMatch      uint64        // the last replica.Apply.MinMatch
 	snapshotIndex uint64        // index of the snapshot that is being taken
+	installed     uint64        // index of the last state file that was installed
 	failure       error         // why the on-disk state could not be used at the start
 
 	background backgroundCommit

@@ -58,3 +58,7 @@ func explainInvalid(path string) error {
 	}
 	return cmp.Or[error](checkMeta(file), &fs.PathError{Op: "read", Path: path, Err: errors.New("temporary failure")})
 }
+
+// DuplicateMeta repairs the first two pages of the output of bbolt.Tx.WriteTo. That gives the second meta page an earlier transaction ID
+// than its contents have, so the file would seem to have lost a write if the next commit tore the first one.
+func DuplicateMeta(file []byte) { copy(file[PageBytes+headerBytes:], file[headerBytes:PageBytes]) }

@@ -3,6 +3,7 @@
 package datadir
 
 import (
+	"fmt"
 	"path/filepath"
 	"strconv"
 )
@@ -26,6 +27,9 @@ const (
 	StateCluster = ".cluster"
 	// Foreign is the suffix, followed by a random number, of a state that may belong to another cluster. It is never deleted.
 	Foreign = ".foreign-"
+	// Received has a directory for each state that a leader has sent and that is not installed yet. ReceivedName formats its group and index.
+	Received     = State + "/received"
+	ReceivedName = "%d-%d"
 	// Retired marks the files of a retired replica; see RetiredPaths. The node cannot reuse their space.
 	Retired = "ended"
 	// Moving is the suffix of a nested retired directory until all files have moved into it.
@@ -43,6 +47,11 @@ func WALPath(dir string) string { return filepath.Join(dir, WAL) }
 // StatePath returns the directory of a group's on-disk state.
 func StatePath(dir string, group uint64) string {
 	return filepath.Join(dir, State, strconv.FormatUint(group, 10))
+}
+
+// ReceivedPath returns the directory of a received state.
+func ReceivedPath(dir string, group, index uint64) string {
+	return filepath.Join(dir, Received, fmt.Sprintf(ReceivedName, group, index))
 }
 
 // RetiredPaths returns the two possible locations of a retired subdirectory. When a replica is retired, each subdirectory NAME is

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -29,6 +30,15 @@ func (c *Commit) Snapshot(w io.Writer) error {
 func Exists(dir string) bool {
 	info, err := os.Stat(filepath.Join(dir, boltfile.MapsFile))
 	return err == nil && info.Size() > 0
+}
+
+// Locate returns the directory with a group's state in the data directory of a stopped node, given the index at which its log starts.
+// That is the directory of a received file if the node has not finished installing it.
+func Locate(data string, group, logStart uint64) string {
+	if received := datadir.ReceivedPath(data, group, logStart); logStart != 0 && Exists(received) {
+		return received
+	}
+	return datadir.StatePath(data, group)
 }
 
 // ReadCommit calls read with the last commit in dir, if there is one. It does not modify the directory. The state must not be open.

@@ -69,6 +69,7 @@ func (s *store) begin(isWritable bool) (v *view, err error) {
 		_ = tx.Rollback() // has written nothing
 		return nil, err
 	}
+	s.fileBytes.Store(tx.Size())
 	return v, nil
 }
 

@@ -64,6 +64,7 @@ func TestEverything(t *testing.T) {
 	r.step("short-lived users, during the hold", (*run).admitVisitors)
 	r.step("activate version 2", (*run).activate)
 	r.step("roll back writes", (*run).revokeWrites)
+	r.step("rejoin with state files", (*run).rejoinWithStateFiles)
 	r.step("more short-lived users", (*run).admitVisitors)
 	r.step("kill all nodes", (*run).killAll)
 	r.awaitSpans()

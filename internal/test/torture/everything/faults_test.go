@@ -86,9 +86,7 @@ func (r *run) killAll() {
 func (r *run) wipe() {
 	n := r.randomMemberWith([]string{onDisk, inMemory}[r.wipes%2])
 	r.wipes++
-	r.kill(n)
-	r.cluster.Wipe(n)
-	r.start(n)
+	r.rejoin(n)
 	r.settle()
 	r.restartSlowly(n)
 }

@@ -49,3 +49,38 @@ func (r *run) requireStorage(n *proctest.Node) {
 		return len(groups) > 0
 	})
 }
+
+// rejoinWithStateFiles moves all members to disk, so that every leader can send its file, and wipes one of them. That member is killed
+// once it has installed the first file. The step must follow the end of the hold, before which files may lack digests.
+func (r *run) rejoinWithStateFiles() {
+	n, diskNodes := r.randomMemberWith(onDisk), slices.Clone(r.diskNodes)
+	converted := slices.DeleteFunc(slices.Clone(r.members), func(n *proctest.Node) bool { return r.storage(n) == onDisk })
+	for _, n := range converted {
+		r.terminate(n)
+		r.diskNodes = append(r.diskNodes, n)
+		r.start(n)
+		r.settle()
+	}
+	const installed = "state_file=true"
+	before := r.timesLogged(n, installed)
+	r.rejoin(n)
+	r.await(fmt.Sprintf("node %d installs a state file", n.ID), func() bool { return r.timesLogged(n, installed) > before })
+	r.kill(n)
+	r.start(n)
+	r.settle()
+	r.t.Logf("  installed %d state files", r.timesLogged(n, installed)-before)
+
+	// The remaining steps need a mixed cluster again.
+	r.diskNodes = diskNodes
+	for _, n := range converted {
+		r.rejoin(n)
+		r.settle()
+	}
+}
+
+// rejoin restarts a node with an empty data directory.
+func (r *run) rejoin(n *proctest.Node) {
+	r.kill(n)
+	r.cluster.Wipe(n)
+	r.start(n)
+}

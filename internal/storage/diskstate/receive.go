@@ -1,0 +1,76 @@
+package diskstate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"go.etcd.io/bbolt"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// ReceiveFile stores the file of [Machine.SendFile] durably in the empty directory dir, verifies every checksum and digest, and returns
+// its records. It does not access the open state, and may be called from any goroutine.
+func (m *Machine) ReceiveFile(ctx context.Context, dir string, size int64, body io.Reader) (records []statemachine.Record, err error) {
+	files, path := vfs.OS{}, filepath.Join(dir, boltfile.MapsFile)
+	file, err := files.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	buffer := make([]byte, 4*transferBufferBytes)
+	for at := int64(0); at < size; at += int64(len(buffer)) {
+		if m.host.FreeBytes() < size-at+transferReserveBytes { // other groups may be receiving too
+			return nil, errTransferSpace
+		}
+		chunk := buffer[:min(int64(len(buffer)), size-at)]
+		if _, err := io.ReadFull(body, chunk); err != nil {
+			return nil, err
+		}
+		if at == 0 {
+			boltfile.DuplicateMeta(buffer)
+		}
+		if _, err := file.WriteAt(chunk, at); err != nil {
+			return nil, err
+		}
+		vfs.StartWriting(file)
+	}
+
+	var syncing errgroup.Group
+	syncing.Go(file.Sync)
+	err = boltfile.View(path, func(tx *bbolt.Tx) error {
+		v := newView(tx)
+		if tx.Size() != size || v.digests == nil {
+			return errors.New("the file has the wrong size, or no digests")
+		}
+		v.VerifyFreelist()
+		return withCommit(tx, func(c *Commit) error {
+			records = c.Records
+			return c.Snapshot(discardUntil{ctx})
+		})
+	})
+	if err != nil { // not wrapped, because statemachine.ErrCorrupt would refer to this node's state
+		err = fmt.Errorf("verify the received state file: %v", err)
+	}
+	return records, errors.Join(err, syncing.Wait(), files.SyncDir(dir))
+}
+
+// discardUntil is like io.Discard, but fails once its context is done.
+type discardUntil struct{ ctx context.Context }
+
+func (d discardUntil) Write(p []byte) (int, error) { return len(p), d.ctx.Err() }
+
+// Replace calls reopen, which must close the machine and open it with a later state.
+func (m *Machine) Replace(reopen func() error) error {
+	if m.options.AroundReplace == nil {
+		return reopen()
+	}
+	return m.options.AroundReplace(reopen)
+}

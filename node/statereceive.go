@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
+)
+
+// A follower installs the leader's state file in four steps, each of which is durable before the next one starts:
+//
+//  1. It writes the file to the directory of partialIndex, and verifies it.
+//  2. It renames that directory after the file's index, and passes the MsgSnap to Raft.
+//  3. If Raft accepts it, the log is reset to start at that index. This is the commit point; only then does the follower respond.
+//  4. It deletes the old state, and renames the directory to take its place.
+//
+// Invariant: a received file at whose index the log starts is the group's state, whatever the state directory contains.
+//
+// After a crash before step 3, the old state and the log are unchanged, and nothing has relied on the file. After a later crash, Open
+// repeats step 4, which changes the received directory only with its final, atomic rename. So any number of crashes leave a complete
+// state from which the log continues.
+//
+// The file must not replace the state before step 3, as the copy of a compaction does. A crash would leave the state ahead of the log,
+// which startup takes as proof that the log has lost acknowledged entries.
+
+// partialIndex names a file that is not complete or not verified yet. No state has this index.
+const partialIndex = 0
+
+// receiveStateFile performs steps 1 and 2.
+func (g *Group) receiveStateFile(ctx context.Context, m snap.Manifest, body io.Reader) error {
+	s, ok := g.drive.DiskState.(*mapsState)
+	if !ok || m.Digest != g.node.options.stateLayout { // this node may have restarted since its announcement
+		return errors.New("node: the state file does not match this node's storage setting or stored types")
+	}
+	if isLocked := s.receiving.TryLock(); !isLocked {
+		return errors.New("node: another state file is being received")
+	}
+	defer s.receiving.Unlock()
+	files, partial, complete := vfs.OS{}, s.receivedPath(partialIndex), s.receivedPath(m.Index)
+	if err := files.MkdirAll(partial); err != nil {
+		return err
+	}
+	defer os.RemoveAll(partial)
+	records, err := s.maps.ReceiveFile(ctx, partial, m.Size, body)
+	if err != nil {
+		return err
+	}
+	if at, _, err := apply.PositionOf(records); err != nil || at.Index != m.Index || at.Term != m.Term {
+		return errors.Join(errors.New("node: the state file does not match its manifest"), err)
+	}
+	// An existing directory holds the same state, and Raft may have accepted it already.
+	if err := os.Rename(partial, complete); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return files.SyncName(complete)
+}
+
+func (s *mapsState) receivedPath(index uint64) string {
+	return datadir.ReceivedPath(s.node.options.Dir, s.group.ID, index)
+}
+
+// moveReceived performs step 4, if a file was received for index. The caller must then call diskState.Open, which fsyncs the rename.
+func (s *mapsState) moveReceived(index uint64) (found bool, err error) {
+	_, err = os.Stat(filepath.Join(s.receivedPath(index), boltfile.MapsFile))
+	if index == partialIndex || errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		err = errors.Join(s.close(), os.RemoveAll(s.dir))
+	}
+	if err == nil {
+		err = os.Rename(s.receivedPath(index), s.dir)
+	}
+	return true, err
+}
+
+// Open finishes an interrupted installation, and opens the state.
+func (s *mapsState) Open() (found bool, err error) {
+	if _, err := s.moveReceived(s.group.RaftLog().Mark().Index); err != nil {
+		return false, fmt.Errorf("install the received state file: %w", err)
+	}
+	return s.diskState.Open()
+}
+
+// InstallFile implements drive.FileStore.
+func (s *mapsState) InstallFile(index uint64) (found bool, err error) {
+	if found, err = s.moveReceived(index); !found {
+		return false, nil
+	}
+	if err == nil {
+		err = s.maps.Replace(func() error {
+			if hasCommit, err := s.diskState.Open(); hasCommit || err != nil {
+				return err
+			}
+			return errors.New("the file has no commit")
+		})
+	}
+	if err == nil {
+		err = s.Commit() // only writes the cluster file and removes a state that was set aside, so it may be postponed
+	}
+	if err != nil && !errors.Is(err, drive.ErrCommitPostponed) {
+		return true, fmt.Errorf("node: install the state file with index %d: %w", index, err)
+	}
+	return true, nil
+}
+
+// removeReceived removes the received state files that isUnneeded selects. A failure only wastes space until the next start.
+func (d dataDir) removeReceived(isUnneeded func(group, index uint64) bool) {
+	entries, _ := os.ReadDir(d.path(datadir.Received)) // absent until a file is received
+	for _, e := range entries {
+		var group, index uint64
+		if _, err := fmt.Sscanf(e.Name(), datadir.ReceivedName, &group, &index); err == nil && isUnneeded(group, index) {
+			_ = os.RemoveAll(datadir.ReceivedPath(string(d), group, index))
+		}
+	}
+}
+
+func (d dataDir) removeReceivedOf(id uint64) {
+	d.removeReceived(func(group, _ uint64) bool { return group == id })
+}
+
+func isPartial(_, index uint64) bool { return index == partialIndex }
+
+// isSuperseded reports whether a group's own state has reached the index of a received file, which Raft has therefore ignored.
+func (n *Node) isSuperseded(group, index uint64) bool {
+	g := n.Group(group)
+	return g != nil && index != partialIndex && index <= g.drive.Applier.PersistedIndex()
+}

@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/statemachine"
+)
+
+var _ drive.FileStore = (*mapsState)(nil)
+
+// errNotOffered means that the transfer of a state file has not started, so nothing has failed.
+var errNotOffered = errors.New("the state file cannot be used")
+
+// SetStateTypes lets a node with Maps on disk exchange state files with peers that have the same digest of their stored types.
+func (o privateOptions) SetStateTypes(digest string) {
+	byteOrder := binary.NativeEndian.AppendUint16(nil, 1) // bbolt uses that of the machine
+	o.stateLayout = sha256.Sum256(fmt.Append(byteOrder, digest, int(rollout.NewestFormat)))
+}
+
+func (o *Options) exchangesStateFiles() bool { return o.stateLayout != [sha256.Size]byte{} }
+
+// OfferedBytes implements drive.FileStore.
+func (s *mapsState) OfferedBytes() int64 {
+	if !s.node.options.exchangesStateFiles() {
+		return 0
+	}
+	return s.maps.SendableBytes()
+}
+
+// sendFile sends the current state file in place of the offer in m; see drive/statefile.go. It returns the index of the file.
+func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Message) (index uint64, err error) {
+	n := s.node
+	send := func(records []statemachine.Record, size int64, file io.Reader) error {
+		at, _, err := apply.PositionOf(records)
+		if err != nil {
+			return err
+		}
+		// After a change of leader, the commit may contain entries that were never in the log of the message's term.
+		if s.group.Term.Load() != m.GetTerm() || !drive.IsMember(at.Members, to) {
+			return errors.New("the leader or the membership has changed")
+		}
+		m = proto.CloneOf(m)
+		m.Snapshot, err = drive.RaftSnapshot(&snap.Manifest{Size: size, Digest: n.options.stateLayout,
+			Meta: snap.Meta{Group: g.id, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock, Machine: drive.StateFile}})
+		if err != nil {
+			return err
+		}
+		index = at.Index
+		progress, finish := g.snapshots.beginSend(to, index, size)
+		defer finish()
+		return n.transport.SendSnapshot(ctx, to, g.id, m, size, countingReader{file, progress})
+	}
+	if err = s.checkRecipient(to); err == nil {
+		defer n.acquireFileSendSlot(to)()
+		_, err = g.snapshots.TakeSnapshot(ctx) // commits the change that has added the peer
+	}
+	if err == nil {
+		err = s.maps.SendFile(ctx, send)
+	}
+	if err != nil && index == 0 {
+		err = fmt.Errorf("%w: %w", errNotOffered, err)
+	}
+	return index, err
+}
+
+// fileSendsMax limits the concurrent transfers to one member. They share one rate, so more would only keep more transactions open, and
+// could exceed the receiver's limit of streams.
+const fileSendsMax = 4
+
+// acquireFileSendSlot waits for earlier transfers, which end when the node closes.
+func (n *Node) acquireFileSendSlot(to uint64) (release func()) {
+	stored, _ := n.fileSendSlots.LoadOrStore(replicaid.Member(to), make(chan struct{}, fileSendsMax))
+	slots := stored.(chan struct{})
+	slots <- struct{}{}
+	return func() { <-slots }
+}
+
+// checkRecipient returns the reason why a peer must not receive the file. It waits for the announcement of a peer that has just connected.
+func (s *mapsState) checkRecipient(to uint64) error {
+	n := s.node
+	peer := n.peerCommands.lastFeatures(to)
+	for ticks := 0; peer == (features{}) && ticks < n.options.ElectionTicks; ticks++ {
+		n.awaitWakeup(time.After(n.options.Tick), nil)
+		peer = n.peerCommands.lastFeatures(to)
+	}
+	if peer.StateLayout != n.options.stateLayout {
+		return errors.New("the peer has another storage setting, release, byte order or stored types")
+	}
+	// The digests in the file would rule out a downgrade of the peer.
+	if isHeld := peer.HoldsUpgrade || n.drive.Formats.Support().IsHeld; isHeld && !s.isFormatRecorded() {
+		return rollout.ErrHeld
+	}
+	return nil
+}
+
+// isFormatRecorded reports whether the peer will reach the file's format level anyway, through the replicated state.
+func (s *mapsState) isFormatRecorded() bool {
+	first := s.node.driveGroup(apply.FirstGroup)
+	return first != nil && first.Uses(rollout.Format06)
+}

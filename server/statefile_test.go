@@ -1,0 +1,131 @@
+package server_test
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// lagging is a cluster with a stopped follower, whose missing entries are compacted. "customer" has a usage of laggingUsage.
+type lagging struct {
+	diskCluster
+	sender, receiver int
+}
+
+const laggingUsage = 18
+
+func withLaggingFollower(t *testing.T, test func(*testing.T, lagging)) {
+	nettest.Virtual(t, func(t *testing.T) {
+		slowTransfers := func(cfg *config.Config) { cfg.Snapshot.Rate = 256 << 10 }
+		c := lagging{diskCluster: diskCluster{servertest.Start(t, meteringService(nil), 3, withStorage("disk"), slowTransfers), t, 1}}
+		c.sender, c.receiver = c.leader(), (c.leader()+1)%3
+		for i := range 4 { // makes the file larger than one chunk
+			sent(meterUse, fmt.Sprintf("%020000d", i))(t, c.Servers[c.sender])
+		}
+		c.Kill(c.receiver)
+		for range laggingUsage {
+			sent(meterUse, "customer")(t, c.Servers[c.sender])
+			time.Sleep(400 * time.Millisecond) // in virtual time; the state is committed
+		}
+		test(t, c)
+	})
+}
+
+func (c lagging) restart() { c.RestartWith(c.receiver, meteringService(nil), withStorage("disk")) }
+
+func (c lagging) awaitTransfer() {
+	await(c.t, "a transfer is in progress", func() bool {
+		return slices.ContainsFunc(c.replica(c.receiver).SnapshotTransfers(), func(s node.SnapshotTransfer) bool { return s.Done > 0 })
+	})
+}
+
+// wantCaughtUp requires that the follower has the state, and that the leader has written a snapshot only if usesSnapshot is set.
+func (c lagging) wantCaughtUp(usesSnapshot bool) {
+	c.t.Helper()
+	awaitReady(c.t, c.Servers[c.receiver])
+	hasUsage("customer", laggingUsage)(c.t, c.Servers[c.receiver])
+	if snapshots, _ := os.ReadDir(filepath.Join(c.Dirs[c.sender], datadir.Snap)); (len(snapshots) > 0) != usesSnapshot {
+		c.t.Errorf("the leader has the snapshots %v", snapshots)
+	}
+	if left, _ := os.ReadDir(filepath.Join(c.Dirs[c.receiver], datadir.Received)); len(left) > 0 {
+		c.t.Errorf("the follower has kept %v", left)
+	}
+}
+
+func TestStateFileResumesTimersAndEffects(t *testing.T) {
+	withLaggingFollower(t, func(t *testing.T, c lagging) {
+		c.restart()
+		c.awaitTransfer()
+		c.wantCaughtUp(false)
+		next, stop := iter.Pull2(meterUsage.Watch(t.Context(), c.Servers[c.receiver], "customer"))
+		defer stop()
+		if err := c.replica(c.sender).TransferLeadership(t.Context(), uint64(c.receiver+1)); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []int{laggingUsage, 0} { // the timer and its effect reset the usage
+			if got, err, _ := next(); got != want || err != nil {
+				t.Fatalf("got %d, %v, want %d", got, err, want)
+			}
+		}
+	})
+}
+
+func TestStateFileFallsBackToASnapshot(t *testing.T) {
+	restartWith := func(service server.Service, configure func(*config.Config)) func(lagging) {
+		return func(c lagging) { c.RestartWith(c.receiver, service, withStorage("disk"), configure) }
+	}
+	added := statemachine.Write("added", func(*metering, statemachine.Meta, bool) (bool, error) { return true, nil })
+	for name, restart := range map[string]func(lagging){
+		"other types": restartWith(meteringService(nil, added), func(*config.Config) {}),
+		"hold":        restartWith(meteringService(nil), func(cfg *config.Config) { cfg.Upgrade.Hold = true }),
+		"interrupted": func(c lagging) {
+			c.restart()
+			c.awaitTransfer()
+			c.Kill(c.receiver)
+			c.restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLaggingFollower(t, func(_ *testing.T, c lagging) {
+				restart(c)
+				c.wantCaughtUp(true)
+			})
+		})
+	}
+}
+
+// TestPowerLoss in internal/test/torture/accidents covers every step of an installation.
+func TestStateFileIsInstalledAtStartup(t *testing.T) {
+	withLaggingFollower(t, func(t *testing.T, c lagging) {
+		c.restart()
+		c.wantCaughtUp(false)
+		dir, index := c.Dirs[c.receiver], c.replica(c.receiver).Status().FirstIndex-1
+		c.Kill(c.receiver)
+		state := datadir.StatePath(dir, 1)
+		err := errors.Join(os.CopyFS(datadir.ReceivedPath(dir, 1, 0), os.DirFS(state)), // incomplete
+			os.CopyFS(datadir.ReceivedPath(dir, 1, index+100), os.DirFS(state)), // not accepted
+			os.Rename(state, datadir.ReceivedPath(dir, 1, index)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if survivor, err := recovery.Read(dir); err != nil || survivor.Groups[1].Unusable != "" {
+			t.Errorf("a forced recovery cannot use the directory: %v", err)
+		}
+		c.restart()
+		c.wantCaughtUp(false)
+	})
+}
