@@ -13,7 +13,8 @@ import (
 // TestCertificatesAreChecked holds Load to the files that [tls] names: those of the node, not of the one that a
 // command asks about.
 func TestCertificatesAreChecked(t *testing.T) {
-	dir := t.TempDir()
+	const dir = "." // errors abbreviate a long value, such as a temporary directory of macOS
+	t.Chdir(t.TempDir())
 	write := func(name string, text []byte) {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)

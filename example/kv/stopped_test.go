@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -65,10 +66,12 @@ func TestStoppedFollower(t *testing.T) {
 		time.Since(began).Round(time.Millisecond), written.Load()-before)
 }
 
-// TestClientLeavesAStoppedNode sends a command to a node that stands still, and ends the connection before the node goes on. A
-// client that does so repeats the command elsewhere, so it must not be carried out. One that has ended its side only gets the
-// answer to a read.
+// TestClientLeavesAStoppedNode sends a command to a paused node, and closes the connection before the node resumes. Such a client
+// retries the command elsewhere, so it must not be applied. A client that has half-closed still gets the response to a read.
 func TestClientLeavesAStoppedNode(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only on Linux does a node detect that a connection with unread input was closed")
+	}
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartSteady()

@@ -2,13 +2,34 @@
 
 package porttest
 
-import "net"
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+)
 
-// hold releases the address at once, because the rules for sharing a port differ between systems.
-func hold() (address string, release func() error, _ error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", nil, err
+// hold cannot keep a TCP port bound, because the rules for sharing one differ between systems. It chooses a port below the ephemeral
+// range of macOS and Windows, and binds the UDP port with the same number as a lock against other tests.
+func hold() (address string, release func() error, err error) {
+	const firstPort, ports, attempts = 20_000, 12_000, 100
+	for range attempts {
+		address = fmt.Sprint("127.0.0.1:", firstPort+rand.N(ports))
+		if release, err = lockPort(address); err == nil {
+			return address, release, nil
+		}
 	}
-	return l.Addr().String(), func() error { return nil }, l.Close()
+	return "", nil, err
+}
+
+func lockPort(address string) (release func() error, _ error) {
+	lock, err := net.ListenPacket("udp", address)
+	if err != nil {
+		return nil, err
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock.Close, l.Close()
 }

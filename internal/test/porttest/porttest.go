@@ -6,7 +6,6 @@ import "testing"
 // Address reserves a loopback address for the test. While the test runs, the kernel does not give the
 // port to processes that ask for any free port, as the tests of other packages do at the same time. The
 // test can listen on it by number as often as it likes; while nothing listens, connections are refused.
-// Outside Linux it is only an address that was free a moment ago.
 func Address(t testing.TB) string {
 	t.Helper()
 	address, release, err := hold()
