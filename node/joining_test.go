@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -21,6 +22,7 @@ func (o *overtaken) Apply(meta statemachine.Meta, command []byte) ([]byte, error
 // The log of a new member is complete long before its state machine has restored the snapshot and applied the entries after it. The
 // member gets its vote only then, and the change waits for that.
 func TestMemberVotesOnlyWhenItsStateIsComplete(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(o *node.Options) { o.SnapshotEntries = 20 })
 		c.ready()

@@ -89,6 +89,7 @@ func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
 }
 
 func TestLeaderStaysIfItsLinksAreNotWorse(t *testing.T) {
+	fulltest.Only(t)
 	for name, slowDown := range map[string]func(c *linkedCluster, leader uint64){
 		"it was always remote": func(c *linkedCluster, leader uint64) { c.setRoundTrip(leader, 200*time.Millisecond) },
 		"all links slow down": func(c *linkedCluster, _ uint64) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )
@@ -129,6 +130,7 @@ func TestOptionsPlaceAFirstMemberUntilAChange(t *testing.T) {
 
 // Two members swap their addresses, so each finds itself where it looks for the other one, and the third member finds the wrong one.
 func TestMembersSwapTheirAddresses(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name       string

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -169,6 +170,7 @@ func TestGroupThatFailsAtRestIsLedElsewhere(t *testing.T) {
 // Whatever the moment, everything that is asked while a majority is connected ends, and in the end
 // every group rests again with the same state everywhere.
 func TestNoWakeUpIsLost(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 6, 5*time.Millisecond)
 		rng := rand.New(rand.NewPCG(4, 9))

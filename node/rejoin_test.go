@@ -214,6 +214,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 
 // A member that has lost the end of its log goes on from its own snapshot. Without a log nothing says whose the snapshots are.
 func TestWhatIsKeptOfAReplica(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		damage func(c *testCluster, log string) error

@@ -175,6 +175,7 @@ func (s *fleet) wantTotal(want uint64) {
 }
 
 func TestMembersMoveByTheirFiles(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	fleets := map[string]func(*testing.T) *fleet{
 		"stored":  func(t *testing.T) *fleet { return newPlacedFleet(t, 3) },
@@ -270,6 +271,7 @@ func TestStaleFilesUndoNothing(t *testing.T) {
 
 // Each member is right about itself, whichever node is the first to store its file.
 func TestRenumberedFilesDisagree(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for name, wrong := range map[string][]node.Member{"mistaken": {placed(3)}, "missing": nil} {
 		for _, isLate := range []bool{false, true} {

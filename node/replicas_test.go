@@ -115,6 +115,7 @@ func TestNewReplicaFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 
 // A cluster has grown from one node, and the options of each name only itself. The first one loses the end of its log.
 func TestFirstOfAGrownClusterComesBack(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(o *node.Options) { smallSegments(o); o.ReplaceAfter = waitMax / 3 })
 		c.ready()
@@ -264,6 +265,7 @@ func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
 
 // A member with a state on disk comes back. If that was put aside, it stays there whichever step of the WAL reset was the last.
 func TestStateOnDiskAcrossAWALReset(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	aside := func(dir string, parts ...string) (err error) {
 		for _, part := range parts {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -244,6 +245,7 @@ func TestSnapshotFromTheLeaderWaitsForRoom(t *testing.T) {
 
 // A new leader's empty entry is no reason for a snapshot. With a slow one the leader would hand over again, and so on.
 func TestIdleClusterOnShortDisksComesToRest(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 3, smallDisk)
 		c.fill(largeCommand)

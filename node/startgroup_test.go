@@ -180,6 +180,7 @@ func (c *testCluster) mountState(id uint64, from *testCluster) (dir string) {
 }
 
 func TestStateOfAnotherClusterIsNotUsed(t *testing.T) {
+	fulltest.Only(t)
 	for name, test := range map[string]struct{ losesLog, lacksUUID bool }{
 		"intact log": {}, "new log": {losesLog: true}, "new log, state of release 0.4": {losesLog: true, lacksUUID: true},
 	} {
@@ -254,6 +255,7 @@ func TestLateVoterElectsALeaderAfterOneLostDisk(t *testing.T) {
 
 // Nodes 3, 4 and 5 are a majority of the cluster and agree on the voters, but the group already exists on the other two.
 func TestMajorityDoesNotBootstrapAGroupAgain(t *testing.T) {
+	fulltest.Only(t)
 	for name, first := range map[string][]uint64{"overlapping": {1, 2, 3}, "disjoint": {1, 2}} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 5, nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -301,6 +302,7 @@ func TestNodeApartFromTheLeaderLeavesNoClientStale(t *testing.T) {
 
 // The patience of the follower's clients is three election timeouts, so only the snapshot can end them here.
 func TestNodeRestoredFromASnapshotLeavesNoClientStale(t *testing.T) {
+	fulltest.Only(t)
 	onThreeRadios(t, func(cfg *config.Config) { cfg.Raft.ElectionTicks *= 30 }, func(t *testing.T, leader, follower, _ *radioNode) {
 		sub, cache, p := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, ""), dial(t, leader.cfg)
 		cache.expectFlat("get k", "+")

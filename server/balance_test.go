@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -17,6 +18,7 @@ import (
 // TestLeadershipsAreSpread has one member lead all groups, and the others take their part of them; but not the one that is
 // drained or avoids leading, and none from a member that is to lead if it can.
 func TestLeadershipsAreSpread(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name    string

@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -118,6 +119,7 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 }
 
 func TestBootWaitsForCredentials(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	b := newBooting(t, "[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\noperators = \"optional\"\n"+
 		"[access]\nusers = \"DIR/users\"\n")

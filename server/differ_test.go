@@ -107,6 +107,7 @@ func (c *trio) expectOdd(parts ...string) {
 }
 
 func TestDifferenceIsFound(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for want, f := range map[string]flaw{`the response to "book" at index`: {answer: true}, "the state (holders) at index": {state: true}} {
 		for name, pause := range map[string]time.Duration{"quiet": 0, "written": 700 * time.Millisecond} {
@@ -161,6 +162,7 @@ func TestStatesOnDiskAreCompared(t *testing.T) {
 
 // A replay that ends in another state is found at once, and the alarm ends when the member is replaced.
 func TestReplayThatDiffers(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := newTrio(t, flaw{}.service)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
@@ -363,6 +364,7 @@ func TestSubscribersLeaveConnectionsForWrites(t *testing.T) {
 var overflowing = strings.Repeat("\x01", memnet.BufferBytes/2)
 
 func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, demand := range []string{"off", "optional", "tls"} {
 		t.Run(demand, func(t *testing.T) {

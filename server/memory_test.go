@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -27,6 +28,7 @@ func heapInUse() int64 {
 // TestIdleConnectionsKeepNoLargeCommand has connections send one large command each and then nothing:
 // what they hold is what an idle connection costs, and not what their last command did.
 func TestIdleConnectionsKeepNoLargeCommand(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		const connections, bytes = 32, 1000 << 10
 		_, cfg := open(t, counterService, "")

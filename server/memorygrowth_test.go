@@ -151,6 +151,7 @@ func TestTimersAreSuspendedUntilTheOutboxDrains(t *testing.T) {
 }
 
 func TestResultsThatGrowTheStateArePaused(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		to.isUp.Store(true)
@@ -182,6 +183,7 @@ func (h *hoarder) Wake(m statemachine.Meta) {
 }
 
 func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		size := statemachine.Read("size", func(h *hoarder, _ struct{}) (int, error) { return h.Hoard.Len(), nil })
 		cfg := anyPort(t)
@@ -201,6 +203,7 @@ func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
 }
 
 func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		cfg := anyPort(t)

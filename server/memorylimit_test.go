@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -123,6 +124,7 @@ func leastBudget(cfg *config.Config) { cfg.Limits.InflightBytes = 1 << 20 }
 const largeResponse = 2 << 20
 
 func TestResponsesToWritesAreBounded(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		nodes := openDepots(t, leastBudget)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -209,6 +210,7 @@ func (g requestGenerator) request(operation schema) (query url.Values, headers [
 }
 
 func TestServerAcceptsWhatTheOpenAPIDocumentAllows(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, server.Typed(func() *int { return new(int) },

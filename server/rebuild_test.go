@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
@@ -84,6 +85,7 @@ func (c diskCluster) wantRebuilt(i int) {
 }
 
 func TestRebuildOfALeaderAfterACommand(t *testing.T) {
+	fulltest.Only(t)
 	onMeteredCluster(t, 3, func(t *testing.T, c diskCluster) {
 		i, client := c.leader(), c.Client(nettest.Dialer(t))
 		next, stop := iter.Pull2(meterUsage.Watch(t.Context(), c.Servers[i], "customer"))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -147,6 +148,7 @@ func TestSlowReadsBetweenWrites(t *testing.T) {
 // TestLargeReadsBetweenWrites reads much between writes after it has read little. The answers to one block have less
 // room than all of them need.
 func TestLargeReadsBetweenWrites(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, shelfService, "")

@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
@@ -85,6 +86,7 @@ func TestStateFileResumesTimersAndEffects(t *testing.T) {
 }
 
 func TestStateFileFallsBackToASnapshot(t *testing.T) {
+	fulltest.Only(t)
 	restartWith := func(service server.Service, configure func(*config.Config)) func(lagging) {
 		return func(c lagging) { c.RestartWith(c.receiver, service, withStorage("disk"), configure) }
 	}
@@ -110,6 +112,7 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 
 // TestPowerLoss in internal/test/torture/accidents covers every step of an installation.
 func TestStateFileIsInstalledAtStartup(t *testing.T) {
+	fulltest.Only(t)
 	withLaggingFollower(t, func(t *testing.T, c lagging) {
 		c.restart()
 		c.wantCaughtUp(false)

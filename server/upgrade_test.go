@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -185,6 +186,7 @@ type (
 // TestUpgradeOfAnswers changes answers in ways that an upgrade may: another field, and another text of an error. The
 // states are equal all the time, and no alarm says that they differ.
 func TestUpgradeOfAnswers(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	fail := func(text string) *statemachine.Command[*account, string, int] {
 		return statemachine.Write("fail", func(*account, statemachine.Meta, string) (int, error) { return 0, errors.New(text) })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -442,6 +443,7 @@ func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
 
 // Without versions every write makes all waiters due, and one turn takes as long as a write.
 func TestLastWaiterGetsItsTurnWhileTheStateKeepsChanging(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(false)

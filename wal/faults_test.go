@@ -129,6 +129,7 @@ func TestFaultSyncFailsOnceThenLies(t *testing.T) {
 
 // TestFaultNoSpaceAtEveryOperation wants a full disk to be retryable where nothing was written.
 func TestFaultNoSpaceAtEveryOperation(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	const ops = crashfs.OpWrite | crashfs.OpPreallocate | crashfs.OpCreate | crashfs.OpMkdir
 	for _, short := range []int{0, 100} {
@@ -367,6 +368,7 @@ var damages = []damage{
 // all it held, or Open must name the damage; with Repair the groups that are not fenced are whole,
 // and a fenced one is whole up to its hole and mends.
 func TestDamageIsNeverSilent(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	w := closedWorkload(t)
 	names, err := w.fs.List(crashDir)

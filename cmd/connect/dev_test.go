@@ -16,6 +16,7 @@ import (
 
 // TestDevRefuses what it cannot run.
 func TestDevRefuses(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	f := newDevFolder(t, 1, 0)
 	dir := f.dir

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 )
 
@@ -118,6 +119,7 @@ func TestChangesAreTriedAgain(t *testing.T) {
 }
 
 func TestChangesThatFail(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	one := "--admin=" + f.address(1)

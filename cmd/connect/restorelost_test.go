@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // followedFile writes the file of a followed directory that was begun at the hour of its number. It has the state of each
@@ -129,6 +130,7 @@ func writeLog(dir string, number, previous, group, index uint64) {
 }
 
 func TestGapWithoutTheCheckedFile(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)

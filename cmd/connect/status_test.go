@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
@@ -220,6 +221,7 @@ func TestStatusOfStrangers(t *testing.T) {
 
 // TestStatusOfCluster runs real nodes, and looks at their logs meanwhile.
 func TestStatusOfCluster(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "../../example/counter"), 3, "")
 	file := filepath.Join(c.Dir, "cluster.toml")

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -67,6 +68,7 @@ func TestRemovalThatLeavesFewVotersIsAskedAbout(t *testing.T) {
 
 // A terminal does not show the password, which is asked for twice.
 func TestPasswordsOnATerminal(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for again, want := range map[string]int{"hunter2": 0, "hunter3": 1} {
 		program, person := terminal(t)

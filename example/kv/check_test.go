@@ -76,6 +76,7 @@ func TestReplicasAreEqualForEachType(t *testing.T) {
 
 // TestFaults runs the store in simulated clusters.
 func TestFaults(t *testing.T) {
+	fulltest.Only(t)
 	useOneSeed(t)
 	smtest.Simulate(t, standingService(), draws(allTypes()...))
 }

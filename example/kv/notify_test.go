@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/servertest"
 )
 
@@ -47,6 +48,7 @@ func (c *cache) dropInvalidated() {
 }
 
 func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
+	fulltest.Only(t)
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		other := start(0, "ping")
 		other.expect("+PONG")

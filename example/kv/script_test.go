@@ -136,6 +136,7 @@ func TestScriptsPayForExpiredKeys(t *testing.T) {
 
 // TestCommandsOfScriptsArePriced has loops of few and short commands that would take minutes or gigabytes.
 func TestCommandsOfScriptsArePriced(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, source := range []string{
 		"for i = 1, 1000 do redis.call('setrange', 'k' .. i, 30e6, 'x') end",
@@ -157,6 +158,7 @@ func TestCommandsOfScriptsArePriced(t *testing.T) {
 
 // TestLargeJobFitsTheBounds moves 10,000 jobs as a queue does, with eight commands for each.
 func TestLargeJobFitsTheBounds(t *testing.T) {
+	fulltest.Only(t)
 	got := perform(t, newStore(), "eval", `
 		for i = 1, 10000 do
 			redis.call('hset', 'job:' .. i, 'data', cjson.encode({id = i, to = 'someone@example.com'}), 'delay', 1000)

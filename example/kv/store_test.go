@@ -180,6 +180,7 @@ func TestLposIsBounded(t *testing.T) {
 
 // TestPoppedIsBounded leaves what is too much for an answer where it is.
 func TestPoppedIsBounded(t *testing.T) {
+	fulltest.Only(t)
 	s := newStore()
 	run(s, "setrange large "+fmt.Sprint(poppedBytesMax/2-1)+" x")
 	large, _ := s.databases[0].values.Get("large")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
@@ -49,6 +50,7 @@ func TestFailover(t *testing.T) {
 }
 
 func TestRecoveryAndTools(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	binary, operator := proctest.Build(t, "."), proctest.NewOperator(t, "../../cmd/connect")
 	cluster := proctest.New(t, binary, 1, "")

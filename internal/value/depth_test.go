@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 func chainOf(count int) (first *inner) {
@@ -19,6 +21,7 @@ type nest map[string]nest
 
 // TestDeepStates come back up to their own bound, and arguments keep theirs.
 func TestDeepStates(t *testing.T) {
+	fulltest.Only(t)
 	comesBack(t, chainOf(49_999))
 	var maps nest // whose levels take the most stack
 	for range 99_999 {

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the table in the docs does not have, and when
@@ -58,6 +60,7 @@ func TestEveryBoltMethodIsClassified(t *testing.T) {
 }
 
 func TestBoltFindingsAreTheMarkedLines(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	name := filepath.FromSlash("testdata/jobs/jobs.go")
 	text, err := os.ReadFile(name)

@@ -66,6 +66,7 @@ func TestUnsafeBoltCallIsReportedInACommandThatNeedsAnEarlierAnswer(t *testing.T
 }
 
 func TestCheckDurableActivatesVersions(t *testing.T) {
+	fulltest.Only(t)
 	t.Setenv("CONNECT_SEED", "1")
 	enqueue := statemachine.Write("enqueue", func(tx *bbolt.Tx, m statemachine.Meta, _ struct{}) (uint64, error) {
 		if m.Version < 2 {

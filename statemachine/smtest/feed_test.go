@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -16,6 +17,7 @@ type matchLog struct{ Matches statemachine.Feed[match] }
 func (*matchLog) Retain(func(string) bool) {}
 
 func TestShardCheckOfFeeds(t *testing.T) {
+	fulltest.Only(t)
 	matches := statemachine.ReadFeed("matches", func(s *matchLog) *statemachine.Feed[match] { return &s.Matches })
 	for key, want := range map[string]string{"": "", "Winner": "", "Loser": "which belongs to another shard"} {
 		t.Run("key "+key, func(t *testing.T) {

@@ -143,6 +143,7 @@ func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 }
 
 func TestChildRunsOnlyWithAReason(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	withMain := t.TempDir()
 	if err := os.WriteFile(filepath.Join(withMain, "main_test.go"), []byte("package p\nfunc TestMain(m *testing.M) {}\n"), 0o600); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -22,6 +23,7 @@ func highest(values map[string]int) (best string) {
 }
 
 func TestStrictCheck(t *testing.T) {
+	fulltest.Only(t)
 	const restartSeed, tieSeed = "1", "21"
 	// These maps stand for the package variables of a library: they outlive replicas, and are empty in a new process.
 	ids, cache, objects := map[int]int{}, map[string]string{}, map[string]*order{}

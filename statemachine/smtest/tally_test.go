@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -47,6 +48,7 @@ func TestErrorWithACodeOfTheCluster(t *testing.T) {
 
 // TestEarlier draws a token that no Draw could guess. The test fails unless redeem is applied.
 func TestEarlier(t *testing.T) {
+	fulltest.Only(t)
 	issue := statemachine.Write("issue", func(d *desk, m meta, _ struct{}) (string, error) {
 		d.Counts[m.Time.String()]++
 		return m.Time.String(), nil

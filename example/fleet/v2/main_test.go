@@ -208,6 +208,7 @@ func testBackfill(t *testing.T, c *cluster) {
 }
 
 func TestErrorsOverHTTP(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	c := newCluster(t, "")
 	c.want("heartbeat", "first", `"w"`, http.StatusNotFound, "NOTFOUND")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/kubestore/kubestore"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -18,6 +19,7 @@ import (
 var keys = []string{"a", "a\x00", "a/", "a/b", "b", "\xff"}
 
 func TestReplicasAgree(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Declare(t, kubestore.Expire)
 	smtest.Check(t, kubestore.New, func(r *rand.Rand) (statemachine.Request, error) {
 		key := keys[r.IntN(len(keys))]

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -44,6 +45,7 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 }
 
 func TestState(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Declare(t, Version2)
 	smtest.Check(t, New, draw)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/example/webhooks/webhooks"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -32,6 +33,7 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 
 // The commands have keys, so Check also compares sharded and split states.
 func TestState(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Declare(t, webhooks.Deliver, webhooks.Version2)
 	smtest.Check(t, webhooks.New, draw)
 }

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // timeline is a cluster whose nodes have clocks of their own: messages take time, ticks come at each
@@ -197,6 +198,7 @@ var leaseCases = map[string]func(l *timeline, old uint64){
 // TestNoStaleReadsUnderTheLease cuts the leader off at 300 random phases. Raft's own lease answers with
 // stale data in most of such cases.
 func TestNoStaleReadsUnderTheLease(t *testing.T) {
+	fulltest.Only(t)
 	const tick = tickMillis * time.Millisecond
 	lease := 8 * tick * 9 / 10
 	for name, before := range leaseCases {

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // A replica that stands for no election notices all the same that its leader is silent. Otherwise its reads and
@@ -57,6 +58,7 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 // TestSilentLeaderIsReplacedSoon has leaders fall silent at random moments. Raft's timers end after one to two election
 // timeouts, of 1 s each. Only a split vote takes longer.
 func TestSilentLeaderIsReplacedSoon(t *testing.T) {
+	fulltest.Only(t)
 	cryptotest.SetGlobalRandom(t, 1)
 	rng := rand.New(rand.NewPCG(1, 1))
 	var took []int64

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/value"
@@ -209,6 +210,7 @@ func (m *modeled) commitToCopy(t *testing.T, fault, dir string, random *rand.Ran
 func TestBitFlips(t *testing.T) { testBitFlips(t, 1500, 10) }
 
 func TestTenThousandBitFlips(t *testing.T) {
+	fulltest.Only(t)
 	proctest.Long(t)
 	testBitFlips(t, 10_000, 1)
 }
@@ -278,6 +280,7 @@ func testBitFlips(t *testing.T, flips, commitEvery int) {
 }
 
 func TestLostPageWriteNeverReachesASnapshot(t *testing.T) {
+	fulltest.Only(t)
 	random, dir := rand.New(rand.NewPCG(76, 2)), t.TempDir()
 	m := newModeled(t, random)
 	var reasons strings.Builder

@@ -118,8 +118,9 @@ func TestFreedPagesAreReused(t *testing.T) {
 
 // Space comes and goes between any two transactions, and the file must always hold an entire commit.
 func TestCommitsInStepsAreAtomic(t *testing.T) {
+	fulltest.Only(t)
 	postponed, unfinished := 0, 0
-	for seed := range fulltest.Count[uint64](3, 20) {
+	for seed := range uint64(20) {
 		m, r := openHosted(t, t.TempDir(), 200, 900), rand.New(rand.NewPCG(seed, 0))
 		durable := written(t, m.Snapshot)
 		applied := durable

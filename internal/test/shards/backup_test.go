@@ -155,6 +155,7 @@ func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counte
 
 func TestSplitRestoreAndRecoverWithMapsOnDisk(t *testing.T) {
 	fulltest.Only(t)
+	fulltest.Only(t)
 	splitRestoreAndRecover(t, counterService(), "disk")
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/servertest"
@@ -65,6 +66,7 @@ func restartToFail(t *testing.T, c *servertest.Cluster, service server.Service, 
 }
 
 func TestNodeWithWrongShardCountStops(t *testing.T) {
+	fulltest.Only(t)
 	for _, test := range []struct {
 		created, configured int
 		want                string

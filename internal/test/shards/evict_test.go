@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -98,6 +99,7 @@ func TestEvictionReleasesMemory(t *testing.T) {
 
 // The leader takes many snapshots while the returning replica fetches one.
 func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Snapshot.Entries, cfg.Snapshot.Rate = 10, 256<<10 })

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
@@ -115,6 +116,7 @@ func TestRequestsResumeAfterFailover(t *testing.T) {
 }
 
 func TestWatchResumesAfterFailover(t *testing.T) {
+	fulltest.Only(t)
 	nodes := map[string]func(failover) int{
 		"on the leader": func(c failover) int { return c.leader },
 		"on a follower": func(c failover) int { return c.follower },
@@ -146,6 +148,7 @@ func TestWatchResumesAfterFailover(t *testing.T) {
 }
 
 func TestTimerAndEffectResumeAfterFailover(t *testing.T) {
+	fulltest.Only(t)
 	type meta = statemachine.Meta
 	const delay = 200 * time.Millisecond
 	var isLeaderDead atomic.Bool

@@ -81,6 +81,7 @@ func TestFaultOnAllReplicasKeepsNodesReady(t *testing.T) {
 
 // Each node in turn loses its replica of a different shard, while every shard continues.
 func TestFailedReplicaMakesNodeUnreadyWhileAnotherIsHealthy(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var faulty atomic.Pointer[counters]

@@ -24,6 +24,7 @@ type reminders struct {
 }
 
 func TestTimersEffectsAndVersionsMoveWithTheirShard(t *testing.T) {
+	fulltest.Only(t)
 	type meta = statemachine.Meta
 	schedule := statemachine.Write("schedule", func(s *reminders, m meta, key string) (int, error) {
 		s.Due.Set(key, m.Time.Add(30*time.Second))

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func TestUnavailableShardDoesNotBlockOtherEffects(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	type relay struct {
 		Outgoing  statemachine.Outbox[string]

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // The command at /readyz of a node that waits is the one of connect status, and can be pasted.
@@ -24,6 +26,7 @@ func TestReadyzHasTheNextStep(t *testing.T) {
 
 // With TLS the command in the log names the certificates. The token is the operator's own.
 func TestLogHasTheNextStep(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	d := newDrill(t, &row{replaceAfter: "never", secure: true})
 	emptyDisk(3)(d)
@@ -37,6 +40,7 @@ func TestLogHasTheNextStep(t *testing.T) {
 
 // Probes need no login, so they are told nothing about other members where the status needs one.
 func TestReadyzKeepsTheClusterToItself(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	d := newDrill(t, &row{secure: true})
 	kill(1, 2, 3)(d)

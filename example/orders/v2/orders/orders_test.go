@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/orders/v2/orders"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -30,6 +31,7 @@ func TestHistory(t *testing.T) {
 }
 
 func TestState(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Declare(t, orders.Expire, orders.Pay, orders.Version2)
 	smtest.Check(t, orders.New, draw)
 }
