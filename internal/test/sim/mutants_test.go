@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
+)
 
 // catchSeeds is how many seeds a mutant may survive.
 const catchSeeds = 500
