@@ -1,5 +1,3 @@
-//go:build darwin || linux
-
 package vfs_test
 
 import (
@@ -14,7 +12,7 @@ import (
 )
 
 // TestWriteVectorAtShort makes the host write less than it was asked to, by a part that reaches
-// into unreadable memory.
+// into unreadable memory. Only Linux reports the bytes that it wrote before the fault.
 func TestWriteVectorAtShort(t *testing.T) {
 	page := os.Getpagesize()
 	memory, err := unix.Mmap(-1, 0, 2*page, unix.PROT_READ|unix.PROT_WRITE,
