@@ -168,19 +168,33 @@ pid_of() {
 	local pid args want="$dir/bin/${app##*/} -config $dir/cluster.toml -id $1 -data $dir/$1"
 	[[ -f $dir/$1.pid ]] && read -r pid <"$dir/$1.pid" && [[ $pid =~ ^[0-9]+$ ]] || return 1
 	if [[ -d /proc/self ]]; then
-		args=$({ tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null) || return 1
+		args=$({ tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null) && [[ ${args% } == "$want" ]] || return 1
 	else
-		args=$(ps -o args= -p "$pid") || return 1
+		# ps escapes some characters, such as those outside ASCII, so they become wildcards.
+		local special='[!A-Za-z0-9 /._-]'
+		args=$(ps -ww -o args= -p "$pid") && [[ ${args% } == ${want//$special/*} ]] || return 1
 	fi
-	[[ ${args% } == "$want" ]] && echo "$pid"
+	echo "$pid"
+}
+
+# has_threads succeeds until the last thread of a process has ended.
+has_threads() {
+	if [[ -d /proc/self ]]; then
+		grep -qs '^State:[[:space:]]*[^ZX[:space:]]' "/proc/$1/task/"*/status
+	else
+		[[ $(ps -o state= -p "$1") == [!Z]* ]]
+	fi
 }
 
 # launch starts a node. It waits until the new process has become the node: before that it has the
 # command line of this script, and would be taken for a node that has ended. A node whose port is in use
 # ends at once, so that the callers can say so.
 launch() {
-	CONNECT_START_WAIT=0 nohup "$dir/bin/${app##*/}" -config "$dir/cluster.toml" -id "$1" -data "$dir/$1" \
-		>>"$dir/$1.log" 2>&1 </dev/null &
+	(
+		trap '' HUP INT QUIT # on macOS, nohup can fail under tmux or ssh
+		export CONNECT_START_WAIT=0
+		exec "$dir/bin/${app##*/}" -config "$dir/cluster.toml" -id "$1" -data "$dir/$1"
+	) >>"$dir/$1.log" 2>&1 </dev/null &
 	local pid=$! deadline=$((SECONDS + 10))
 	echo "$pid" >"$dir/$1.pid"
 	disown "$pid" # or bash reports the end of a killed node
@@ -202,8 +216,8 @@ end() {
 		fi
 		sleep 0.05
 	done
-	# On Linux a process that ends loses its command line first. It has its ports until its last thread has ended.
-	while grep -qs '^State:[[:space:]]*[^ZX[:space:]]' "/proc/$pid/task/"*/status; do sleep 0.01; done
+	# An exiting process loses its command line before it releases its ports and locks.
+	while has_threads "$pid"; do sleep 0.01; done
 	rm -f "$dir/$1.pid"
 }
 
@@ -368,7 +382,7 @@ start() {
 	cat <<-TEXT
 
 		Send requests to any node:
-		  printf '$incr\r\n' | nc -q1 127.0.0.1 $(client_port "$first")
+		  printf '$incr\r\n' | nc -w1 127.0.0.1 $(client_port "$first")
 		  redis-cli -p $(client_port "$last") $incr
 		Monitor it:       http://127.0.0.1:$(admin_port "$first")/status and /metrics
 		Try to break it:  $0 kill $first; $0 restart $first

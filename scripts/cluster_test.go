@@ -63,3 +63,23 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		}
 	}
 }
+
+// Without /proc, cluster.sh recognizes its nodes by the output of ps, which escapes characters outside ASCII.
+func TestNodeIsRecognizedWithoutProc(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
+	}
+	const script = `sed 's,/proc/,/absent/,' cluster.sh >"$0/cluster.sh"
+		source "$0/cluster.sh" help >/dev/null
+		app=counter dir=$0/José shown=$0/$1
+		mkdir "$dir" && echo 123 >"$dir/1.pid"
+		ps() { echo "$shown/bin/counter -config $shown/cluster.toml -id 1 -data $shown/1"; }
+		pid_of 1 || echo none`
+	for shown, want := range map[string]string{"JosM-CM-)": "123\n", "Ann": "none\n"} {
+		out, err := exec.CommandContext(t.Context(), "bash", "-c", script, t.TempDir(), shown).CombinedOutput()
+		if string(out) != want {
+			t.Errorf("ps shows the directory %s: got %q, %v; want %q", shown, out, err, want)
+		}
+	}
+}
