@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -44,9 +45,10 @@ func (p listedPackage) Import(path string) (*types.Package, error) {
 	return p.checked[cmp.Or(p.ImportMap[path], path)], nil
 }
 
-// typeCheck checks the module and its dependencies, which go list prints in dependency order.
+// typeCheck checks the module and its dependencies, which go list prints in dependency order. On macOS, that includes the tests.
 func typeCheck(t *testing.T, goos, goarch string) {
-	list := exec.Command("go", "list", "-C", "../..", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap", "./...")
+	list := exec.Command("go", "list", "-C", "../..", "-deps", "-test="+strconv.FormatBool(goos == "darwin"),
+		"-json=ImportPath,Dir,GoFiles,ImportMap", "./...")
 	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch), t.Output()
 	out, err := list.Output()
 	if err != nil {
@@ -58,6 +60,9 @@ func typeCheck(t *testing.T, goos, goarch string) {
 		if err := decoder.Decode(&p); err != nil {
 			t.Fatal(err)
 		}
+		if strings.HasSuffix(p.ImportPath, ".test") { // a generated main package
+			continue
+		}
 		var files []*ast.File
 		for _, name := range p.GoFiles {
 			file, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
@@ -66,7 +71,7 @@ func typeCheck(t *testing.T, goos, goarch string) {
 			}
 			files = append(files, file)
 		}
-		config := types.Config{Importer: p, Sizes: types.SizesFor("gc", goarch)}
+		config := types.Config{Importer: p, Sizes: types.SizesFor("gc", goarch), IgnoreFuncBodies: !strings.HasPrefix(p.ImportPath, module)}
 		if checked[p.ImportPath], err = config.Check(p.ImportPath, fset, files, nil); err != nil {
 			t.Fatal(err)
 		}
