@@ -165,7 +165,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	}
 	if !isFromLeader(m) {
 		if g.drive.Started.Load() {
-			return g.drive.Rebuilder.ReceiveReplacement(manifest.Index, func() error { return s.save(ctx, from, manifest, body) })
+			return g.drive.Rebuilder.ReceiveReplacement(manifest.Index, func() error { return s.save(ctx, from, m.GetTerm(), manifest, body) })
 		}
 		return s.receiveAtStartup(ctx, from, m, manifest, body)
 	}
@@ -175,7 +175,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	if err := g.node.awaitWritableWAL(ctx); err != nil {
 		return err
 	}
-	if err := s.save(ctx, from, manifest, body); err != nil {
+	if err := s.save(ctx, from, m.GetTerm(), manifest, body); err != nil {
 		return err
 	}
 	// Use the message's sender instead of the connection's: in earlier releases a follower may send a snapshot on the leader's behalf.
@@ -183,8 +183,8 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	return nil
 }
 
-// save writes a received snapshot to disk and fsyncs it.
-func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
+// save writes a received snapshot to disk and fsyncs it. term is that of its MsgSnap.
+func (s *snapshots) save(ctx context.Context, from, term uint64, manifest snap.Manifest, body io.Reader) error {
 	g, start := s.group, time.Now()
 	s.saving.RLock()
 	defer s.saving.RUnlock()
@@ -195,7 +195,7 @@ func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifes
 		&g.drive.Halted)
 	var err error
 	if manifest.Machine == drive.StateFile {
-		err = g.receiveStateFile(ctx, manifest, countingReader{body, progress})
+		err = g.receiveStateFile(ctx, term, manifest, countingReader{body, progress})
 	} else {
 		err = s.store().ReceiveContext(ctx, manifest, incoming{countingReader{body, progress}, s})
 	}
@@ -241,7 +241,7 @@ func (s *snapshots) receiveAtStartup(ctx context.Context, from uint64, m *pb.Mes
 	if !startup.AcceptsSnapshot(manifest.Index) {
 		return errors.New("node: the group did not request this snapshot")
 	}
-	err := s.save(ctx, from, manifest, body)
+	err := s.save(ctx, from, m.GetTerm(), manifest, body)
 	startup.StoredSnapshot(from, m, err)
 	return err
 }

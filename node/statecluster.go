@@ -50,10 +50,7 @@ func (s *diskState) checkCluster() (isOwn bool, err error) {
 	}
 	aside := fmt.Sprintf("%s%s%08x", s.dir, datadir.Foreign, rand.Uint32())
 	s.group.Logger.Error("on-disk state may belong to another cluster, rebuilding it", "error", cause, "moved_to", aside)
-	if err := s.replace(aside); err != nil {
-		return false, err
-	}
-	return false, os.RemoveAll(s.dir + datadir.StateCluster) // or a received state file would count as foreign too
+	return false, s.replace(aside)
 }
 
 // writeClusterFile records that the committed state belongs to this node's cluster.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -37,13 +39,17 @@ import (
 const partialIndex = 0
 
 // receiveStateFile performs steps 1 and 2.
-func (g *Group) receiveStateFile(ctx context.Context, m snap.Manifest, body io.Reader) error {
+func (g *Group) receiveStateFile(ctx context.Context, term uint64, m snap.Manifest, body io.Reader) error {
 	s, ok := g.drive.DiskState.(*mapsState)
 	if !ok || m.Digest != g.node.options.stateLayout { // this node may have restarted since its announcement
 		return errors.New("node: the state file does not match this node's storage setting or stored types")
 	}
-	if isLocked := s.receiving.TryLock(); !isLocked {
-		return errors.New("node: another state file is being received")
+	for !s.receiving.TryLock() { // the transfer of a former leader is about to end
+		select {
+		case <-time.After(g.node.options.Tick):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 	defer s.receiving.Unlock()
 	files, partial, complete := vfs.OS{}, s.receivedPath(partialIndex), s.receivedPath(m.Index)
@@ -51,8 +57,9 @@ func (g *Group) receiveStateFile(ctx context.Context, m snap.Manifest, body io.R
 		return err
 	}
 	defer os.RemoveAll(partial)
-	records, err := s.maps.ReceiveFile(ctx, partial, m.Size, body)
-	if err != nil {
+	file := termReader{body, s.group, term}
+	records, err := s.maps.ReceiveFile(ctx, partial, m.Size, file)
+	if err := cmp.Or(err, file.checkTerm()); err != nil {
 		return err
 	}
 	if at, _, err := apply.PositionOf(records); err != nil || at.Index != m.Index || at.Term != m.Term {
@@ -65,6 +72,27 @@ func (g *Group) receiveStateFile(ctx context.Context, m snap.Manifest, body io.R
 	return files.SyncName(complete)
 }
 
+// termReader fails once the sender's term has ended. Raft would ignore the file, which would occupy the space for the next leader's.
+type termReader struct {
+	io.Reader
+	group *drive.Group
+	term  uint64
+}
+
+func (r termReader) Read(p []byte) (int, error) {
+	if err := r.checkTerm(); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(p)
+}
+
+func (r termReader) checkTerm() error {
+	if r.group.Term.Load() > r.term {
+		return errors.New("node: the sender of the state file is no longer the leader")
+	}
+	return nil
+}
+
 func (s *mapsState) receivedPath(index uint64) string {
 	return datadir.ReceivedPath(s.node.options.Dir, s.group.ID, index)
 }
@@ -75,8 +103,8 @@ func (s *mapsState) moveReceived(index uint64) (found bool, err error) {
 	if index == partialIndex || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err == nil {
-		err = errors.Join(s.close(), os.RemoveAll(s.dir))
+	if err == nil { // the cluster file may be left from the state of another cluster
+		err = errors.Join(s.close(), os.RemoveAll(s.dir), os.RemoveAll(s.dir+datadir.StateCluster))
 	}
 	if err == nil {
 		err = os.Rename(s.receivedPath(index), s.dir)

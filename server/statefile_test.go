@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -108,6 +109,33 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStateFileOfAFormerLeaderIsAbandoned(t *testing.T) {
+	fulltest.Only(t)
+	withLaggingFollower(t, func(t *testing.T, c lagging) {
+		c.restart()
+		c.awaitTransfer()
+		next := (c.receiver + 1) % 3
+		if err := c.replica(c.sender).TransferLeadership(t.Context(), uint64(next+1)); err != nil {
+			t.Fatal(err)
+		}
+		c.sender = next
+		c.wantCaughtUp(false)
+	})
+}
+
+func TestStateFileReplacesALeftoverClusterFile(t *testing.T) {
+	fulltest.Only(t)
+	withLaggingFollower(t, func(t *testing.T, c lagging) {
+		c.restart()
+		c.awaitTransfer()
+		path := datadir.StatePath(c.Dirs[c.receiver], 1) + datadir.StateCluster
+		if err := os.WriteFile(path, clusterid.Record{UUID: "other"}.Encode(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.wantCaughtUp(false)
+	})
 }
 
 // TestPowerLoss in internal/test/torture/accidents covers every step of an installation.
