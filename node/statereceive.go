@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
@@ -57,6 +58,9 @@ func (g *Group) receiveStateFile(ctx context.Context, term uint64, m snap.Manife
 		return err
 	}
 	defer os.RemoveAll(partial)
+	if err := s.checkReplaceable(partial); err != nil {
+		return err
+	}
 	file := termReader{body, s.group, term}
 	records, err := s.maps.ReceiveFile(ctx, partial, m.Size, file)
 	if err := cmp.Or(err, file.checkTerm()); err != nil {
@@ -70,6 +74,18 @@ func (g *Group) receiveStateFile(ctx context.Context, term uint64, m snap.Manife
 		return err
 	}
 	return files.SyncName(complete)
+}
+
+// checkReplaceable fails if step 4 could not rename partial to the state's directory. Like a rename, a hard link cannot cross mounts.
+func (s *mapsState) checkReplaceable(partial string) error {
+	if _, err := os.Readlink(s.dir); err == nil {
+		return fmt.Errorf("node: a state file cannot replace the symbolic link %s", s.dir)
+	}
+	link := filepath.Join(partial, "link")
+	if err := os.Link(filepath.Join(s.dir, boltfile.MapsFile), link); errors.Is(err, syscall.EXDEV) {
+		return fmt.Errorf("node: a state file cannot replace the mount point %s", s.dir)
+	}
+	return os.RemoveAll(link)
 }
 
 // termReader fails once the sender's term has ended. Raft would ignore the file, which would occupy the space for the next leader's.

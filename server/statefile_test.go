@@ -95,6 +95,13 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 	for name, restart := range map[string]func(lagging){
 		"other types": restartWith(meteringService(nil, added), func(*config.Config) {}),
 		"hold":        restartWith(meteringService(nil), func(cfg *config.Config) { cfg.Upgrade.Hold = true }),
+		"symbolic link": func(c lagging) {
+			state, target := datadir.StatePath(c.Dirs[c.receiver], 1), filepath.Join(c.t.TempDir(), "state")
+			if err := errors.Join(os.Rename(state, target), os.Symlink(target, state)); err != nil {
+				c.t.Fatal(err)
+			}
+			c.restart()
+		},
 		"interrupted": func(c lagging) {
 			c.restart()
 			c.awaitTransfer()

@@ -49,7 +49,7 @@ func (d *Driver) offerStateFile() *pb.Snapshot {
 	}
 	m := snap.Manifest{Meta: snap.Meta{Group: d.ID, Index: d.Applier.PersistedIndex(), Machine: StateFile}, Size: store.OfferedBytes()}
 	offer, err := RaftSnapshot(&m)
-	if err != nil || m.Size == 0 {
+	if err != nil || m.Size == 0 { // the encoder rejects index 0, at which raft would panic
 		return nil
 	}
 	return offer
