@@ -65,7 +65,14 @@ func (l *Ledger) Query(e Entry) (balance int64, _ error) {
 }
 
 // Snapshot streams the accounts, without Connect's records.
-func (l *Ledger) Snapshot(w io.Writer) error {
+func (l *Ledger) Snapshot(w io.Writer) (err error) {
+	defer func() {
+		// After an I/O error, even in a SELECT, SQLite may roll back and then commit each later statement without the records.
+		// A node continues after a failed snapshot, so end the transaction: its next use stops this replica.
+		if _, ok := errors.AsType[*sqlite.Error](err); ok {
+			_ = l.tx.Rollback()
+		}
+	}()
 	rows, err := l.tx.Query(`SELECT name, cents FROM accounts ORDER BY name`)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -29,6 +30,25 @@ func TestLedger(t *testing.T) {
 		}
 		return apply.With(e)
 	})
+}
+
+func TestNoWriteAfterAutomaticRollback(t *testing.T) {
+	l := newLedger()
+	defer l.Close()
+	if _, err := l.Open(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	// Imitate a transient I/O error, which fails the SELECT and ends the transaction.
+	if _, err := l.tx.Exec(`DROP TABLE accounts`); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Snapshot(io.Discard); err == nil {
+		t.Fatal("the snapshot succeeded")
+	}
+	_, _ = l.tx.Exec(`ROLLBACK`)
+	if _, err := l.Apply(statemachine.Meta{}, Entry{"ann", 1}); err == nil {
+		t.Error("a write was committed without its records")
+	}
 }
 
 func connect(t *testing.T, nodes ...*proctest.Node) *client.Client {
