@@ -73,7 +73,8 @@ func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	declared := optionsOf(t).declared
 	run := CheckMachine
-	if _, ok := any(newState()).(statemachine.Store); ok {
+	// A server opens only the store of a StateMachine.
+	if store, ok := any(newState()).(statemachine.Store); ok && reflect.ValueOf(store).MethodByName("Apply").IsValid() {
 		run = checkDurable
 	}
 	run(t, func(requests []statemachine.Request) (statemachine.Machine, error) {

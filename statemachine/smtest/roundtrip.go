@@ -16,6 +16,8 @@ const (
 	// roundTripSeeds is the number of seeds that run checkRoundTrips, and roundTripInterval the commands between two snapshots.
 	roundTripSeeds    = 4
 	roundTripInterval = 13
+	// growthMax limits the growth of a snapshot for each byte of a large command.
+	growthMax = 500
 )
 
 // checkRoundTrips checks a state that has its own Snapshot and Restore methods. Comparing snapshots cannot show what they omit,
@@ -61,6 +63,13 @@ func (r *replica) follow(original *replica) error {
 
 // checkVariant restores the state that an unusual write has left in original.
 func (r *replica) checkVariant(original *replica, meta statemachine.Meta, write statemachine.Request) error {
+	if size := len(write.Command); size >= mediumTextBytes {
+		before, _ := r.write()
+		after, _ := original.write() // roundTrip reports an error
+		if growth := len(after) - len(before); growth > growthMax*size {
+			return fmt.Errorf("a command of %d bytes added %d bytes to the snapshot, so a larger one could exhaust the memory", size, growth)
+		}
+	}
 	unread, err := r.roundTrip(original, meta, write)
 	if unread > apply.UnreadBytesMax {
 		return fmt.Errorf("the method Restore%s left %d bytes unread. Check its errors, such as that of a bufio.Scanner at a long line. "+

@@ -30,6 +30,11 @@ type memos struct {
 
 func (m *memos) Apply(_ statemachine.Meta, c memo) ([]string, error) {
 	m.byKey[c.Key], m.drained = c, []string{}
+	if m.mistake == "prefix index" {
+		for i := range len(c.Key) {
+			m.byKey[c.Key[:i]] = memo{Key: c.Key[:i]}
+		}
+	}
 	if m.mistake == "cache" {
 		m.writes++
 	}
@@ -98,6 +103,7 @@ func TestOwnSnapshots(t *testing.T) {
 		"long line":      {want: "bytes unread"},
 		"float":          {want: "9007199254740993"},
 		"zero":           {want: `"size":0`},
+		"prefix index":   {want: "could exhaust the memory"},
 		"cache":          {},
 		"empty slice":    {},
 		"unsorted query": {},
@@ -128,4 +134,23 @@ func TestOwnSnapshots(t *testing.T) {
 			wantFailure(t, check(), c.want)
 		})
 	}
+}
+
+// unopenedStore has the methods of a Store, but is not a StateMachine.
+type unopenedStore struct{ Sum int }
+
+func (*unopenedStore) Open(string) ([]statemachine.Record, error) { panic("opened") }
+func (*unopenedStore) Commit([]statemachine.Record) error         { return nil }
+func (*unopenedStore) Close() error                               { return nil }
+
+func TestCheckDoesNotOpenATypedState(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1")
+	smtest.OneProcess(t)
+	add := statemachine.Write("add", func(s *unopenedStore, _ statemachine.Meta, n int) (int, error) {
+		s.Sum += n
+		return s.Sum, nil
+	})
+	smtest.Check(t, func() *unopenedStore { return new(unopenedStore) }, func(r *rand.Rand) (statemachine.Request, error) {
+		return add.With(r.IntN(9))
+	})
 }

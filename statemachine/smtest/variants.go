@@ -26,6 +26,8 @@ const (
 	// unknownNumber and unknownText are unlikely to be an ID or a constant of the service. The number is harmless as a size.
 	unknownNumber = 101
 	unknownText   = "unknown"
+	// mediumTextBytes is tried first. It reveals quadratic growth, with which largeTextBytes would exhaust the memory.
+	mediumTextBytes = 2000
 	// largeTextBytes exceeds a 16-bit length, and the line limit of a bufio.Scanner.
 	largeTextBytes = 70_000
 	// variantDepth limits the nesting of the values that are varied.
@@ -107,6 +109,7 @@ func (k probeKind) replacements(v reflect.Value) []reflect.Value {
 	switch {
 	case k.restored == nil:
 	case isText:
+		list = append(list, reflect.ValueOf(strings.Repeat("x", mediumTextBytes)))
 		list = append(list, reflect.ValueOf(strings.Repeat("x", largeTextBytes)), reflect.ValueOf("a b,c=d:e\t\"é\"\nf"))
 	case !k.restored.failsPedantically(): // a large number may exhaust the memory, which cannot be just a warning
 	case v.CanInt(), v.CanUint():
