@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -90,13 +91,14 @@ func (h *snapshotHealth) Restore(at apply.Position, r io.Reader) error {
 		return err
 	}
 	h.failures.Store(0) // they concerned the previous state
-	unread, err := io.Copy(io.Discard, r)
+	rest := crc32.NewIEEE()
+	unread, err := io.Copy(rest, r)
 	if err != nil {
 		return err
 	}
 	name := private.Of(h.group.node.snaps).FileName(snap.Meta{Group: h.group.id, Index: at.Index, Term: at.Term})
 	path, kept := filepath.Join(filepath.Dir(h.unreadDir), name), filepath.Join(h.unreadDir, name)
-	if unread <= apply.UnreadBytesMax {
+	if unread == 0 || (unread <= apply.UnreadBytesMax && !h.ignoredState(rest.Sum32())) {
 		_ = os.Remove(kept) // it exists only if a fixed binary has now read the same snapshot
 		return nil
 	}
@@ -109,6 +111,13 @@ func (h *snapshotHealth) Restore(at apply.Position, r io.Reader) error {
 	h.group.log.Error("snapshot was only partly restored", "index", at.Index, "unread_bytes", unread,
 		"detail", private.Of(h.group).PartialRestore())
 	return nil
+}
+
+// ignoredState reports whether Restore has read nothing of the snapshot with this checksum, and left a different state. A stateless
+// machine may write a constant that it never reads.
+func (h *snapshotHealth) ignoredState(checksum uint32) bool {
+	machine, current := h.group.divergence.Machine, crc32.NewIEEE()
+	return machine.IgnoredSnapshot && machine.Snapshot(current) == nil && current.Sum32() != checksum
 }
 
 func (h *snapshotHealth) hasUnread() bool {

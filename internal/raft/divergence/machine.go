@@ -73,6 +73,8 @@ type Machine struct {
 	used atomic.Bool
 	// pause accumulates the nanoseconds that the Detector must sleep to make up for computing state checksums.
 	pause atomic.Int64
+	// IgnoredSnapshot is set if the last Restore never called Read.
+	IgnoredSnapshot bool
 
 	// index is the entry of the last command, or 0 after Reset. nth counts the applied commands of that entry.
 	index uint64
@@ -244,7 +246,19 @@ func (m *Machine) MarkUsed() { m.used.Store(true) }
 func (m *Machine) Restore(r io.Reader) error {
 	m.Reset()
 	m.MarkUsed()
-	return m.Machine.Restore(r)
+	m.IgnoredSnapshot = true
+	return m.Machine.Restore(snapshotReader{r, m})
+}
+
+// snapshotReader clears Machine.IgnoredSnapshot when it is read.
+type snapshotReader struct {
+	io.Reader
+	machine *Machine
+}
+
+func (r snapshotReader) Read(p []byte) (int, error) {
+	r.machine.IgnoredSnapshot = false
+	return r.Reader.Read(p)
 }
 
 // Freeze forwards to the wrapped state machine, if it supports freezing.
