@@ -86,7 +86,12 @@ func restoreInitialState(dir string, machine statemachine.Machine) error {
 
 // restoreIfChanged skips Restore if the machine already has the state. A program of an earlier release may never have continued from
 // an empty snapshot, after which it might have a nil map.
-func restoreIfChanged(machine statemachine.Machine, snapshot []byte) error {
+func restoreIfChanged(machine statemachine.Machine, snapshot []byte) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil { // the file may have the format of an earlier version of the program
+			err = fmt.Errorf("panic: %v", cause)
+		}
+	}()
 	var current bytes.Buffer
 	if err := machine.Snapshot(&current); err == nil && bytes.Equal(current.Bytes(), snapshot) {
 		return nil

@@ -187,6 +187,7 @@ func (s *Server) start(ctx context.Context) error {
 	}
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckUpgrade: s.checkUpgrade,
 		HasMapsOnDisk:   s.hasMapsOnDisk(),
+		HasStore:        s.service.hasStore,
 		FinalizeUpgrade: s.activator.Finalize, IsInspectable: s.service.stateTypes != nil && !s.service.isDurable,
 		OnDrain: s.balancer.Pause, Effects: s.effects, IndexBuilds: s.timers.IndexBuilds,
 		Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})

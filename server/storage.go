@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -101,4 +102,14 @@ func rejectMapsOnDisk(data string) error {
 		}
 	}
 	return nil
+}
+
+// warnOfUnusedStore reports the directory of a statemachine.Store that this program no longer implements. It is not an error,
+// because a rolling restart back to memory works: the node replays its log or receives a snapshot.
+func (s *Server) warnOfUnusedStore(data string) {
+	dir := filepath.Join(datadir.StatePath(data, backend.FirstGroup), "store")
+	if _, err := os.Stat(dir); err == nil && !s.service.isDurable {
+		s.backend.Logger.Warn("this program does not implement statemachine.Store, and ignores the existing store; if no member "+
+			"has a snapshot, run the previous program instead of connect recover, and switch one node at a time", "dir", dir)
+	}
 }

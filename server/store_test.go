@@ -286,3 +286,77 @@ func TestPartlyRestoredSnapshotIsKept(t *testing.T) {
 		}
 	})
 }
+
+// stubJournal ignores its snapshots, which are never empty.
+type stubJournal struct{ Journal }
+
+func (*stubJournal) Restore(io.Reader) error { return nil }
+
+func TestIgnoredSmallSnapshotIsReported(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(func() *stubJournal { return &stubJournal{Journal{[]byte("initial")}} }), 1)
+		for _, lost := range []string{"", "x"} {
+			appendToJournal(t, c.Servers[0], lost)
+			if err := snapshotJournal(t, c.Servers[0]); err != nil {
+				t.Fatal(err)
+			}
+			c.Kill(0)
+			c.Restart(0)
+			wantJournal(t, c.Servers[0], "initial")
+			if got := c.Servers[0].Node().Group(1).Status().Differs; (got != "") != (lost != "") {
+				t.Errorf("after losing %q, the status is %q", lost, got)
+			}
+		}
+	})
+}
+
+// headerJournal panics on a snapshot without a first byte.
+type headerJournal struct{ Journal }
+
+func (j *headerJournal) Restore(r io.Reader) error {
+	err := j.Journal.Restore(r)
+	_ = j.data[0]
+	return err
+}
+
+func TestPanicOnInitialStateNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(NewJournal), 1)
+		appendToJournal(t, c.Servers[0], "x")
+		c.Kill(0)
+		err := c.TryRestart(0, server.New(func() *headerJournal { return &headerJournal{Journal{[]byte{2}}} }))
+		if err == nil || !strings.Contains(err.Error(), "delete that file") {
+			t.Fatalf("got %v", err)
+		}
+	})
+}
+
+// A new data directory records the old external state as the initial one, which must never be replayed on.
+func TestRejoinReplacesExternalState(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		type external struct{ *Journal }
+		journal := &Journal{[]byte("old")}
+		fast := func(c *config.Config) { c.Raft.ReplaceAfter = time.Second }
+		c := servertest.Start(t, server.New(NewJournal), 3, fast)
+		appendToJournal(t, c.Servers[2], "x")
+		dir := t.TempDir()
+		for range 2 {
+			c.Kill(2)
+			c.Dirs[2] = dir
+			c.RestartWith(2, server.New(func() external { return external{journal} }), fast)
+			wantJournal(t, c.Servers[2], "x")
+		}
+	})
+}
+
+func TestStoreRulesOutADowngrade(t *testing.T) {
+	t.Parallel()
+	_, cfg := open(t, storedJournalService, "")
+	waitReady(t, cfg)
+	if used := statusOf(t, cfg).Formats.Used; used < 7 {
+		t.Errorf("the status allows release 0.%d, which cannot open a store", used)
+	}
+}

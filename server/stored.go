@@ -93,6 +93,7 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 	} else if err := rejectMapsOnDisk(dir); err != nil {
 		return err
 	}
+	s.warnOfUnusedStore(dir)
 	if s.types = s.service.storedTypes(); s.types != nil {
 		s.record, err = stored.Admit(dir, s.types, data, s.backend.Logger)
 	}

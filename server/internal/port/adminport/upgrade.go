@@ -64,6 +64,9 @@ func (a *Port) formats() *admin.Formats {
 	if a.options.HasMapsOnDisk { // this is not recorded, because the operator can switch back to memory
 		used = max(used, rollout.Format05)
 	}
+	if a.options.HasStore { // earlier releases never open the store
+		used = max(used, rollout.Format06+1)
+	}
 	report.Used = int(used)
 	return report
 }
