@@ -13,7 +13,8 @@ import (
 // restart, the machine resumes from its last commit. The rules of [Durable] apply, and smtest.Check tests them.
 //
 // The constructor must not access the store. Apply, Query, Snapshot and Restore run on the open machine, in a transaction that only
-// Commit makes durable. Snapshot omits the records, and Restore deletes them along with the old state.
+// Commit makes durable. Snapshot omits the records, and Restore deletes them along with the old state. To bound its memory, Restore
+// may commit once the records are deleted.
 type Store interface {
 	// Open opens or creates the store in dir, and returns the records of the last commit. It is called on a new machine.
 	Open(dir string) ([]Record, error)
