@@ -85,7 +85,7 @@ func TestTransferEndsWhenItsGroupIsRemoved(t *testing.T) {
 	}
 	received := make(chan error, 1)
 	go func() {
-		_, err := io.Copy(io.Discard, incoming{body, moving, &g.snapshots})
+		_, err := io.Copy(io.Discard, incoming{countingReader{body, moving}, &g.snapshots})
 		received <- err
 	}()
 	<-body.read
