@@ -110,6 +110,6 @@ func (s *Server) warnOfUnusedStore(data string) {
 	dir := filepath.Join(datadir.StatePath(data, backend.FirstGroup), "store")
 	if _, err := os.Stat(dir); err == nil && !s.service.isDurable {
 		s.backend.Logger.Warn("this program does not implement statemachine.Store, and ignores the existing store; if no member "+
-			"has a snapshot, run the previous program instead of connect recover, and switch one node at a time", "dir", dir)
+			"has a snapshot, do not force a recovery: run the previous program, and switch one node at a time", "dir", dir)
 	}
 }
