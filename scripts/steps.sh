@@ -158,7 +158,7 @@ count_tests() {
 
 # tests_using PATTERN DIRECTORY... prints the arguments of go test that select the Test functions whose code matches PATTERN.
 tests_using() {
-	grep -rl --include='*_test.go' "$1" "${@:2}" | xargs awk -v pattern="$1" '/^func / { name = $2; sub(/\(.*/, "", name) }
+	grep -rlE --include='*_test.go' "$1" "${@:2}" | xargs awk -v pattern="$1" '/^func / { name = $2; sub(/\(.*/, "", name) }
 		name ~ /^Test/ && $0 ~ pattern {
 			dir = FILENAME; sub("/[^/]*$", "", dir)
 			if (!seen[dir]++) print dir

@@ -43,8 +43,8 @@ func TestUnsafeBoltCallsAreReportedBeforeCommandsRun(t *testing.T) {
 		commands := []func(struct{}) (statemachine.Request, error){push.With, trim.With, size.With}
 		return commands[r.IntN(len(commands))](struct{}{})
 	})
-	wantFailure(t, r, "bolt_test.go:21: Cursor.Last", `"push" -> newestJob`, "bolt.Last", "bolt_test.go:34: Cursor.Prev", "bolt.Descend",
-		"bolt_test.go:36: Tx.MoveBucket", "bolt.MoveBucket", "bolt_test.go:17: Bucket.Stats", "Inspect().KeyN")
+	wantFailure(t, r, "bolt_test.go:22: Cursor.Last", `"push" -> newestJob`, "bolt.Last", "bolt_test.go:36: Cursor.Prev", "bolt.Descend",
+		"bolt_test.go:38: Tx.MoveBucket", "bolt.MoveBucket", "bolt_test.go:18: Bucket.Stats", "Inspect().KeyN")
 	if ran {
 		t.Error("a command ran before the report")
 	}
