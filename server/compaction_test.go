@@ -62,6 +62,7 @@ func TestCompactionOfOneMemberAtATime(t *testing.T) {
 }
 
 func TestIdleNodeCompactsUnevenEntriesOnce(t *testing.T) {
+	fulltest.Only(t)
 	type documents struct{ Parts statemachine.Map[int, []byte] }
 	fill := statemachine.Write("fill", func(s *documents, _ statemachine.Meta, count int) (bool, error) {
 		for i := range count {

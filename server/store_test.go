@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -135,6 +136,7 @@ func (j *slowStoredJournal) Snapshot(w io.Writer) error {
 
 // A leader hands over before a blocking snapshot, and its successor needs one too.
 func TestStoreRejoinsFromSlowBlockingSnapshots(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service := server.New(func() *slowStoredJournal { return new(slowStoredJournal) })

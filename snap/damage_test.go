@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -30,6 +31,7 @@ func wantDamage(t *testing.T, s *snap.Store, what string) {
 }
 
 func TestEveryFlippedBitIsFound(t *testing.T) {
+	fulltest.Only(t)
 	const trailer = 160 // bytes at the end of which every bit is tried
 	dir := t.TempDir()
 	m := write(t, open(t, dir), meta(5), content(1, 20_000))

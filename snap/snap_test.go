@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/snap"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -314,6 +315,7 @@ func TestClosedStore(t *testing.T) {
 
 // The last batch replaces none, some or all of the placeholders.
 func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
+	fulltest.Only(t)
 	const chunk, batch = 256 << 10, 4 << 20
 	all := content(1, 4*batch)
 	for _, rest := range []int{0, 1, 3 * chunk} {

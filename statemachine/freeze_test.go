@@ -14,6 +14,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
@@ -177,6 +178,7 @@ func (w *pacedWriter) Write(p []byte) (int, error) {
 // Frozen states are written as they were, while commands change elements in place and move Maps around, further freezes begin, and
 // snapshots are restored. The live state ends as one that was never frozen.
 func TestStateWithReferencesIsFrozen(t *testing.T) {
+	fulltest.Only(t)
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := must[statemachine.Machine](t)(statemachine.NewMachine(newWarehouse, step, look))

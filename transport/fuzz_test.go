@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // FuzzDecodeMessages looks for payloads that crash the decoder, take more memory than they may,
@@ -123,6 +125,7 @@ func FuzzFrames(f *testing.F) {
 
 // TestDecodeEveryPrefix cuts a payload short at every byte.
 func TestDecodeEveryPrefix(t *testing.T) {
+	fulltest.Only(t)
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 50 {
 		payload := payloadOf([]*raftpb.Message{randomMessage(r), randomMessage(r)})

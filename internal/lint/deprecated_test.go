@@ -9,12 +9,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 var replacementLink = regexp.MustCompile(`^Deprecated: Use \[(?:\w+\.)?(\w+)\]\.\n$`)
 
 // A renamed export must forward to the name that its comment gives, so that go fix and a manual migration agree.
 func TestDeprecatedNamesForwardToTheirReplacements(t *testing.T) {
+	fulltest.Only(t)
 	checked := 0
 	for _, s := range sources(t) {
 		if filepath.Base(s.set.Position(s.ast.Pos()).Filename) != "deprecated.go" {

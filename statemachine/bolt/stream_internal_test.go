@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestRestoreOfSmallItemsCommitsOften reads streams of little more than a MiB whose items need much more in a transaction.
 func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
+	fulltest.Only(t)
 	for _, test := range []struct {
 		name        string
 		count, most int // items in the stream, and in one transaction

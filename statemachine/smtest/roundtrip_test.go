@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
@@ -91,6 +92,7 @@ func (m *memos) Restore(r io.Reader) error {
 }
 
 func TestOwnSnapshots(t *testing.T) {
+	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "")
 	t.Setenv("CONNECT_SEED", "1")
 	smtest.OneProcess(t)

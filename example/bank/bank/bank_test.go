@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/example/bank/bank"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
 func TestState(t *testing.T) {
+	fulltest.Only(t)
 	smtest.Declare(t, bank.Deliver)
 	smtest.Check(t, bank.New, func(r *rand.Rand) (statemachine.Request, error) {
 		transfer := bank.Transfer{ID: fmt.Sprint(r.IntN(5)), From: fmt.Sprint(r.IntN(5)), To: fmt.Sprint(r.IntN(5)), Cents: 10 + r.Uint32N(2)}

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // firstWrites returns one keyed write for each of count new users, all with the same plan.
@@ -109,6 +110,7 @@ func TestActiveSessionsOutliveIdleOnes(t *testing.T) {
 // Plans of both rules alternate around the entry that changes the rule. One replica restarts and installs snapshots, and another has
 // responses of a different size.
 func TestReplicasAgreeAcrossTheChangeOfRule(t *testing.T) {
+	fulltest.Only(t)
 	limits := small
 	limits.SessionBytes, limits.Bytes = noLimit, noLimit
 	for seed := range uint64(30) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 const ms = time.Millisecond
@@ -102,6 +104,7 @@ func each(samples ...Sample) func(moment) Sample {
 }
 
 func TestWhoHandsOver(t *testing.T) {
+	fulltest.Only(t)
 	leads := func(m moment) bool { return m.leads }
 	for name, s := range map[string]scenario{
 		"a slow disk":             {sample: each(badDisk, well, well), want: "26:1>2", named: "1"},

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -57,6 +58,7 @@ func workload(t testing.TB, m *crashfs.Mem, seed uint64, n int, moment func()) {
 // TestReplayEqualsLive compares the images that a replay gives at each position with those that the
 // live file system gave at that moment.
 func TestReplayEqualsLive(t *testing.T) {
+	fulltest.Only(t)
 	policy := crashfs.ImagePolicy{Seed: 3, Samples: 4, CutsMax: 6, PendingMax: 4}
 	for seed := range uint64(8) {
 		m := newDir(t)

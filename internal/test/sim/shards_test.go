@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 var shardSeeds = flag.Int("sim.shardseeds", 20, "how many seeds TestShardSeeds runs")
@@ -48,6 +49,7 @@ func drawShardPlan(seed uint64) plan {
 
 // TestShardSeeds runs sharded clusters, and checks that the runs reach the situations that they exist for.
 func TestShardSeeds(t *testing.T) {
+	fulltest.Only(t)
 	var total reached
 	for seed := *flags.seed; seed < *flags.seed+uint64(*shardSeeds); seed++ {
 		p := drawShardPlan(seed)

@@ -145,6 +145,7 @@ func TestSeeds(t *testing.T) {
 
 // TestRejoinWhileMembersChange loses disks while the memberships of two groups drift apart, which few ordinary seeds do.
 func TestRejoinWhileMembersChange(t *testing.T) {
+	fulltest.Only(t)
 	runs := under(faultChange, faultChange, faultLate, faultRejoin, faultWipe).with(rejoining(3, 2), cluster(3, 1, 2), pace(400, 300))
 	for seed := *flags.seed; seed < *flags.seed+uint64(*flags.seeds); seed++ {
 		p := runs.draw(seed)

@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestCompileSurvivesDamage changes a script at random. The result must compile, or be refused with a line of its own.
 func TestCompileSurvivesDamage(t *testing.T) {
+	fulltest.Only(t)
 	words := strings.Fields(`local a , t = 0 , { 1 , x = -0 , [ 'k\n' ] = ... ; } local function f ( b , ... ) return a .. arg . n .. [==[s]==] end
 		function t . g ( ) a , t [ 1 ] = # t , not a end function t : m ( ) return self end --[[ c ]] for i = 1 , 0x2 , .5 do if i < 2 then break
 		elseif i ~= a or nil then f "s" else t : m { } end end for k , v in pairs ( t ) do while false do end end
@@ -45,6 +48,7 @@ func TestCompileSurvivesDamage(t *testing.T) {
 }
 
 func TestLongestChainsRun(t *testing.T) {
+	fulltest.Only(t)
 	for source, want := range map[string]string{
 		"local a = 1 return a" + strings.Repeat("+a", 99_990):                                 "99991",
 		"local function f() return f end return type(f" + strings.Repeat("''", 199_980) + ")": "function",

@@ -22,6 +22,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/internal/typed/listing"
@@ -136,6 +137,7 @@ func (o operator) list(operation string, limit int) (items []listed, unavailable
 }
 
 func TestInspectionAcrossShards(t *testing.T) {
+	fulltest.Only(t)
 	const shards, orders = 5, 20
 	file, adminToken, readToken := filepath.Join(t.TempDir(), "users.toml"), access.NewToken(), access.NewToken()
 	users, err := access.Edit(file)
