@@ -149,6 +149,9 @@ func TestOneLongSyncTransfersLeadershipIfCommittedEntriesWait(t *testing.T) {
 		c := newSlowCluster(t)
 		slow := c.leader()
 		defer node.HoldMachine(c.groups[slow])() // DelaySyncs does not delay the apply stage
+		// The simulated fsync returns before the followers respond, so an earlier entry must be the one that waits.
+		c.groups[slow].Go(number(1))
+		time.Sleep(250 * time.Millisecond)
 		c.isSlow[slow].Store(true)
 		c.groups[slow].Go(number(1))
 		time.Sleep(500 * time.Millisecond)
