@@ -46,6 +46,10 @@ func newDiskModel(dir string, image *inode) *diskModel {
 }
 
 func (d *diskModel) create(path string, n *inode) {
+	if n.file != nil { // a further name of the same file
+		check(os.Link(n.file.Name(), path))
+		return
+	}
 	if n.isDir {
 		check(os.Mkdir(path, 0o700))
 	} else {
