@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // The encoding of a typed command, in the log and on the wire:
@@ -16,7 +17,7 @@ import (
 //	+--------+------+-- - --+-- - - --+
 //
 // size is the length of name. args is encoded by package value and extends to the end.
-const commandFormat = 2
+const commandFormat = firstbyte.Typed
 
 // NameBytes is the maximum length of a command name.
 const NameBytes = 255

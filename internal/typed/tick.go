@@ -1,9 +1,11 @@
 package typed
 
+import "github.com/connectraft/connect/internal/typed/firstbyte"
+
 // A tick is a command that only advances the state machine's time. Its first byte is unique among commands, and an ordinary tick
 // consists of only that byte.
 const (
-	tickFormat   = 3
+	tickFormat   = firstbyte.Tick
 	tickSuspends = 1
 	tickCleans   = 2
 	tickPauses   = 3

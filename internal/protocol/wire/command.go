@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // A command of a RESP service, as it is stored in the log and in the payload of a frame:
@@ -24,8 +25,8 @@ import (
 // In format 1 a count with a redundant zero byte says that the client has chosen database 1. Earlier releases accept such a count,
 // and apply the command to the one database that they have for both 0 and 1.
 const (
-	commandFormat = 1
-	settingFormat = 4
+	commandFormat = firstbyte.RESP
+	settingFormat = firstbyte.RESPWithSetting
 )
 
 // Setting is the state of a Redis connection that its commands carry into the log.

@@ -5,6 +5,8 @@ package listing
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // These are the values of Request.Operation. The state machine serves State and Timers, and the leader's effect runner the others.
@@ -23,7 +25,7 @@ const (
 )
 
 // QueryFormat is the first byte of a query whose remainder is a Request. The client ports reject it, because no command starts with it.
-const QueryFormat = 0xfc
+const QueryFormat = firstbyte.Listing
 
 // Selection is a part of the state: the value at Path, or its entries with From <= key < To. An empty bound is open.
 type Selection struct {

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // Txn is a transaction. Its commands are applied only if Guard holds.
@@ -45,7 +46,7 @@ type Key struct {
 //
 // format distinguishes a transaction from all other commands. kind is 1 for a read and 0 for a write. The first count is the
 // number of keys, and the second the number of commands.
-const format = 5
+const format = firstbyte.Transaction
 
 // ErrMalformed is returned for an invalid or unsupported encoding.
 var ErrMalformed = errors.New("malformed block")

@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // WATCH fetches the keys' versions with a query that consists of versionsFormat and the length-prefixed keys. The response is one
 // varint per key, or empty if the service does not track versions.
-const versionsFormat = 6
+const versionsFormat = firstbyte.KeyVersions
 
 // AppendVersionsOf appends a version query for keys.
 func AppendVersionsOf[T string | []byte](dst []byte, keys []T) []byte {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -76,7 +77,7 @@ func (n *notifier) invalidate(r *read) {
 
 // A notifier queries an in-memory machine with a ticket instead of the query: this byte, followed by the ID of the read. No command starts
 // with this byte, so the ports reject a ticket from a client.
-const ticketFormat = 0xff
+const ticketFormat = firstbyte.WatchTicket
 
 func ticket(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{ticketFormat}, id) }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -14,7 +15,7 @@ import (
 // The response is two 8-byte integers: the index of the last entry that may have changed the state (or unknownIndex), and the
 // number of restores, so that each restore changes the response. Both may differ between nodes, so they must not affect a command's
 // result.
-const LastChangeQuery = "\xfe"
+const LastChangeQuery = firstbyte.LastChange
 
 // unknownIndex means that nothing has been applied since a restore.
 const unknownIndex = 1<<64 - 1

@@ -3,6 +3,8 @@ package pubsub
 import (
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/internal/typed/firstbyte"
 )
 
 // Source receives the messages and key changes of one group's state machine. It runs in the apply stage.
@@ -109,7 +111,7 @@ func (s *Source) AfterApply() {
 }
 
 // ProbeQuery is a read with a constant response. No command starts with this byte, so clients cannot send it.
-const ProbeQuery = "\xfd"
+const ProbeQuery = firstbyte.PubSubProbe
 
 // BeforeRestore clears the state of the last command.
 func (s *Source) BeforeRestore() { s.index, s.isTracked, s.cause = 0, false, nil }
