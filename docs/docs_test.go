@@ -16,7 +16,7 @@ import (
 func pages(t *testing.T) []string {
 	t.Helper()
 	all := []string{"../README.md", "../CHANGELOG.md", "../CONTRIBUTING.md", "../SECURITY.md", "../example/README.md"}
-	for _, pattern := range []string{"*.md", "internals/*.md"} {
+	for _, pattern := range []string{"*.md", "internals/*.md", "../example/kv/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no page matches %s: %v", pattern, err)

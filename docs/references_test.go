@@ -81,7 +81,7 @@ func TestWhatTheCodeNamesExists(t *testing.T) {
 	}
 }
 
-// Every page is in the index, except for a redirect whose path releases 0.1 and 0.2 print.
+// Every page is in the index, except for the redirects whose paths releases name.
 func TestEveryPageIsInTheIndex(t *testing.T) {
 	index, err := os.ReadFile("README.md")
 	if err != nil {
@@ -92,7 +92,7 @@ func TestEveryPageIsInTheIndex(t *testing.T) {
 		switch page = filepath.ToSlash(page); {
 		case err != nil:
 			t.Error(err)
-		case page == "operations.md":
+		case page == "operations.md", page == "undeclared-changes.md", page == "kv.md":
 			if n := bytes.Count(text, []byte("\n")); n > 30 {
 				t.Errorf("%s has %d lines, but should only point to where its text has moved", page, n)
 			}

@@ -21,8 +21,8 @@ import (
 var kubernetes = flag.Bool("kubernetes", false, "test the Helm chart; needs root, and the programs that scripts/prove.sh installs")
 
 const (
-	guide        = "../../docs/kubernetes.md"
-	restoreGuide = "../../docs/kubernetes-restore.md"
+	guide        = "../../docs/kubernetes.md#Run a cluster"
+	restoreGuide = "../../docs/kubernetes.md#Restore"
 )
 
 func TestKubernetes(t *testing.T) {

@@ -1,5 +1,5 @@
 // Kv is a replicated store of strings, hashes, lists, sets, sorted sets and streams that speaks the Redis protocol. The page
-// docs/kv.md has its commands.
+// example/kv/README.md has its commands.
 package main
 
 import "github.com/connectraft/connect/server"

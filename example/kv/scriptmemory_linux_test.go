@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// scriptResidentMax is the memory that docs/scripts.md promises, in MiB. It covers the 256 MiB of a script, and one copy of the
+// scriptResidentMax is the memory that example/kv/scripts.md promises, in MiB. It covers the 256 MiB of a script, and one copy of the
 // 320 MiB of arguments that its remaining steps pay for.
 const scriptResidentMax = 600
 

@@ -16,18 +16,24 @@ import (
 const maxWords = 500
 
 // Blocks returns the fenced code blocks of one language in the page at path. The replacements are pairs of old and new text.
-// The test fails if the page is too long or has no such block.
+// A path that ends in "#Heading" selects that second-level section. The test fails if the guide is too long or has no such block.
 func Blocks(t testing.TB, path, language string, replacements ...string) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile(path)
+	file, heading, isSection := strings.Cut(path, "#")
+	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if words := len(strings.Fields(string(page))); words > maxWords {
+	page := string(data)
+	if isSection {
+		_, page, _ = strings.Cut(page, "\n## "+heading+"\n")
+		page, _, _ = strings.Cut(page, "\n## ")
+	}
+	if words := len(strings.Fields(page)); words > maxWords {
 		t.Fatalf("%s has %d words, want at most %d", path, words, maxWords)
 	}
 	fenced := regexp.MustCompile("(?ms)^```" + regexp.QuoteMeta(language) + "\n(.*?)^```$")
-	for _, match := range fenced.FindAllStringSubmatch(string(page), -1) {
+	for _, match := range fenced.FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, strings.NewReplacer(replacements...).Replace(match[1]))
 	}
 	if len(blocks) == 0 {

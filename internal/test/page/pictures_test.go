@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var pictures = flag.Duration("pictures", 0, "make the pictures of docs/ after the cluster was under load for so long")
+var pictures = flag.Duration("pictures", 0, "make the pictures of docs/images/ after the cluster was under load for so long")
 
 // pictureBytesMax keeps the repository small.
 const pictureBytesMax = 150_000
@@ -30,7 +30,7 @@ const pictureBytesMax = 150_000
 // several groups and clients, first healthy, then with a dead member and one that fetches what it has missed.
 func TestPictures(t *testing.T) {
 	if *pictures == 0 {
-		t.Skip("only with -pictures=5m: it writes docs/page-*.png")
+		t.Skip("only with -pictures=5m: it writes docs/images/page-*.png")
 	}
 	findBrowser(t)
 	var members []harness.Member
@@ -124,7 +124,7 @@ func (b *tab) picture(name string, width, height int64) {
 	if len(png) > pictureBytesMax {
 		b.t.Errorf("%s has %d bytes, want at most %d", name, len(png), pictureBytesMax)
 	}
-	if err := os.WriteFile("docs/"+name, png, 0o644); err != nil {
+	if err := os.WriteFile("docs/images/"+name, png, 0o644); err != nil {
 		b.t.Fatal(err)
 	}
 }
