@@ -26,7 +26,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, sections, hasStart := strings.Cut(string(page), "\n## 1. ")
-	sections, _, hasEnd := strings.Cut(sections, "\n## Declared commands\n")
+	sections, _, hasEnd := strings.Cut(sections, "\n## Typed services\n")
 	if !hasStart || !hasEnd {
 		t.Fatal("the headings of README.md have changed")
 	}
