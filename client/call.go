@@ -26,7 +26,7 @@ func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte
 	return c.first.Call(ctx, request)
 }
 
-// Call sends a command and returns its response. Programs usually call it through a declared command:
+// Call sends a command and returns its response. Programs usually call it through a typed command:
 //
 //	hold, err := seats.Reserve.Call(ctx, group, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //

@@ -30,7 +30,7 @@ func (s *Session) Stream(ctx context.Context, request statemachine.Request, prog
 	return s.group.Stream(ctx, request, progressNotify)
 }
 
-// Stream watches a read. Programs usually call it through a declared command:
+// Stream watches a read. Programs usually call it through a typed command:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, group, "1A") { … }
 //
