@@ -1,6 +1,7 @@
 package diskstate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,22 +26,8 @@ func (m *Machine) ReceiveFile(ctx context.Context, dir string, size int64, body 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	buffer := make([]byte, 4*transferBufferBytes)
-	for at := int64(0); at < size; at += int64(len(buffer)) {
-		if m.host.FreeBytes() < size-at+transferReserveBytes { // other groups may be receiving too
-			return nil, errTransferSpace
-		}
-		chunk := buffer[:min(int64(len(buffer)), size-at)]
-		if _, err := io.ReadFull(body, chunk); err != nil {
-			return nil, err
-		}
-		if at == 0 {
-			boltfile.DuplicateMeta(buffer)
-		}
-		if _, err := file.WriteAt(chunk, at); err != nil {
-			return nil, err
-		}
-		vfs.StartWriting(file)
+	if err := m.copyToFile(file, size, body); err != nil {
+		return nil, err
 	}
 
 	var syncing errgroup.Group
@@ -60,6 +47,36 @@ func (m *Machine) ReceiveFile(ctx context.Context, dir string, size int64, body 
 		err = fmt.Errorf("verify the received state file: %v", err)
 	}
 	return records, errors.Join(err, syncing.Wait(), files.SyncDir(dir))
+}
+
+// copyToFile writes each chunk of body while it receives the next one.
+func (m *Machine) copyToFile(file vfs.File, size int64, body io.Reader) (err error) {
+	const chunkBytes = 2 << 20
+	var writing errgroup.Group
+	defer func() { err = cmp.Or(err, writing.Wait()) }()
+	buffer, other := make([]byte, chunkBytes), make([]byte, chunkBytes)
+	for at := int64(0); at < size; at += chunkBytes {
+		if m.host.FreeBytes() < size-at+transferReserveBytes { // other groups may be receiving too
+			return errTransferSpace
+		}
+		chunk := buffer[:min(chunkBytes, size-at)]
+		if _, err := io.ReadFull(body, chunk); err != nil {
+			return err
+		}
+		if at == 0 {
+			boltfile.DuplicateMeta(buffer)
+		}
+		if err := writing.Wait(); err != nil {
+			return err
+		}
+		writing.Go(func() error {
+			_, err := file.WriteAt(chunk, at)
+			return err
+		})
+		vfs.StartWriting(file)
+		buffer, other = other, buffer
+	}
+	return nil
 }
 
 // discardUntil is like io.Discard, but fails once its context is done.
