@@ -10,28 +10,28 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// kept is a state machine whose state is on disk, and is nothing.
-type kept struct {
+// emptyDurable is an on-disk state machine with no data.
+type emptyDurable struct {
 	blank
-	writes func() // called when it is to write a snapshot; nil = nothing is
-	closed bool
+	onSnapshot func() // if set, called by Snapshot
+	closed     bool
 }
 
-var _ statemachine.Durable = (*kept)(nil)
+var _ statemachine.Durable = (*emptyDurable)(nil)
 
-func (*kept) Open(string) ([]statemachine.Record, error) { return nil, nil }
-func (*kept) Commit([]statemachine.Record) error         { return nil }
-func (k *kept) View() func([]byte) ([]byte, error)       { return k.Query }
+func (*emptyDurable) Open(string) ([]statemachine.Record, error) { return nil, nil }
+func (*emptyDurable) Commit([]statemachine.Record) error         { return nil }
+func (k *emptyDurable) View() func([]byte) ([]byte, error)       { return k.Query }
 
-func (k *kept) Snapshot(io.Writer) error {
-	if k.writes != nil {
-		k.writes()
+func (k *emptyDurable) Snapshot(io.Writer) error {
+	if k.onSnapshot != nil {
+		k.onSnapshot()
 	}
 	return nil
 }
 
-// Close fails the second time, as that of a file does.
-func (k *kept) Close() error {
+// Close fails on the second call, like os.File.Close.
+func (k *emptyDurable) Close() error {
 	if k.closed {
 		return errors.New("closed already")
 	}
@@ -39,8 +39,8 @@ func (k *kept) Close() error {
 	return nil
 }
 
-// startKept starts a group whose state is on disk, and waits until it serves.
-func startKept(t *testing.T, n *Node, id uint64, machine *kept) *Group {
+// startDurable starts a group with an on-disk state, and waits until it is ready.
+func startDurable(t *testing.T, n *Node, id uint64, machine *emptyDurable) *Group {
 	t.Helper()
 	g, err := n.StartGroup(id, machine)
 	if err != nil {
@@ -54,22 +54,22 @@ func startKept(t *testing.T, n *Node, id uint64, machine *kept) *Group {
 	return g
 }
 
-// When a group has stopped, it does not write the snapshot that a caller waits for.
-func TestBackupOfAStateOnDiskEndsWithItsGroup(t *testing.T) {
+// A stopped group never writes the requested snapshot, so the caller must get an error.
+func TestOnDiskBackupFailsWhenGroupStops(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		stop func(*Group)
 		want error
 	}{
-		{"it fails", func(g *Group) { g.drive.Fail(errors.New("broken")) }, ErrGroupFailed},
-		{"it is removed", func(g *Group) { g.drive.Halt() }, ErrGroupRemoved},
+		{"group fails", func(g *Group) { g.drive.Fail(errors.New("broken")) }, ErrGroupFailed},
+		{"group is removed", func(g *Group) { g.drive.Halt() }, ErrGroupRemoved},
 	} {
 		t.Run(c.name, Virtually(func(t *testing.T) {
-			writing, goOn := make(chan struct{}), make(chan struct{})
-			g := startKept(t, openAlone(t), 6, &kept{writes: func() {
+			writing, release := make(chan struct{}), make(chan struct{})
+			g := startDurable(t, openAlone(t), 6, &emptyDurable{onSnapshot: func() {
 				close(writing)
-				<-goOn
+				<-release
 			}})
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
@@ -80,24 +80,24 @@ func TestBackupOfAStateOnDiskEndsWithItsGroup(t *testing.T) {
 			}()
 			<-writing
 			c.stop(g)
-			close(goOn)
+			close(release)
 			if err := <-ended; !errors.Is(err, c.want) {
-				t.Errorf("the backup ends with %v, want %v", err, c.want)
+				t.Errorf("OpenSnapshot = %v, want %v", err, c.want)
 			}
 		}))
 	}
 }
 
-// A node with as many subscribers as it may have is not one that closes: the same call succeeds later.
-func TestBackupBesideManySubscribersIsRefusedForNow(t *testing.T) {
+// Reaching the subscription limit is a temporary error, and must not be reported as a closed node.
+func TestBackupAtSubscriptionLimitReturnsOverloaded(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
-		g := startKept(t, n, 6, new(kept))
+		g := startDurable(t, n, 6, new(emptyDurable))
 		for range subscriptionsMax {
 			defer n.Subscribe(1).Close()
 		}
 		if _, err := g.OpenSnapshot(t.Context()); !errors.Is(err, ErrOverloaded) {
-			t.Errorf("the backup ends with %v, want %v", err, ErrOverloaded)
+			t.Errorf("OpenSnapshot = %v, want %v", err, ErrOverloaded)
 		}
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The newest snapshot of an idle group is damaged. The state is whole, so a backup gets a new snapshot of it.
-func TestBackupBesideADamagedSnapshot(t *testing.T) {
+// The newest snapshot of an idle group is corrupt. The state is intact, so a backup takes a new snapshot.
+func TestBackupReplacesCorruptSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// pair are the options of node 1, which begins a cluster, and of node 2, which is to join it.
+// pair returns the options of node 1, which bootstraps a cluster, and of node 2, which joins it.
 func pair(t *testing.T) (first, joins node.Options) {
 	t.Helper()
 	one, two := node.Member{ID: 1, Address: network.Address()}, node.Member{ID: 2, Address: network.Address()}
@@ -34,7 +34,7 @@ func startGroup(t *testing.T, n *node.Node) *node.Group {
 	return g
 }
 
-// A bootstrap waits without limit for a running node that is to join and has not said whether it has data.
+// Bootstrap waits indefinitely for a joining node that is running but has not reported whether it has data.
 func TestBootstrapWaitsForAStartingNode(t *testing.T) {
 	for name, then := range map[string]func(*testing.T, *node.Node){
 		"until it has started": func(t *testing.T, n *node.Node) { startGroup(t, n) },
@@ -46,7 +46,7 @@ func TestBootstrapWaitsForAStartingNode(t *testing.T) {
 			g := startGroup(t, openNode(t, first))
 			time.Sleep(5 * longEnough)
 			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), "nodes 2 are still starting") {
-				t.Fatalf("node 1 says %v", err)
+				t.Fatalf("node 1: Ready = %v, want it to wait for node 2", err)
 			}
 			then(t, two)
 			eventually(t, "node 1 serves", func() bool { return g.Ready() == nil })
@@ -54,8 +54,8 @@ func TestBootstrapWaitsForAStartingNode(t *testing.T) {
 	}
 }
 
-// One that cannot be reached, because it is not installed yet, does not keep a new cluster from beginning.
-func TestNewClusterBeginsWithoutANodeThatDoesNotRun(t *testing.T) {
+// A joining node that is unreachable because it is not installed yet does not block bootstrap.
+func TestBootstrapIgnoresUnreachableJoiningNode(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		first, _ := pair(t)
 		g := startGroup(t, openNode(t, first))
@@ -63,8 +63,8 @@ func TestNewClusterBeginsWithoutANodeThatDoesNotRun(t *testing.T) {
 	})
 }
 
-// Node 3 is left of the first members, and its file names no other node. It loses its directory and bootstraps alone.
-// It rejects its clients as soon as the other members dial it, and keeps its log.
+// Node 3 is the last remaining initial member, and its config lists no other node. It loses its directory and bootstraps alone. It
+// rejects clients as soon as the other members dial it, and keeps its log.
 func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -94,7 +94,7 @@ func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 		c.start(3)
 		c.ready()
 		if got := c.agree(); got != 0 {
-			t.Errorf("total %d, want nothing of what was written to the other cluster", got)
+			t.Errorf("total = %d, want 0: the other cluster's writes must be discarded", got)
 		}
 	})
 }

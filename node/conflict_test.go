@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// site is machines whose nodes all have the same cluster id, and each a cluster file of its own.
+// site is a set of nodes with the same cluster ID, each with its own config.
 type site struct {
 	t            *testing.T
 	dir          string
@@ -24,7 +24,7 @@ type site struct {
 	replaceAfter time.Duration // 0 = the default
 }
 
-// longEnough is ten election timeouts: nodes have asked each other several times, and a doubt has had the time to stop a group.
+// longEnough is ten election timeouts, enough for nodes to query each other several times and for a conflict to stop a group.
 const longEnough = 100 * tick
 
 func newSite(t *testing.T) *site {
@@ -35,7 +35,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// start starts a node, or starts it again, with a file that has these first members and these with join = true.
+// start starts or restarts a node. Its config lists first as the initial members, and joining with join = true.
 func (s *site) start(id uint64, first []uint64, joining ...uint64) {
 	s.t.Helper()
 	s.stop(id)
@@ -71,7 +71,7 @@ func (s *site) wipe(id uint64) {
 	}
 }
 
-// begin begins a cluster with a file that names no other nodes.
+// begin bootstraps a cluster whose config lists only the given nodes.
 func (s *site) begin(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
@@ -81,19 +81,19 @@ func (s *site) begin(ids ...uint64) {
 	s.serve(ids...)
 }
 
-// serve checks that nodes take writes.
+// serve checks that the nodes accept writes.
 func (s *site) serve(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
 		g := s.nodes[id].Group(1)
 		_, err := g.Propose(background(s.t), number(1))
 		if err = errors.Join(err, g.Ready()); err != nil || s.nodes[id].MeetsNamesake() {
-			s.t.Errorf("node %d does not serve, or blames another cluster: %v", id, err)
+			s.t.Errorf("node %d is unavailable or reports a cluster ID conflict: %v", id, err)
 		}
 	}
 }
 
-// refuse checks that nodes take nothing, say why, and do not advise to replace a member.
+// refuse checks that the nodes reject all requests with the given reason, and do not suggest replacing a member.
 func (s *site) refuse(why string, ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
@@ -102,35 +102,35 @@ func (s *site) refuse(why string, ids ...uint64) {
 		_, read := g.Read(background(s.t), nil, node.Linearizable)
 		for _, err := range []error{g.Ready(), write, read} {
 			if !errors.Is(err, node.ErrRefused) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "member replace") {
-				s.t.Errorf("node %d: %v, want a refusal with %q", id, err, why)
+				s.t.Errorf("node %d: got %v, want ErrRefused with %q", id, err, why)
 			}
 		}
 		if !s.nodes[id].MeetsNamesake() {
-			s.t.Errorf("node %d does not blame another cluster", id)
+			s.t.Errorf("node %d reports no cluster ID conflict", id)
 		}
 	}
 }
 
-// Clusters that began apart get one file. Only a cluster that the file describes goes on.
-func TestClustersThatBeganApartGetOneFile(t *testing.T) {
+// Separately bootstrapped clusters restart with the same config. Only a cluster that matches it continues to serve.
+func TestSeparateClustersWithSharedConfig(t *testing.T) {
 	fulltest.Only(t)
 	type ids = []uint64
 	for name, test := range map[string]struct {
-		began                 []ids
+		clusters              []ids
 		first, joining, serve ids
 	}{
-		"three alone":            {began: []ids{{1}, {2}, {3}}, first: ids{1, 2, 3}},
-		"two alone":              {began: []ids{{1}, {2}}, first: ids{1, 2}},
-		"two and one":            {began: []ids{{1, 2}, {3}}, first: ids{1, 2, 3}, serve: ids{1, 2}},
-		"two and two":            {began: []ids{{1, 2}, {3, 4}}, first: ids{1, 2, 3, 4}},
-		"one that is to join":    {began: []ids{{1, 2, 3}, {4}}, first: ids{1, 2, 3}, joining: ids{4}, serve: ids{1, 2, 3}},
-		"two that are to join 1": {began: []ids{{1}, {2}, {3}}, first: ids{1}, joining: ids{2, 3}, serve: ids{1}},
-		"a pair that is to join": {began: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3}, joining: ids{4, 5}, serve: ids{1, 2, 3}},
-		"half a pair is to join": {began: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3, 5}, joining: ids{4}, serve: ids{1, 2, 3}},
+		"three alone":          {clusters: []ids{{1}, {2}, {3}}, first: ids{1, 2, 3}},
+		"two alone":            {clusters: []ids{{1}, {2}}, first: ids{1, 2}},
+		"two and one":          {clusters: []ids{{1, 2}, {3}}, first: ids{1, 2, 3}, serve: ids{1, 2}},
+		"two and two":          {clusters: []ids{{1, 2}, {3, 4}}, first: ids{1, 2, 3, 4}},
+		"one joins three":      {clusters: []ids{{1, 2, 3}, {4}}, first: ids{1, 2, 3}, joining: ids{4}, serve: ids{1, 2, 3}},
+		"two join one":         {clusters: []ids{{1}, {2}, {3}}, first: ids{1}, joining: ids{2, 3}, serve: ids{1}},
+		"a pair joins":         {clusters: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3}, joining: ids{4, 5}, serve: ids{1, 2, 3}},
+		"half of a pair joins": {clusters: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3, 5}, joining: ids{4}, serve: ids{1, 2, 3}},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
-			s, all := newSite(t), slices.Concat(test.began...)
-			for _, cluster := range test.began {
+			s, all := newSite(t), slices.Concat(test.clusters...)
+			for _, cluster := range test.clusters {
 				s.begin(cluster...)
 			}
 			s.stop(all...)
@@ -144,7 +144,7 @@ func TestClustersThatBeganApartGetOneFile(t *testing.T) {
 	}
 }
 
-// A node does not serve again merely because the other cluster is down. The advice that it gives leads to one cluster.
+// A conflict persists while the other cluster is down. Following the advice in the error results in a single cluster.
 func TestOneOfTwoClustersIsKept(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
@@ -168,9 +168,9 @@ func TestOneOfTwoClustersIsKept(t *testing.T) {
 	})
 }
 
-// Nodes that began apart get the addresses of a cluster that does not name them, and has just begun. Only these nodes stop.
-func TestStrangersStopNoCluster(t *testing.T) {
-	for _, test := range []struct{ cluster, strangers []uint64 }{
+// Separately bootstrapped nodes are given the addresses of a new cluster that does not list them. Only those nodes stop serving.
+func TestNonMembersDoNotStopCluster(t *testing.T) {
+	for _, test := range []struct{ cluster, outsiders []uint64 }{
 		{[]uint64{1}, []uint64{4}},
 		{[]uint64{1, 2, 3}, []uint64{4}},
 		{[]uint64{1, 2, 3}, []uint64{4, 5}},
@@ -178,21 +178,21 @@ func TestStrangersStopNoCluster(t *testing.T) {
 		t.Run(fmt.Sprint(test), virtually(func(t *testing.T) {
 			s := newSite(t)
 			s.begin(test.cluster...)
-			s.begin(test.strangers...)
-			for _, id := range test.strangers {
-				s.start(id, slices.Concat(test.cluster, test.strangers))
+			s.begin(test.outsiders...)
+			for _, id := range test.outsiders {
+				s.start(id, slices.Concat(test.cluster, test.outsiders))
 			}
 			time.Sleep(longEnough)
-			s.refuse("two clusters", test.strangers...)
-			s.stop(test.strangers...)
+			s.refuse("two clusters", test.outsiders...)
+			s.stop(test.outsiders...)
 			time.Sleep(longEnough)
 			s.serve(test.cluster...)
 		}))
 	}
 }
 
-// Only the leader has a file that describes another cluster. It refuses its own clients, and still serves the other members.
-func TestLeaderWithAWrongFileStopsNoOtherMember(t *testing.T) {
+// Only the leader's config describes another cluster. It rejects its own clients, but still serves the other members.
+func TestMisconfiguredLeaderDoesNotStopFollowers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.begin(1, 2, 3)
@@ -209,8 +209,8 @@ func TestLeaderWithAWrongFileStopsNoOtherMember(t *testing.T) {
 	})
 }
 
-// A member loses its directory, begins alone, and gets the file of the cluster again.
-func TestMemberThatBeganAnewAloneDoesNotServe(t *testing.T) {
+// A member loses its directory, bootstraps alone, and then restarts with the cluster's config.
+func TestMemberThatBootstrappedAgainDoesNotServe(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.begin(1, 2, 3)
@@ -227,9 +227,9 @@ func TestMemberThatBeganAnewAloneDoesNotServe(t *testing.T) {
 	})
 }
 
-// An empty node with the id of a member is told to replace that member only if the cluster dials it, whether the member runs
-// or not. That another node dials it under the id of the one that refuses proves nothing.
-func TestOnlyTheMachineOfAMemberTakesItsPlace(t *testing.T) {
+// An empty node with a member's ID starts to rejoin only if the cluster dials it, whether or not the member is running. A dial from an
+// unrelated node with the same ID as the rejecting peer does not count.
+func TestOnlyNodeAtMemberAddressRejoins(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		all := []uint64{1, 2, 3}
 		production, staging := newSite(t), newSite(t)
@@ -249,7 +249,7 @@ func TestOnlyTheMachineOfAMemberTakesItsPlace(t *testing.T) {
 		time.Sleep(longEnough)
 		lost := production.nodes[1]
 		if err := lost.Group(1).Ready(); !errors.Is(err, node.ErrRejoining) || !errors.Is(err, node.ErrRefused) || lost.MeetsNamesake() {
-			t.Errorf("the member that has lost its directory says: %v", err)
+			t.Errorf("wiped member: Ready = %v, want ErrRejoining and ErrRefused without a conflict", err)
 		}
 		production.serve(2, 3)
 	})

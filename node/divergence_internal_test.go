@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// After a member that differs was replaced, as the message advises, it is not reported any more.
-func TestMemberThatHasLeftDiffersNoMore(t *testing.T) {
+// A diverged member is no longer reported after its removal.
+func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		g := n.newGroup(6, blank{}, nil)

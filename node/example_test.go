@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// adder is a state machine of bytes: each command is a number that it adds up.
+// adder is a byte-level state machine. Each command is a number to add to the sum.
 type adder struct{ sum uint64 }
 
 func (t *adder) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {

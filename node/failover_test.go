@@ -13,7 +13,7 @@ import (
 // failoverTick is the default tick. A failover that takes less has waited for no timer.
 const failoverTick = 100 * time.Millisecond
 
-// newFailoverCluster returns a cluster whose nodes have been running for longer than the promise after a start.
+// newFailoverCluster returns a cluster whose nodes are past the startup period in which they withhold votes.
 func newFailoverCluster(t *testing.T, size int, change func(*node.Options)) *testCluster {
 	c := newTestCluster(t, 0, func(o *node.Options) {
 		withMachines(o)
@@ -85,14 +85,14 @@ func TestAllGroupsFailOverWithinATick(t *testing.T) {
 	}
 }
 
-func TestWhatDelaysAFailover(t *testing.T) {
+func TestFastFailoverConditions(t *testing.T) {
 	for name, test := range map[string]struct {
 		level              node.ReadLevel
 		isDisabled, isFast bool
 	}{
-		"a linearizable read does not": {level: node.Linearizable, isFast: true},
-		"a lease":                      {level: node.Lease},
-		"the option":                   {level: node.Linearizable, isDisabled: true},
+		"after a linearizable read": {level: node.Linearizable, isFast: true},
+		"after a lease read":        {level: node.Lease},
+		"disabled":                  {level: node.Linearizable, isDisabled: true},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newFailoverCluster(t, 3, func(o *node.Options) { o.DisableFastFailover = test.isDisabled })

@@ -58,7 +58,7 @@ func TestDirectoryDeletedWhileRunning(t *testing.T) {
 		c.delete(c.nodeOptions(1).Dir)
 		c.within("the node notices", func() bool { return private.Of(n).LogDeleted() != nil && n.DiskFull() })
 		if _, err := g.Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) {
-			t.Errorf("a write ends with %v, want ErrDiskFull", err)
+			t.Errorf("Propose = %v, want ErrDiskFull", err)
 		}
 		r, err := g.OpenSnapshot(background(t))
 		if err != nil {
@@ -70,7 +70,7 @@ func TestDirectoryDeletedWhileRunning(t *testing.T) {
 	})
 }
 
-// A leader whose directory is moved away hands over, and is well again when the directory is back.
+// A leader whose directory is moved away transfers leadership, and recovers when the directory is restored.
 func TestDirectoryMovedAndBack(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -149,7 +149,7 @@ func TestSnapshotsDenied(t *testing.T) {
 			return err != nil && strings.Contains(err.Error(), dir)
 		})
 		c.delete(dir)
-		c.within("the complaint ends", func() bool { return private.Of(c.nodes[1]).SnapshotDirError() == nil })
+		c.within("the error is cleared", func() bool { return private.Of(c.nodes[1]).SnapshotDirError() == nil })
 	})
 }
 
@@ -181,9 +181,9 @@ func TestCopyOfTheDirectoryIsPutBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.delete(o.Dir + ".moved")
-		time.Sleep(time.Minute) // of virtual time
+		time.Sleep(time.Minute) // virtual time
 		if _, err := c.groups[1].Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) || private.Of(n).LogDeleted() == nil {
-			t.Errorf("a write ends with %v, and LogDeleted returns %v", err, private.Of(n).LogDeleted())
+			t.Errorf("Propose = %v, LogDeleted = %v; want ErrDiskFull and an error", err, private.Of(n).LogDeleted())
 		}
 	})
 }

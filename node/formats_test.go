@@ -21,7 +21,7 @@ func TestFormatInUseNeedsNoAnnouncements(t *testing.T) {
 			private.Of(&c.options).SetRollout(link)
 			c.start(1)
 			private.Of(&c.options).SetRollout(nil)
-			time.Sleep(100 * tick) // of the virtual clock
+			time.Sleep(100 * tick) // virtual time
 			return link
 		}
 		link := restartWithoutThird()

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// Two of three nodes are of a new generation. The third one would be a follower like before, and is refused.
+// Two of three nodes move to a new generation. They reject the third, which could otherwise continue as a follower.
 func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -28,7 +28,7 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 			c.start(id + 1)
 		}
 		if leader := c.leader(); c.nodes[leader].Generation() != string(g) || c.nodes[3].Generation() != "" {
-			t.Errorf("node %d leads in generation %q; node 3 is of %q", leader, c.nodes[leader].Generation(),
+			t.Errorf("node %d leads in generation %q; node 3 has generation %q", leader, c.nodes[leader].Generation(),
 				c.nodes[3].Generation())
 		}
 		refused := func(n *node.Node, peer uint64) bool {
@@ -39,20 +39,20 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 			}
 			return false
 		}
-		c.within("both sides know why", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
-		c.within("the node of the generation before says why", func() bool {
+		c.within("both sides report the cause", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
+		c.within("the node of the previous generation reports the cause", func() bool {
 			err := c.groups[3].Ready()
 			if err == nil {
-				t.Fatal("it serves")
+				t.Fatal("node 3 is ready, want an error")
 			}
 			return strings.Contains(err.Error(), "restored or recovered without this node")
 		})
 	})
 }
 
-// Two of three nodes come back with other data directories, as when they were restored once more from the same backup. The
-// third one refuses them, and has no leader for that reason.
-func TestWhoRefusesTheOthersSaysSo(t *testing.T) {
+// Two of three nodes restart with new data directories, as after a second restore from the same backup. The third rejects them, and
+// therefore has no leader.
+func TestNodeReportsRejectedPeers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		restore := func(ids ...uint64) {
@@ -68,14 +68,14 @@ func TestWhoRefusesTheOthersSaysSo(t *testing.T) {
 		c.ready()
 		c.registered()
 		restore(1, 2)
-		c.within("node 3 says why it has no leader", func() bool {
+		c.within("node 3 reports why it has no leader", func() bool {
 			err := c.groups[3].Ready()
 			return err != nil && strings.Contains(err.Error(), "refuses others (1 2)")
 		})
 	})
 }
 
-func TestADamagedGenerationIsRefused(t *testing.T) {
+func TestCorruptGenerationIsRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		o := c.nodeOptions(1)
@@ -84,13 +84,13 @@ func TestADamagedGenerationIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := open(o); err == nil || !strings.Contains(err.Error(), "is corrupt") {
-			t.Errorf("opened: %v, %v", n, err)
+			t.Errorf("Open = %v, %v; want a corruption error", n, err)
 		}
 	})
 }
 
 // A node that is added to a cluster which was recovered has no data, and so no generation of its own.
-func TestNewNodesTakeOnTheGeneration(t *testing.T) {
+func TestNewNodesAdoptTheGeneration(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()
@@ -110,9 +110,9 @@ func TestNewNodesTakeOnTheGeneration(t *testing.T) {
 		c.start(2)
 		c.ready()
 		if g := c.nodes[2].Generation(); g != string(first) {
-			t.Errorf("the new node is of generation %q, want %s", g, first)
+			t.Errorf("new node: Generation = %q, want %s", g, first)
 		}
-		// From now on it belongs to that generation, and stays behind with the next recovery.
+		// The node now belongs to that generation, so it does not follow the next recovery.
 		c.stop(1)
 		write(generation.New(first))
 		c.start(1)
@@ -121,7 +121,7 @@ func TestNewNodesTakeOnTheGeneration(t *testing.T) {
 			return len(p) == 1 && strings.Contains(p[0].LastError, "recovered without node 2")
 		})
 		if g := c.nodes[2].Generation(); g != string(first) {
-			t.Errorf("a node with data goes over to generation %s", g)
+			t.Errorf("a node with data switched to generation %s", g)
 		}
 	})
 }
@@ -147,7 +147,7 @@ func TestWaitingReplicaFollowsARecovery(t *testing.T) {
 		c.restart()
 		c.ready()
 		if got := c.nodes[3].Generation(); got != string(g) {
-			t.Errorf("node 3 is of generation %q, want %s", got, g)
+			t.Errorf("node 3: Generation = %q, want %s", got, g)
 		}
 	})
 }

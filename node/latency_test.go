@@ -136,7 +136,7 @@ func TestConcurrentReadsTakeOneRoundTrip(t *testing.T) {
 						t.Error(err)
 					}
 					total.Add(int64(time.Since(start)))
-					time.Sleep(time.Millisecond) // the way to a client and back
+					time.Sleep(time.Millisecond) // the client's round trip
 				}
 			})
 		}

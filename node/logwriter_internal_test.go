@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// bareNode is a node that has nothing but its log.
+// bareNode returns a node with only a WAL.
 func bareNode(log *wal.Log) *Node {
 	n := &Node{log: slog.New(slog.DiscardHandler)}
 	n.done = make(chan struct{})
@@ -25,16 +25,15 @@ func bareNode(log *wal.Log) *Node {
 	return n
 }
 
-// TestLogThatFailsBesideAppendsStopsTheNode has the disk fail a write that is not one of the Ready
-// channel, as a group that begins has them. Nothing else may ever be written, so nothing else would
-// notice that the log is poisoned: the node has to stop with this one.
-func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
+// The disk fails a write that bypasses the append queue, such as one of a starting group. There may be no later write to detect that the
+// log is poisoned, so this failure must stop the node.
+func TestFailedDirectLogWriteStopsNode(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(*Node) error{
 		"a fence": func(n *Node) error {
 			return n.logWriter.do(func() error { return n.wal().Fence(1) })
 		},
-		"an update of a group that begins": func(n *Node) error {
+		"an update of a starting group": func(n *Node) error {
 			return n.logWriter.appendNow(wal.Update{Group: 1, State: &wal.State{Term: 1}})
 		},
 	} {
@@ -56,22 +55,22 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 			}()
 			fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Times: -1, Do: crashfs.Effect{Err: crashfs.ErrIO}})
 			if err := write(n); !errors.Is(err, crashfs.ErrIO) {
-				t.Errorf("written with %v, want the disk's error", err)
+				t.Errorf("write = %v, want ErrIO", err)
 			}
 			select {
 			case <-n.Done():
 			case <-time.After(patience):
-				t.Fatal("the node goes on with a poisoned log")
+				t.Fatal("the node keeps running with a poisoned log")
 			}
 			if err := n.Err(); !errors.Is(err, wal.ErrPoisoned) {
-				t.Errorf("the node has failed with %v, want ErrPoisoned", err)
+				t.Errorf("Err = %v, want ErrPoisoned", err)
 			}
 		})
 	}
 }
 
-// The log syncs by itself when nothing is appended any more. If that fails the node has to stop as well.
-func TestLogThatFailsAtRestStopsTheNode(t *testing.T) {
+// An idle log fsyncs in the background. A failure there must also stop the node.
+func TestFailedBackgroundFsyncStopsNode(t *testing.T) {
 	t.Parallel()
 	fs := crashfs.NewMem()
 	log, err := wal.Open(wal.Options{FS: fs, Dir: "wal", SegmentBytes: 1 << 20,
@@ -83,20 +82,19 @@ func TestLogThatFailsAtRestStopsTheNode(t *testing.T) {
 	n := bareNode(log)
 	n.checkLog()
 	if err := n.Err(); err != nil {
-		t.Fatalf("a good log has stopped the node: %v", err)
+		t.Fatalf("Err = %v with a healthy log, want nil", err)
 	}
 	fs.Inject(crashfs.Fault{Ops: crashfs.OpSyncData, Times: -1, Do: crashfs.Effect{Err: crashfs.ErrIO}})
 	if err := log.Append([]wal.Update{{Group: 1, State: &wal.State{Term: 1}}}, true); err == nil {
-		t.Fatal("the disk has taken the append")
+		t.Fatal("Append succeeded, want an error")
 	}
 	n.checkLog()
 	if err := n.Err(); !errors.Is(err, wal.ErrPoisoned) {
-		t.Errorf("the node has failed with %v, want ErrPoisoned", err)
+		t.Errorf("Err = %v, want ErrPoisoned", err)
 	}
 }
 
-// What waits in the Ready channel when a node learns that its log has lost its end may be a vote, or an acknowledgement, that it
-// must not give.
+// Once a node detects that its log has lost its tail, it must drop queued appends. They could produce a vote or an acknowledgement.
 func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	t.Parallel()
 	log, err := wal.Open(wal.Options{FS: crashfs.NewMem(), Dir: "wal", SegmentBytes: 1 << 20,
@@ -116,6 +114,6 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	<-ended
 	n.logWriter.close()
 	if state := log.Group(1).State(); state != (wal.State{}) {
-		t.Errorf("the log has %+v", state)
+		t.Errorf("stored state = %+v, want none", state)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A leader of an earlier release asks its followers to send a large snapshot for it. After an answer with an error code, it sends
-// the snapshot itself.
+// A leader of an earlier release delegates large snapshot transfers to its followers. After an error response, it sends the snapshot
+// itself.
 func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const kindControl, kindAnswer = 7, 8
@@ -32,17 +32,17 @@ func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
 			var answer struct{ Code string }
 			body, answers := bytes.CutPrefix(f.payload, id)
 			if err := json.Unmarshal(body, &answer); err != nil || !answers || answer.Code == "" {
-				t.Errorf("%s is answered with %q, want its id and an error code", request, f.payload)
+				t.Errorf("response to %s = %q, want its ID and an error code", request, f.payload)
 			}
 		}
 		if s := g.Status(); s.Failed != "" || s.Leader != 2 {
-			t.Errorf("the follower no longer follows: %+v", s)
+			t.Errorf("status = %+v, want a healthy follower of node 2", s)
 		}
 	})
 }
 
 // A follower of an earlier release sends its snapshot with the message of its leader. No other node runs meanwhile.
-func TestSnapshotOfAnOldFollowerIsTaken(t *testing.T) {
+func TestSnapshotFromOldFollowerIsAccepted(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, behind, leader := lacksEntries(t)
 		follower := 1 + 2 + 3 - behind - leader
@@ -73,7 +73,7 @@ func TestSnapshotOfAnOldFollowerIsTaken(t *testing.T) {
 		old.SetPeer(behind, c.options.Members[behind-1].Address)
 		old.Start()
 		g := c.groups[behind]
-		c.within("the member has begun", func() bool { return g.Status().Term != 0 })
+		c.within("the member has started", func() bool { return g.Status().Term != 0 })
 		if err := old.SendSnapshot(t.Context(), behind, 1, m, int64(len(file)), bytes.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,6 @@ func TestOptionsAreCopied(t *testing.T) {
 	kept := given.withDefaults()
 	given.Members[0].ID, given.Others[0].ID, given.Commands["set"] = 8, 9, ""
 	if kept.Members[0].ID != 1 || kept.Others[0].ID != 2 || len(kept.Commands) != 1 {
-		t.Errorf("the node has %v, %v and %v", kept.Members, kept.Others, kept.Commands)
+		t.Errorf("options = %v, %v, %v; want the original values", kept.Members, kept.Others, kept.Commands)
 	}
 }

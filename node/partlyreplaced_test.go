@@ -26,7 +26,7 @@ func TestVoterKeepsItsLogWhenReplacedInAnotherGroup(t *testing.T) {
 		c.ready()
 		before := version(2)
 		c.startOther(2, 3)
-		c.within("the disk learns in group 2", func() bool { return version(3) > before })
+		c.within("the first disk's replica is a learner in group 2", func() bool { return version(3) > before })
 		c.stop(3)
 
 		disk := filepath.Join(t.TempDir(), "disk")
@@ -34,11 +34,11 @@ func TestVoterKeepsItsLogWhenReplacedInAnotherGroup(t *testing.T) {
 		before = version(2)
 		c.open(3)
 		c.startOther(2, 3)
-		c.within("the empty disk learns in group 2", func() bool { return version(2) > before })
+		c.within("the empty disk's replica is a learner in group 2", func() bool { return version(2) > before })
 		c.stop(3)
 		time.Sleep(longEnough)
 		if m := c.nodes[2].Group(2).Membership(); m.Joint || len(m.NewDisks) != 1 {
-			t.Fatalf("the empty disk is more than a learner: %s", &m)
+			t.Fatalf("membership = %s, want the new replica to be only a learner", &m)
 		}
 		c.swapDisk(3, disk)
 
@@ -56,7 +56,7 @@ func TestVoterKeepsItsLogWhenReplacedInAnotherGroup(t *testing.T) {
 		incarnation := c.nodes[3].Incarnation()
 		c.start(1)
 		c.startOther(2, 1)
-		c.within("the log of node 3 has the vote in group 2", func() bool {
+		c.within("node 3 is a voter in group 2 with its existing log", func() bool {
 			m := c.nodes[2].Group(2).Membership()
 			self, _ := m.Member(3)
 			return !m.Joint && len(m.NewDisks) == 0 && self.Incarnation == incarnation

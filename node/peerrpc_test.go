@@ -15,16 +15,16 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// request sends a control request about the first group, and waits until node 1 has done what it can.
+// request sends a control request for the first group, and gives node 1 time to process it.
 func (p *fakePeer) request(t *testing.T, id uint64, ask string) {
 	t.Helper()
 	if err := p.Send(1, 1, 7, fmt.Appendf(binary.LittleEndian.AppendUint64(nil, id), `{"ask":%q}`, ask)); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(tick) // of the virtual clock
+	time.Sleep(tick) // virtual time
 }
 
-func TestSlowAnswersLeaveRoomForOtherRequests(t *testing.T) {
+func TestSlowResponsesDoNotBlockOtherRequests(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
 			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(ctx context.Context, _ uint64, _ []byte) []byte {
@@ -40,15 +40,15 @@ func TestSlowAnswersLeaveRoomForOtherRequests(t *testing.T) {
 			}
 		}
 		p.request(t, 101, "members")
-		if answer := string(p.next(t).payload[8:]); !strings.HasPrefix(answer, `{"leader":2`) {
-			t.Errorf("the request for the members got %s", answer)
+		if response := string(p.next(t).payload[8:]); !strings.HasPrefix(response, `{"leader":2`) {
+			t.Errorf("members response = %s, want leader 2", response)
 		}
 	})
 }
 
-// A peer repeats its question while it waits. If each copy were worked on, slow answers would become slower, and the refusal of a
-// copy would make the peer give up the answer that is under way.
-func TestRepeatedQuestionIsWorkedOnOnce(t *testing.T) {
+// A peer resends its request while it waits. Handling each duplicate would make slow responses slower, and rejecting one would make the
+// peer abandon the pending response.
+func TestDuplicateRequestIsHandledOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var calls atomic.Int64
 		counted := make(chan struct{})
@@ -63,8 +63,8 @@ func TestRepeatedQuestionIsWorkedOnOnce(t *testing.T) {
 			p.request(t, 1, "program")
 		}
 		close(counted)
-		if answer := string(p.next(t).payload[8:]); answer != "counts" || calls.Load() != 1 {
-			t.Errorf("the question was worked on %d times, and got %s", calls.Load(), answer)
+		if response := string(p.next(t).payload[8:]); response != "counts" || calls.Load() != 1 {
+			t.Errorf("got %d handler calls and response %s, want 1 and counts", calls.Load(), response)
 		}
 	})
 }
@@ -82,11 +82,11 @@ func (c congested) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
+func TestLargeResponsesDoNotFillSendQueue(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		answer := make([]byte, peerrpc.ResponseBytesMax)
+		response := make([]byte, peerrpc.ResponseBytesMax)
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(context.Context, uint64, []byte) []byte { return answer }})
+			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(context.Context, uint64, []byte) []byte { return response }})
 			o.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
 				conn, err := network.Dial(ctx, address)
 				if err != nil {
@@ -99,7 +99,7 @@ func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 			p.request(t, 1+id, "program")
 		}
 		if queued := n.Peers()[0].QueueBytes; queued < peerrpc.ResponseBytesMax || queued > 2*peerrpc.ResponseBytesMax {
-			t.Errorf("%d bytes wait for the peer, want one answer", queued)
+			t.Errorf("QueueBytes = %d, want the size of one response", queued)
 		}
 	})
 }

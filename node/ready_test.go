@@ -9,9 +9,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// While the leadership is handed from member to member, each of them is ready at every moment. Otherwise a load
-// balancer would have no node left for the clients.
-func TestReadyWhileTheLeadershipIsHandedOver(t *testing.T) {
+// Every member stays ready during leadership transfers. Otherwise a load balancer would have no node to route clients to.
+func TestReadyDuringLeadershipTransfer(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(o *node.Options) { o.Tick = 200 * time.Millisecond })
 		c.ready()
@@ -33,7 +32,7 @@ func TestReadyWhileTheLeadershipIsHandedOver(t *testing.T) {
 	})
 }
 
-// staysReady fails the test when a group is not ready at some moment until done is closed.
+// staysReady fails the test if the group becomes unready before done is closed.
 func staysReady(t *testing.T, id uint64, g *node.Group, done <-chan struct{}) {
 	pace := time.NewTicker(50 * time.Microsecond)
 	defer pace.Stop()

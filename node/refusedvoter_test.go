@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Some nodes have left group 1, and are the voters of group 2, where node 3 learns. After a restart of them all, node 3 has begun
-// group 1 alone, so it knows them as nodes that were removed, and refuses them. They must serve group 2 all the same.
-func TestVotersAreNotRemovedFromAGroupThatAPeerHasNotBegun(t *testing.T) {
+// Some nodes have left group 1 but are the voters of group 2, in which node 3 is a learner. After a restart, node 3 has started only
+// group 1, so it rejects them as removed nodes. They must still serve group 2.
+func TestVotersServeGroupThatPeerHasNotStarted(t *testing.T) {
 	t.Parallel()
 	for _, voters := range [][]uint64{{1}, {1, 2}} {
 		t.Run(fmt.Sprintf("voters %v", voters), virtually(func(t *testing.T) {
@@ -55,7 +55,7 @@ func refuseVoters(t *testing.T, voters []uint64) {
 	}
 	c.start(3)
 	isVoter := func(p transport.PeerStats) bool { return slices.Contains(voters, p.ID) }
-	c.within("node 3 has let go of the voters", func() bool {
+	c.within("node 3 has dropped the voters as peers", func() bool {
 		m := c.groups[3].Membership()
 		return slices.Equal(ids(m.Voters), []uint64{4}) && !slices.ContainsFunc(c.nodes[3].Peers(), isVoter)
 	})
@@ -66,7 +66,7 @@ func refuseVoters(t *testing.T, voters []uint64) {
 	for _, id := range voters {
 		c.within("node 3 refuses the voters", func() bool { return node.RefusedAsRemoved(c.nodes[id], 3) })
 	}
-	c.within("the voters serve without node 3, which may never begin group 2", serves(voters...))
+	c.within("the voters serve without node 3, which may never start group 2", serves(voters...))
 	startSecond(3)
 	c.within("group 2 serves again", serves(append(voters, 3)...))
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Where a member is, the directory of the lowest group says, also when another group's, which has
-// not heard of the change, is updated or read later.
-func TestAddressOfTheLowestGroupCounts(t *testing.T) {
+// The group with the lowest ID determines a member's address, even if another group's stale membership is updated or read later.
+func TestLowestGroupDeterminesAddress(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		directory := func(address string) *apply.Membership {
@@ -26,7 +25,7 @@ func TestAddressOfTheLowestGroupCounts(t *testing.T) {
 			}
 		}
 		n.registry.update(7, directory("127.0.0.1:1"))
-		want("127.0.0.1:1") // no other node knows
+		want("127.0.0.1:1") // the only known address
 		n.registry.update(3, directory("127.0.0.1:2"))
 		want("127.0.0.1:2")
 		n.registry.update(7, directory("127.0.0.1:1"))
@@ -34,26 +33,26 @@ func TestAddressOfTheLowestGroupCounts(t *testing.T) {
 	})
 }
 
-// What a peer told of another group's directory is of another log: its version says nothing of the
-// lowest group's, which counts from when it has begun, or when a lower one is no more.
-func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
+// Membership versions of different groups are not comparable. An address that a peer reported for one group must not take precedence once
+// another group becomes the lowest.
+func TestReportedAddressExpiresWhenLowestGroupChanges(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"a lower group has begun", "the lower group is no more"} {
+	for _, name := range []string{"a lower group starts", "the lower group is removed"} {
 		t.Run(name, Virtually(func(t *testing.T) {
 			n := openAlone(t)
 			directory := func(version uint64, address string) *apply.Membership {
 				return &apply.Membership{Version: version, ConfState: &pb.ConfState{Voters: []uint64{1, 2}},
 					Members: []apply.Member{{ID: 2, Address: address}}}
 			}
-			told, lowest := uint64(7), uint64(3)
-			if name == "the lower group is no more" {
-				told, lowest = 3, 7
+			reported, lowest := uint64(7), uint64(3)
+			if name == "the lower group is removed" {
+				reported, lowest = 3, 7
 			}
-			n.registry.update(told, directory(2, "127.0.0.1:1"))
-			n.registry.handleMoved(2, told, 1000, []Member{{ID: 2, Address: "127.0.0.1:2"}})
+			n.registry.update(reported, directory(2, "127.0.0.1:1"))
+			n.registry.handleMoved(2, reported, 1000, []Member{{ID: 2, Address: "127.0.0.1:2"}})
 			n.registry.update(lowest, directory(5, "127.0.0.1:3"))
-			if told < lowest {
-				n.registry.forget(told)
+			if reported < lowest {
+				n.registry.forget(reported)
 			}
 			n.registry.update(lowest, directory(6, "127.0.0.1:4"))
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:4" {
@@ -76,7 +75,7 @@ func (full) View() func([]byte) ([]byte, error)         { return full{}.Query }
 func (full) Close() error                               { return nil }
 
 // The registry forgets the members of a group that could not start. They would stay peers after they have left all other groups.
-func TestGroupThatDoesNotBeginHasNoMembers(t *testing.T) {
+func TestGroupThatFailsToStartHasNoMembers(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		if _, err := n.StartGroup(2, full{}); err == nil {

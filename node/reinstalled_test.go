@@ -49,7 +49,7 @@ func TestHighMemberNumberIsNotAddedWithANewLog(t *testing.T) {
 		time.Sleep(longEnough)
 		c.start(high)
 		if _, err := c.groups[1].ChangeMembership(background(t), add, nil); !errors.Is(err, node.ErrInvalidChange) {
-			t.Errorf("the second addition ends with %v, want ErrInvalidChange", err)
+			t.Errorf("second ChangeMembership = %v, want ErrInvalidChange", err)
 		}
 	})
 }
@@ -89,7 +89,7 @@ func TestSingleNodeServesWithoutItsSuperblocks(t *testing.T) {
 	})
 }
 
-// A member is reinstalled with an earlier release, whose handshake does not say that its log is empty.
+// A member is reinstalled with an earlier release, whose handshake does not indicate that its log is empty.
 func TestEmptyNodeOfAnEarlierReleaseStopsNoCluster(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)

@@ -40,25 +40,26 @@ func (c *testCluster) swapDisk(id uint64, path string) {
 	}
 }
 
-// wantEnded checks what former replicas have left in the data directory of a node.
+// wantEnded checks which retired directories (*.ended) a node's data directory contains.
 func (c *testCluster) wantEnded(id uint64, want ...string) {
 	c.t.Helper()
 	if got, err := fs.Glob(os.DirFS(c.nodeOptions(id).Dir), "*.ended"); err != nil || !slices.Equal(got, want) {
-		c.t.Errorf("node %d has put aside %v, %v, want %v", id, got, err, want)
+		c.t.Errorf("node %d: retired directories = %v, %v; want %v", id, got, err, want)
 	}
 }
 
-// says waits until the first group of a node is not ready for a reason with this text, and returns that.
+// says waits until Ready of the node's first group returns an error that contains text, and returns that error.
 func (c *testCluster) says(id uint64, text string) (err error) {
 	c.t.Helper()
-	c.within(fmt.Sprintf("node %d says %q", id, text), func() bool {
+	c.within(fmt.Sprintf("node %d reports %q", id, text), func() bool {
 		err = c.groups[id].Ready()
 		return err != nil && strings.Contains(err.Error(), text)
 	})
 	return err
 }
 
-// needs shows that a member has its vote in the first group: of the others it leaves so few that there is no majority without it.
+// needs verifies that a member votes in the first group. It stops other members until the quorum depends on this one, and then checks the
+// total.
 func (c *testCluster) needs(id uint64, total uint64) {
 	c.t.Helper()
 	c.ready()
@@ -81,8 +82,8 @@ func withGroups(o *node.Options) {
 	o.Machines = func(uint64) (statemachine.Machine, error) { return &sum{}, nil }
 }
 
-// Two of five members lose their directories under load. They come back in every group, and then two others can die.
-func TestLostDirectoriesHeal(t *testing.T) {
+// Two of five members lose their directories under load. They rejoin every group, after which two other members can fail.
+func TestWipedMembersRejoinAllGroups(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 5, func(o *node.Options) { withGroups(o); o.SnapshotEntries = 200 })
 		c.ready()
@@ -102,11 +103,11 @@ func TestLostDirectoriesHeal(t *testing.T) {
 		begun := time.Now()
 		c.ready()
 		if took := time.Since(begun); took < replaceAfter || took > 2*replaceAfter {
-			t.Errorf("the members are back after %v, want a little more than %v", took, replaceAfter)
+			t.Errorf("rejoin took %v, want slightly more than %v", took, replaceAfter)
 		}
 		c.everywhere(2, true)
 		for id, n := range c.nodes {
-			c.within("the other group is whole", func() bool {
+			c.within("the rejoin of group 2 is complete", func() bool {
 				m := n.Group(2).Membership()
 				return n.Group(2).Ready() == nil && !m.Joint && len(m.NewDisks) == 0
 			})
@@ -119,7 +120,7 @@ func TestLostDirectoriesHeal(t *testing.T) {
 				c.stop(id)
 			}
 		}
-		c.within("both groups have a leader that runs", func() bool {
+		c.within("both groups have a running leader", func() bool {
 			n := c.nodes[wiped[0]]
 			return c.nodes[n.Group(1).Leader()] != nil && c.nodes[n.Group(2).Leader()] != nil
 		})
@@ -129,8 +130,8 @@ func TestLostDirectoriesHeal(t *testing.T) {
 	})
 }
 
-// Only the first members say that a cluster begins, and only once: not a node that restarts or has lost its directory.
-func TestLogSaysThatAClusterBegins(t *testing.T) {
+// Each initial member logs the bootstrap once. A node that restarts or has lost its directory does not log it.
+func TestBootstrapIsLoggedOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var log lockedBuffer
 		c := newTestCluster(t, 3, nil)
@@ -140,7 +141,7 @@ func TestLogSaysThatAClusterBegins(t *testing.T) {
 			t.Helper()
 			c.ready()
 			if got := strings.Count(log.String(), "bootstrapped a new cluster"); got != want {
-				t.Errorf("the log says %d times that a cluster begins, want %d", got, want)
+				t.Errorf("bootstrap was logged %d times, want %d", got, want)
 			}
 		}
 		c.registered()
@@ -159,8 +160,8 @@ func TestLogSaysThatAClusterBegins(t *testing.T) {
 	})
 }
 
-// When all have lost their directories in turn, the options name no id that is in use. That happens twice, also to a member
-// that has joined, and nobody is ever shown anything but members.
+// Every member, including one that joined later, loses its directory twice, so no replica ID equals a configured member ID. Logs, events
+// and status must still show only member IDs.
 func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
@@ -180,7 +181,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 				fmt.Fprintf(&log, "%d %s\n", e.Peer, e.Detail)
 			}
 		}
-		for _, id := range []uint64{2, 3} { // node 1 has seen the replicas before leave
+		for _, id := range []uint64{2, 3} { // node 1 has seen the removal of the previous replicas
 			c.stop(id)
 			c.start(id)
 		}
@@ -193,7 +194,7 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 			peers := c.nodes[id].Peers()
 			m, ok := g.Member(id)
 			if len(peers) != 2 || peers[1].ID > 3 || !peers[0].Connected || !ok || m.ID != id || len(g.Membership().Removed) > 0 {
-				t.Errorf("node %d has the peers %+v, is %+v, and has seen %v leave", id, peers, m, g.Membership().Removed)
+				t.Errorf("node %d: peers = %+v, member = %+v, removed = %v", id, peers, m, g.Membership().Removed)
 			}
 		}
 		c.change(1, node.Change{Remove: []uint64{2}})
@@ -207,21 +208,22 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 		c.needs(3, 5)
 		text := regexp.MustCompile(`incarnation(=\d+| \w+, not \w+)|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
 		if long := regexp.MustCompile(`.*\b([0-9]{19}|[0-9a-f]{16})\b.*`).FindString(text); long != "" {
-			t.Errorf("a person is shown the id of a replica: %s", long)
+			t.Errorf("the output contains a replica ID: %s", long)
 		}
 	})
 }
 
-// A member that has lost the end of its log goes on from its own snapshot. Without a log nothing says whose the snapshots are.
-func TestWhatIsKeptOfAReplica(t *testing.T) {
+// A member whose log has lost its tail continues from its own snapshot. Without a readable log, the snapshots' owner is unknown, so they
+// are retired.
+func TestFilesKeptAfterWALReset(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		damage func(c *testCluster, log string) error
 		ended  []string
 	}{
-		"the end is lost": {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, []string{"wal.ended"}},
-		"the log is gone": {func(_ *testCluster, log string) error { return os.RemoveAll(log) }, []string{"snap.ended"}},
+		"the tail is lost": {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, []string{"wal.ended"}},
+		"the log is gone":  {func(_ *testCluster, log string) error { return os.RemoveAll(log) }, []string{"snap.ended"}},
 		"the log is unreadable": {func(c *testCluster, log string) (err error) {
 			for _, file := range append(c.segments(3), filepath.Join(log, "superblock.a"), filepath.Join(log, "superblock.b")) {
 				err = errors.Join(err, os.WriteFile(file, []byte("neither a header nor zeros"), 0o600))
@@ -255,7 +257,7 @@ func TestWhatIsKeptOfAReplica(t *testing.T) {
 			if err := c.says(3, "no other leader is reported by nodes 1 2"); !errors.Is(err, node.ErrRejoining) {
 				t.Errorf("%v is not ErrRejoining", err)
 			}
-			c.wantEnded(3) // without a majority
+			c.wantEnded(3) // there is no quorum yet
 			c.start(2)
 			c.ready()
 			c.wantEnded(3, test.ended...)
@@ -274,8 +276,8 @@ func TestWhatIsKeptOfAReplica(t *testing.T) {
 	}
 }
 
-// A member that lost its end does not wait for a group that was removed meanwhile.
-func TestRemovedGroupHoldsNoNewLogUp(t *testing.T) {
+// A member whose log has lost its tail does not wait for a group that was removed in the meantime.
+func TestRemovedGroupDoesNotDelayWALReset(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(o *node.Options) { smallSegments(o); withGroups(o) })
 		c.ready()
@@ -294,9 +296,9 @@ func TestRemovedGroupHoldsNoNewLogUp(t *testing.T) {
 }
 
 // A node starts without its disk, which is mounted later.
-func TestOldDiskComesBack(t *testing.T) {
+func TestOldDiskIsRemounted(t *testing.T) {
 	t.Parallel()
-	for _, moment := range []string{"before the rejoin", "beside a learner", "after the rejoin"} {
+	for _, moment := range []string{"before the rejoin", "during the rejoin", "after the rejoin"} {
 		t.Run(moment, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 3, nil)
 			c.ready()
@@ -308,8 +310,8 @@ func TestOldDiskComesBack(t *testing.T) {
 			c.start(3)
 			c.says(3, "waiting until the member's previous replica")
 			switch moment {
-			case "beside a learner":
-				c.within("the new disk learns", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
+			case "during the rejoin":
+				c.within("the new replica is a learner", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
 				wantMembers(t, c.groups[1].Membership(), []uint64{1, 2, 3}, nil)
 			case "after the rejoin":
 				c.ready()
@@ -325,18 +327,18 @@ func TestOldDiskComesBack(t *testing.T) {
 			c.needs(3, 4)
 			now, _ := c.groups[3].Member(3)
 			if isOld := now.Incarnation == before.Voters[2].Incarnation; isOld == (moment == "after the rejoin") {
-				t.Errorf("the old replica has the vote: %t", isOld)
+				t.Errorf("the old replica is the voter: %t", isOld)
 			}
 		}))
 	}
 }
 
-// The cluster holds its first election while a node runs without its disk. It must not take the empty directory for that of the member.
-func TestDiskIsAwayDuringTheFirstElection(t *testing.T) {
+// The first election happens while a node's disk is unmounted. The cluster must not register the empty directory as that member.
+func TestDiskIsUnmountedDuringFirstElection(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 600 }) // no node stands for election unasked
+		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 600 }) // no node campaigns by itself
 		for _, g := range c.groups {
-			c.within("the group has begun", func() bool { return errors.Is(g.Ready(), node.ErrNoLeader) })
+			c.within("the group has started", func() bool { return errors.Is(g.Ready(), node.ErrNoLeader) })
 		}
 		disk := filepath.Join(t.TempDir(), "disk")
 		c.stop(3)
@@ -355,9 +357,9 @@ func TestDiskIsAwayDuringTheFirstElection(t *testing.T) {
 	})
 }
 
-// An old disk comes back after another one has got the member's place in a group of which the old one has nothing. No leader of that
-// group ever talks to it. It is still a voter of group 1, so it keeps its log and rejoins group 2.
-func TestOldDiskHasNothingOfAGroup(t *testing.T) {
+// An old disk is remounted after a new replica has replaced it in group 2, for which it has no data. No leader of group 2 ever contacts
+// it. It is still a voter of group 1, so it keeps its log and rejoins group 2.
+func TestOldDiskRejoinsGroupWithoutData(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -372,7 +374,7 @@ func TestOldDiskHasNothingOfAGroup(t *testing.T) {
 		c.swapDisk(3, disk)
 		c.start(3)
 		c.startOther(2, 3)
-		c.within("the old disk has the vote in group 2", func() bool {
+		c.within("the old replica is a voter in group 2", func() bool {
 			m := c.nodes[1].Group(2).Membership()
 			self, _ := m.Member(3)
 			return !m.Joint && self.Incarnation == c.nodes[3].Incarnation()
@@ -382,8 +384,8 @@ func TestOldDiskHasNothingOfAGroup(t *testing.T) {
 	})
 }
 
-// A newcomer that dies while it learns leaves nothing behind.
-func TestNewcomerIsLostToo(t *testing.T) {
+// A new replica that is lost while it is still a learner is removed from the membership.
+func TestReplicaIsLostDuringRejoin(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -392,15 +394,15 @@ func TestNewcomerIsLostToo(t *testing.T) {
 			version := c.groups[1].Membership().Version
 			c.wipe(3)
 			c.start(3)
-			c.within("the new disk learns", func() bool { return c.groups[1].Membership().Version > version && !c.groups[1].Membership().Joint })
+			c.within("the new replica is a learner", func() bool { return c.groups[1].Membership().Version > version && !c.groups[1].Membership().Joint })
 		}
 		c.needs(3, 0)
 		c.within("one replica of each member is left", func() bool { return node.Replicas(c.groups[3]) == 3 })
 	})
 }
 
-// A learner stays one.
-func TestNewDiskGetsThePartOfItsMember(t *testing.T) {
+// A learner rejoins as a learner.
+func TestRejoinKeepsMemberRole(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -415,7 +417,7 @@ func TestNewDiskGetsThePartOfItsMember(t *testing.T) {
 	})
 }
 
-func TestPersonLetsANewDiskIn(t *testing.T) {
+func TestOperatorApprovesRejoin(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(o *node.Options) {
@@ -430,7 +432,7 @@ func TestPersonLetsANewDiskIn(t *testing.T) {
 		c.says(3, "waiting for an operator")
 		time.Sleep(10 * time.Minute)
 		if now := c.groups[1].Membership(); now.Version != before.Version {
-			t.Errorf("without a person: %s", &now)
+			t.Errorf("the membership changed without approval: %s", &now)
 		}
 		for range 2 { // it can be repeated
 			m := c.change(1, node.Change{Add: []node.Member{c.options.Members[2]}, Remove: []uint64{3}})
@@ -440,9 +442,9 @@ func TestPersonLetsANewDiskIn(t *testing.T) {
 	})
 }
 
-// A second machine has the id of a member, another address, and nothing but a snapshot. It gets the member's place neither while
-// the member runs nor when it is down.
-func TestSecondMachineTakesNoPlace(t *testing.T) {
+// A second machine has a member's ID, a different address and only a retired log. It must not replace the member, whether that is running
+// or down.
+func TestDuplicateNodeDoesNotReplaceMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -461,7 +463,7 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 		for range 2 {
 			time.Sleep(5 * replaceAfter)
 			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, node.ErrRefused) {
-				t.Errorf("the second machine says %v, want %q", err, want)
+				t.Errorf("second machine: Ready = %v, want %q", err, want)
 			}
 			if c.nodes[3] != nil {
 				c.stop(3)
@@ -473,8 +475,8 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 	})
 }
 
-// A node whose options named a cluster that it is no member of begins its own when they are corrected.
-func TestReplicaWithoutAPromiseIsForgotten(t *testing.T) {
+// A node is configured with a cluster that it is not a member of. It bootstraps its own cluster once its options are corrected.
+func TestUnusedReplicaDoesNotPreventBootstrap(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()
@@ -492,8 +494,8 @@ func TestReplicaWithoutAPromiseIsForgotten(t *testing.T) {
 	})
 }
 
-// However the starts of the first members fall, none of them is taken for one that has lost its directory.
-func TestFirstMembersAllBeginAsVoters(t *testing.T) {
+// Regardless of the delay between their starts, no initial member is mistaken for one that has lost its directory.
+func TestInitialMembersAllStartAsVoters(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for _, apart := range []time.Duration{0, tick, 7 * tick, time.Second, 10 * time.Second} {

@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// startOther starts one more group on some nodes, as a program does that has no use for CreateGroup.
+// startOther starts another group on the given nodes with StartGroup, bypassing CreateGroup.
 func (c *testCluster) startOther(group uint64, ids ...uint64) {
 	c.t.Helper()
 	for _, id := range ids {
@@ -50,8 +50,8 @@ func (c *testCluster) lead(id uint64) {
 	c.within(fmt.Sprintf("node %d leads", id), func() bool { return c.groups[id].TransferLeadership(background(c.t), id) == nil })
 }
 
-// The next version of a program starts a second group, long after a member has got a new disk.
-func TestGroupBeginsAfterANewDisk(t *testing.T) {
+// A new version of the application starts a second group long after a member has rejoined with a new disk.
+func TestGroupBootstrapsAfterRejoin(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -64,7 +64,7 @@ func TestGroupBeginsAfterANewDisk(t *testing.T) {
 	})
 }
 
-// One member is down while a second group begins, and another one starts that group late. Their logs are whole, so both go on.
+// One member is down while a second group bootstraps, and another starts that group late. Their logs are intact, so both keep them.
 func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 5, nil)
@@ -73,7 +73,7 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 		c.stop(4)
 		c.startOther(2, 1, 2, 3, 5)
 		for id := range uint64(3) {
-			c.within("only the answer of node 4 is missing", func() bool {
+			c.within("only the response of node 4 is missing", func() bool {
 				return strings.Contains(fmt.Sprint(c.nodes[id+1].Group(2).Ready()), "no response from nodes 4;")
 			})
 		}
@@ -87,7 +87,7 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 	})
 }
 
-// The snapshot that a new replica begins with has an address that the leader has left since.
+// A new replica starts from a snapshot that contains the leader's previous address.
 func TestNewReplicaFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
@@ -113,8 +113,8 @@ func TestNewReplicaFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 	})
 }
 
-// A cluster has grown from one node, and the options of each name only itself. The first one loses the end of its log.
-func TestFirstOfAGrownClusterComesBack(t *testing.T) {
+// A cluster has grown from one node, and each node's options list only itself. The initial member's log loses its tail.
+func TestInitialMemberOfGrownClusterRejoins(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(o *node.Options) { smallSegments(o); o.ReplaceAfter = waitMax / 3 })
@@ -130,8 +130,9 @@ func TestFirstOfAGrownClusterComesBack(t *testing.T) {
 	})
 }
 
-// Node 2 is down while member 3, which has had a new disk, is removed and installed anew. What node 2 remembers retires no replica.
-func TestMemberThatLagsRetiresNoReplica(t *testing.T) {
+// Node 2 is down while member 4, which has rejoined before, is removed and reinstalled. Node 2's stale membership must not retire the new
+// replica.
+func TestLaggingMemberDoesNotRetireNewReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -144,10 +145,10 @@ func TestMemberThatLagsRetiresNoReplica(t *testing.T) {
 		c.agree()
 		c.stop(2)
 		gone := c.change(1, node.Change{Remove: []uint64{4}})
-		c.within("both know it", func() bool {
+		c.within("nodes 1 and 3 have applied the removal", func() bool {
 			return min(c.groups[1].Membership().Version, c.groups[3].Membership().Version) >= gone.Version && c.groups[4].Ready() != nil
 		})
-		c.within("both have let go of node 4", func() bool { return len(c.nodes[1].Peers()) == 2 && len(c.nodes[3].Peers()) == 2 })
+		c.within("nodes 1 and 3 have dropped node 4 as a peer", func() bool { return len(c.nodes[1].Peers()) == 2 && len(c.nodes[3].Peers()) == 2 })
 		c.wipe(4)
 		c.start(4)
 		c.change(1, node.Change{Add: []node.Member{c.joining[4]}})
@@ -157,7 +158,7 @@ func TestMemberThatLagsRetiresNoReplica(t *testing.T) {
 		c.start(2)
 		time.Sleep(5 * replaceAfter)
 		if err := c.nodes[4].Err(); err != nil {
-			t.Errorf("a voter whose log is whole has stopped: %v", err)
+			t.Errorf("a voter with an intact log has stopped: %v", err)
 		}
 	})
 }
@@ -224,7 +225,7 @@ func (c *testCluster) startFiled(id uint64) {
 	c.groups[id] = g
 }
 
-// newFiledCluster returns three such nodes that serve.
+// newFiledCluster returns three ready nodes with on-disk states.
 func newFiledCluster(t *testing.T) *testCluster {
 	c := newTestCluster(t, 0, func(o *node.Options) {
 		smallSegments(o)
@@ -239,7 +240,7 @@ func newFiledCluster(t *testing.T) *testCluster {
 	return c
 }
 
-// A node has a state on disk, and its log is mounted late. It does not go over to a cluster that was recovered without it.
+// A node has an on-disk state, and its log is mounted late. It must not adopt the generation of a cluster that was recovered without it.
 func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newFiledCluster(t)
@@ -258,28 +259,28 @@ func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
 		}
 		c.startFiled(3)
 		if got := c.nodes[3].Generation(); got != "" {
-			t.Errorf("the old log and state are of generation %s now", got)
+			t.Errorf("Generation = %s, want it unchanged", got)
 		}
 	})
 }
 
-// A member with a state on disk comes back. If that was put aside, it stays there whichever step of the WAL reset was the last.
+// A member with an on-disk state rejoins. A retired state is preserved, at whichever step the WAL reset was interrupted.
 func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	aside := func(dir string, parts ...string) (err error) {
+	retire := func(dir string, parts ...string) (err error) {
 		for _, part := range parts {
 			err = errors.Join(err, os.Rename(filepath.Join(dir, part), filepath.Join(dir, part+".ended")))
 		}
 		return err
 	}
 	for name, test := range map[string]struct {
-		damage  func(c *testCluster, dir string) error
-		isAside bool
+		damage    func(c *testCluster, dir string) error
+		isRetired bool
 	}{
-		"the end is lost":            {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, false},
-		"a crash after the log":      {func(_ *testCluster, dir string) error { return aside(dir, "wal") }, true},
-		"a crash before the new log": {func(_ *testCluster, dir string) error { return aside(dir, "wal", "state") }, true},
+		"the tail is lost":               {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, false},
+		"a crash after retiring the log": {func(_ *testCluster, dir string) error { return retire(dir, "wal") }, true},
+		"a crash before the new log":     {func(_ *testCluster, dir string) error { return retire(dir, "wal", "state") }, true},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newFiledCluster(t)
@@ -298,8 +299,8 @@ func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 			}
 			c.startFiled(3)
 			c.ready()
-			if kept, err := os.ReadFile(filepath.Join(dir, "state.ended", "1", "sum")); bytes.Equal(kept, before) != test.isAside {
-				t.Errorf("put aside is %q, %v; want the old state there: %t", kept, err, test.isAside)
+			if kept, err := os.ReadFile(filepath.Join(dir, "state.ended", "1", "sum")); bytes.Equal(kept, before) != test.isRetired {
+				t.Errorf("retired state = %q, %v; want it to equal the old state: %t", kept, err, test.isRetired)
 			}
 			c.stop(3)
 			c.startFiled(3)
@@ -309,7 +310,7 @@ func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 }
 
 // The snapshots are on a disk of their own, and the log is gone.
-func TestSnapshotsOnTheirOwnDiskArePutAside(t *testing.T) {
+func TestSnapshotsOnSeparateDiskAreRetired(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -350,14 +351,14 @@ func TestDirectoryWithoutALogIsLocked(t *testing.T) {
 		o = c.nodeOptions(2)
 		o.Dir = c.nodeOptions(3).Dir
 		if n, err := open(o); err == nil {
-			t.Errorf("node 2 has opened the directory of node 3, which runs (close: %v)", n.Close())
+			t.Errorf("node 2 opened the directory of running node 3 (close: %v)", n.Close())
 		}
 	})
 }
 
-// The first member was removed, and is installed anew with options that name the others. These stop it from beginning a second
-// cluster, whichever disks they have.
-func TestNewDisksStopASecondCluster(t *testing.T) {
+// The initial member is removed, and reinstalled with options that list the others. They prevent it from bootstrapping a second cluster,
+// even if they have rejoined with new disks.
+func TestRejoinedMembersPreventSecondBootstrap(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, wiped := range map[string][]uint64{"first disks": nil, "new disks": {2, 3}} {
@@ -388,8 +389,8 @@ func TestNewDisksStopASecondCluster(t *testing.T) {
 	}
 }
 
-// To add a member that is there changes nothing, also while a new disk waits for a person.
-func TestAddingLetsNoNewDiskIn(t *testing.T) {
+// Adding an existing member is a no-op, even while its rejoin awaits operator approval.
+func TestAddingMemberDoesNotApproveRejoin(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(o *node.Options) { o.ReplaceAfter = -1 })
 		c.ready()
@@ -403,7 +404,7 @@ func TestAddingLetsNoNewDiskIn(t *testing.T) {
 	})
 }
 
-// A node that has joined votes in a second group only. With an empty directory it does not go on under its old id.
+// A joined node is a voter only in a second group. With an empty directory, it must not reuse its replica ID.
 func TestVoterOfAHigherGroupGetsANewReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -412,9 +413,9 @@ func TestVoterOfAHigherGroupGetsANewReplica(t *testing.T) {
 		c.serves(2, 1, 2, 3)
 		changeMembers(t, c.nodes[1].Group(2), node.Change{Add: []node.Member{four}})
 		for id := range c.nodes {
-			c.within("all know the voter", func() bool { return len(c.nodes[id].Group(2).Membership().Voters) == 4 })
+			c.within("all nodes list the new voter", func() bool { return len(c.nodes[id].Group(2).Membership().Voters) == 4 })
 		}
-		c.stopAllBut(0) // so that no leader remembers how far node 4 was
+		c.stopAllBut(0) // so that no leader retains node 4's progress
 		c.options.Others = []node.Member{four}
 		if err := os.RemoveAll(c.nodeOptions(4).Dir); err != nil {
 			t.Fatal(err)
@@ -423,17 +424,17 @@ func TestVoterOfAHigherGroupGetsANewReplica(t *testing.T) {
 			c.start(id + 1)
 		}
 		c.startOther(2, 4)
-		c.serves(1, 1, 2, 3) // they admit node 4 before they know of its vote
+		c.serves(1, 1, 2, 3) // they admit node 4 before they load group 2, in which it votes
 		c.startOther(2, 1, 2, 3)
 		c.serves(2, 4)
 		if m, _ := c.nodes[4].Group(2).Member(4); m.Incarnation != c.nodes[4].Incarnation() {
-			t.Errorf("node 4 votes with another log than the one that the group knows: %+v", m)
+			t.Errorf("node 4 votes with an unregistered incarnation: %+v", m)
 		}
 	})
 }
 
-// The only voter of a second group has lost the end of its log. That the others do not run the group is no reason to give it up.
-func TestOnlyCopyOfAGroupIsNotPutAside(t *testing.T) {
+// The log of a second group's only voter has lost its tail. It must be kept, although the other nodes do not run that group.
+func TestOnlyCopyOfGroupIsNotRetired(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, smallSegments)
 		c.startOther(2, 1, 2, 3)

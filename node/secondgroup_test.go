@@ -24,7 +24,7 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 		s.start(4, []uint64{1, 2, 3, 4})
 		time.Sleep(5 * longEnough)
 		if s.serve(all...); t.Failed() {
-			t.Fatal("the stranger has stopped the cluster without a second group")
+			t.Fatal("the non-member stopped the cluster before the second group started")
 		}
 
 		upgrade := func() {
@@ -51,7 +51,7 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		for _, id := range all {
 			if err := s.nodes[id].Group(1).Ready(); err != nil {
-				t.Errorf("the stranger is gone and all have restarted, and node %d says: %v", id, err)
+				t.Errorf("node %d: Ready = %v after a restart without the non-member, want nil", id, err)
 			}
 		}
 	})

@@ -63,27 +63,27 @@ func TestGroupKeepsMoreSessionsWhenTheyAreInUse(t *testing.T) {
 }
 
 // The table does not grow, so the earlier releases can still read the log.
-func TestIdleSessionsMakeRoomForNewOnes(t *testing.T) {
+func TestIdleSessionsAreEvictedForNewOnes(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := announcingCluster(t)
 		idle := openAtOnce(t, c, 4096)
-		time.Sleep(121 * time.Second) // of the virtual clock
+		time.Sleep(121 * time.Second) // virtual time
 		if _, err := c.groups[1].Propose(background(t), number(1)); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // the leader answers the write before it counts the active sessions anew
+		synctest.Wait() // the leader responds to the write before it recounts the active sessions
 		openAtOnce(t, c, 100)
 		wantEvicted(t, idle, 100)
 	})
 }
 
 // Member 3 announces nothing, as the first release does.
-func TestGroupKeepsNoMoreSessionsBesideAnOldMember(t *testing.T) {
+func TestSessionLimitDoesNotGrowWithOldMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := announcingCluster(t)
 		c.stop(3)
-		time.Sleep(100 * tick) // of the virtual clock
+		time.Sleep(100 * tick) // virtual time
 		c.options.Commands = nil
 		c.start(3)
 		c.ready()

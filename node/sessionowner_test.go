@@ -17,7 +17,7 @@ func TestSessionsGetOwnersAfterTheLastMemberIsUpgraded(t *testing.T) {
 		commands := c.options.Commands
 		openAfterRestart := func(commands map[string]string) uint64 {
 			c.stop(3)
-			time.Sleep(100 * tick) // of the virtual clock
+			time.Sleep(100 * tick) // virtual time
 			c.options.Commands = commands
 			c.start(3)
 			c.ready()

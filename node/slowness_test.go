@@ -38,7 +38,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	return c
 }
 
-// write sends one command a second, until done reports true or for so many seconds.
+// write sends one command per second for the given time, or until done reports true.
 func (c *slowCluster) write(seconds int, done func() bool) bool {
 	c.t.Helper()
 	for range seconds {
@@ -51,7 +51,7 @@ func (c *slowCluster) write(seconds int, done func() bool) bool {
 	return done != nil && done()
 }
 
-func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
+func TestLeaderWithSlowDiskTransfersLeadership(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSlowCluster(t)
 		slow := c.leader()
@@ -62,11 +62,11 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 		}
 		c.write(3, nil)
 		if s := c.nodes[slow].Slowness(); s == nil || s.Cause != node.SlowDisk || s.Own < slowSync || s.Leads {
-			t.Errorf("the slow follower says %+v", s)
+			t.Errorf("follower: Slowness = %+v, want a slow disk", s)
 		}
 		for id, n := range c.nodes {
 			if !private.Of(n).AvoidsLeading(slow) || private.Of(n).AvoidsLeading(slow%3+1) || id != slow && n.Slowness() != nil {
-				t.Errorf("node %d is wrong about which member is slow", id)
+				t.Errorf("node %d reports the wrong member as slow", id)
 			}
 		}
 
@@ -74,27 +74,27 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.write(20, hasHandedOver) {
-			t.Fatal("the transfer of an operator was undone at once")
+			t.Fatal("an operator's transfer was reverted immediately")
 		}
 		if s := c.nodes[slow].Slowness(); s == nil || !s.Leads || s.Stays {
-			t.Errorf("the slow leader says %+v", s)
+			t.Errorf("leader: Slowness = %+v, want Leads without Stays", s)
 		}
-		if !c.write(45, hasHandedOver) { // the minute has to end, and then the samples have to show it slow
+		if !c.write(45, hasHandedOver) { // the one-minute grace period ends, and then new samples are needed
 			t.Fatal("the slow member keeps the leadership that it was given")
 		}
 
-		time.Sleep(2 * time.Minute) // without writes there is nothing to hold against its disk
+		time.Sleep(2 * time.Minute) // without writes there are no slow samples
 		if s := c.nodes[slow].Slowness(); s != nil || private.Of(c.nodes[slow%3+1]).AvoidsLeading(slow) {
-			t.Errorf("long after its last slow sync it avoids leading, and says %+v", s)
+			t.Errorf("the node still counts as slow long after its last slow fsync: %+v", s)
 		}
 	})
 }
 
-func TestDrainPassesOverASlowMember(t *testing.T) {
+func TestDrainSkipsSlowMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSlowCluster(t)
 		leader := c.leader()
-		slow := leader%3 + 1 // the first one to be asked among equals
+		slow := leader%3 + 1 // the first choice in a tie
 		c.isSlow[slow].Store(true)
 		if !c.write(15, func() bool { return private.Of(c.nodes[leader]).AvoidsLeading(slow) }) {
 			t.Fatal("the leader does not learn that a follower is slow")
@@ -116,10 +116,10 @@ func TestSlownessThatFollowsTheLeadershipMovesItOnce(t *testing.T) {
 			return false
 		})
 		if moves := c.groups[c.leader()].Status().Term - term; moves != 1 {
-			t.Errorf("the leadership has moved %d times", moves)
+			t.Errorf("leadership moved %d times, want 1", moves)
 		}
 		if s := c.nodes[c.leader()].Slowness(); s == nil || !s.Leads || !s.Stays {
-			t.Errorf("the leader says %+v", s)
+			t.Errorf("leader: Slowness = %+v, want Leads and Stays", s)
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestEquallySlowDisksKeepTheirLeader(t *testing.T) {
 			c.write(15, func() bool {
 				for id, n := range c.nodes {
 					if s := n.Slowness(); s != nil || c.leader() != leader {
-						t.Fatalf("node %d says %+v, and node %d leads instead of node %d", id, s, c.leader(), leader)
+						t.Fatalf("node %d: Slowness = %+v, leader = %d; want nil and %d", id, s, c.leader(), leader)
 					}
 				}
 				return false

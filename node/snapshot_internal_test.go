@@ -11,16 +11,15 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// A caller waits for a snapshot of its own node. What becomes of one that is on its way to a peer is nothing to it, and the end
-// of the group is.
-func TestSnapshotEndsForItsCaller(t *testing.T) {
+// A caller waits for a local snapshot. A failed transfer to a peer does not affect the call, but a failure of the group does.
+func TestSnapshotCallFailsOnlyOnLocalErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name      string
 		meanwhile func(g *Group)
 		want      error
 	}{
-		{"a peer is not sent one", func(g *Group) {
+		{"a transfer to a peer fails", func(g *Group) {
 			g.emit(Event{Kind: SnapshotFailed, Peer: 2, Detail: "not sent: the connection broke"})
 		}, nil},
 		{"the group fails", func(g *Group) { g.drive.Fail(errors.New("broken")) }, ErrGroupFailed},
@@ -42,13 +41,13 @@ func TestSnapshotEndsForItsCaller(t *testing.T) {
 			c.meanwhile(g)
 			release()
 			if err := <-ended; !errors.Is(err, c.want) {
-				t.Errorf("the snapshot ends with %v, want %v", err, c.want)
+				t.Errorf("Snapshot = %v, want %v", err, c.want)
 			}
 		}))
 	}
 }
 
-// zeros is the body of a snapshot that is on its way for ever. It tells when it is read.
+// zeros is an endless snapshot body that signals when it is read.
 type zeros struct{ read chan struct{} }
 
 func (z zeros) Read(p []byte) (int, error) {
@@ -60,7 +59,7 @@ func (z zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A transfer keeps the file and the state machine of its group, so it ends with the group and not with the last byte.
+// A transfer holds its group's file and state machine, so it must be aborted when the group is removed.
 func TestTransferEndsWhenItsGroupIsRemoved(t *testing.T) {
 	t.Parallel()
 	n, g := openWithGroup(t)
@@ -93,12 +92,12 @@ func TestTransferEndsWhenItsGroupIsRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := (outgoing{file, moving}).Read(one); !errors.Is(err, ErrGroupRemoved) {
-		t.Errorf("the snapshot is sent on with %v, want %v", err, ErrGroupRemoved)
+		t.Errorf("sending: got %v, want %v", err, ErrGroupRemoved)
 	}
 	select {
 	case err := <-received:
 		if !errors.Is(err, ErrGroupRemoved) {
-			t.Errorf("the snapshot is received with %v, want %v", err, ErrGroupRemoved)
+			t.Errorf("receiving: got %v, want %v", err, ErrGroupRemoved)
 		}
 	case <-time.After(patience):
 		t.Error("the snapshot is still being received")

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestSnapshotOnDemand writes a snapshot although little was applied, and none when nothing was since.
+// Snapshot writes a snapshot however few entries were applied, but not if the newest one is up to date.
 func TestSnapshotOnDemand(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
@@ -17,7 +17,7 @@ func TestSnapshotOnDemand(t *testing.T) {
 			applied := c.groups[1].Status().Applied
 			index, err := c.groups[1].Snapshot(t.Context())
 			if status := c.groups[1].Status(); err != nil || index < applied || status.SnapshotIndex != index {
-				t.Fatalf("snapshot up to %d, %v, want at least %d; the newest one is %d", index, err, applied,
+				t.Fatalf("Snapshot = %d, %v; want at least %d and equal to SnapshotIndex %d", index, err, applied,
 					status.SnapshotIndex)
 			}
 			c.add(1, 1)
@@ -28,23 +28,23 @@ func TestSnapshotOnDemand(t *testing.T) {
 		}
 		index, err := c.groups[1].Snapshot(t.Context())
 		if again := len(c.snapshotFiles(1, firstGroup)); err != nil || again > files+1 || index != c.groups[1].Status().Applied {
-			t.Errorf("%d files after %d, up to %d, %v", again, files, index, err)
+			t.Errorf("got %d files, had %d; Snapshot = %d, %v", again, files, index, err)
 		}
 	})
 }
 
-// slowStart is a state machine that applies nothing until goOn is closed.
+// slowStart is a state machine that applies nothing until release is closed.
 type slowStart struct {
 	sum
-	goOn chan struct{}
+	release chan struct{}
 }
 
 func (s *slowStart) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	<-s.goOn
+	<-s.release
 	return s.sum.Apply(meta, command)
 }
 
-// A node answers its first writes a moment before it counts as caught up. A snapshot that is asked for then is not refused.
+// A node acknowledges its first writes shortly before it counts as caught up. A snapshot request in that window must not be rejected.
 func TestSnapshotWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -54,15 +54,15 @@ func TestSnapshotWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 		c.add(leader, 1)
 		acknowledged := c.groups[leader].Status().Applied
 
-		machine := &slowStart{goOn: make(chan struct{})}
+		machine := &slowStart{release: make(chan struct{})}
 		g, err := c.open(late).StartGroup(1, machine)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.within("the node catches up", func() bool { return strings.Contains(g.Ready().Error(), "catching up") })
-		time.AfterFunc(tick, func() { close(machine.goOn) })
+		time.AfterFunc(tick, func() { close(machine.release) })
 		if index, err := g.Snapshot(background(t)); err != nil || index < acknowledged {
-			t.Errorf("snapshot up to %d, %v; want at least %d", index, err, acknowledged)
+			t.Errorf("Snapshot = %d, %v; want at least %d", index, err, acknowledged)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// OnDiskOf has a node believe that its data directory is alone on a disk whose size is size(). Writes beyond it do not fail.
+// OnDiskOf simulates a dedicated disk of size() bytes for the data directory. Writes beyond that size do not fail.
 func OnDiskOf(o *Options, size func(dataDir string) int64) {
 	o.spaceOf = func(dir string) (vfs.Space, bool) {
 		data := filepath.Dir(dir)
@@ -20,7 +20,7 @@ func OnDiskOf(o *Options, size func(dataDir string) int64) {
 // FilesSize returns the size of the files under dir.
 func FilesSize(dir string) int64 { return diskspace.DirSize(dir) }
 
-// FullWhile has the log of a node find no room for a new segment while a file exists.
+// FullWhile makes the creation of WAL segments fail with ErrNoSpace while file exists.
 func FullWhile(o *Options, file string) { o.logFS = fullWhile{file: file} }
 
 type fullWhile struct {

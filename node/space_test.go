@@ -95,7 +95,7 @@ func (c *smallDisks) accepts(command []byte) bool {
 	return err == nil
 }
 
-// fill adds commands of a size until they are refused for good, and fails if the files outgrow a disk.
+// fill proposes commands of the given size until they are rejected repeatedly. It fails if the files outgrow a disk.
 func (c *smallDisks) fill(size int) (added int) {
 	c.t.Helper()
 	for refused := 0; refused < 3; {
@@ -122,17 +122,17 @@ func (c *smallDisks) awaitShortage(want node.DiskShortage) {
 }
 
 // All members fill their disks together. A client can still delete data, and then write again.
-func TestClusterGetsOutOfItsOwnFullDisks(t *testing.T) {
+func TestClusterRecoversFromFullDisks(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 3, smallDisk)
 		if added := c.fill(largeCommand); added < smallDisk/4 {
-			t.Errorf("a disk of %d bytes takes only %d", smallDisk, added)
+			t.Errorf("a disk of %d bytes accepted only %d", smallDisk, added)
 		}
 		if !c.accepts([]byte("clear")) {
 			t.Fatal("the command that deletes data is refused")
 		}
 		for _, n := range c.nodes {
-			c.within("the node has room again", func() bool { return n.DiskShortage() <= node.DiskLow })
+			c.within("the node has free space again", func() bool { return n.DiskShortage() <= node.DiskLow })
 		}
 		c.within("a large command is accepted", func() bool { return c.accepts(make([]byte, largeCommand)) })
 	})
@@ -173,7 +173,7 @@ func TestReserveOutlastsSmallCommands(t *testing.T) {
 		if !c.accepts([]byte("clear")) {
 			t.Fatal("the command that deletes data is refused after the release")
 		}
-		c.stop(1) // on the only snapshot
+		c.stop(1) // restart from the only snapshot
 		c.start(1)
 		c.ready()
 		if again := c.fill(largeCommand); again < size/2 {
@@ -207,8 +207,8 @@ func TestSnapshotThatDoesNotFitIsNotWritten(t *testing.T) {
 	})
 }
 
-// The older snapshot is all that a node has if the newest one is damaged.
-func TestOlderSnapshotStaysWhileTheNewestIsDamaged(t *testing.T) {
+// The older snapshot is the only fallback if the newest one is corrupt.
+func TestOlderSnapshotIsKeptWhileNewestIsCorrupt(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 1, 1<<30)
 		for range 2 {
@@ -227,7 +227,7 @@ func TestOlderSnapshotStaysWhileTheNewestIsDamaged(t *testing.T) {
 	})
 }
 
-func TestSnapshotFromTheLeaderWaitsForRoom(t *testing.T) {
+func TestSnapshotFromLeaderWaitsForFreeSpace(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 3, 1<<30)
 		c.registered()
@@ -237,14 +237,14 @@ func TestSnapshotFromTheLeaderWaitsForRoom(t *testing.T) {
 		}
 		c.size[3].Store(node.FilesSize(c.nodeOptions(3).Dir))
 		c.start(3)
-		c.within("the member says that the snapshot does not fit", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrDiskFull) })
+		c.within("the member reports that the snapshot does not fit", func() bool { return errors.Is(c.groups[3].Ready(), node.ErrDiskFull) })
 		c.size[3].Store(1 << 30)
 		c.ready()
 	})
 }
 
-// A new leader's empty entry is no reason for a snapshot. With a slow one the leader would hand over again, and so on.
-func TestIdleClusterOnShortDisksComesToRest(t *testing.T) {
+// A new leader's empty entry must not trigger a snapshot. A slow snapshot would cause another leadership transfer, in an endless loop.
+func TestIdleClusterWithLowDiskSpaceIsStable(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 3, smallDisk)

@@ -49,7 +49,7 @@ func TestRemovalEndsWhenTheLogFails(t *testing.T) {
 func TestRemovalIsTriedAgainWithAClosedMachine(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
-		g := startKept(t, n, 6, new(kept))
+		g := startDurable(t, n, 6, new(emptyDurable))
 		forget, broken := n.reconciler.forget, errors.New("the disk is broken")
 		n.reconciler.forget = func(uint64) error { return broken }
 		if err := n.reconciler.removeGroup(g); !errors.Is(err, broken) {
@@ -84,7 +84,7 @@ func TestStateThatWasNotOpenedIsNotClosed(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine := new(kept)
+	machine := new(emptyDurable)
 	s := diskState{state: apply.New(machine), dir: filepath.Join(file, "6")}
 	if _, err := s.Open(); err == nil {
 		t.Fatal("a directory was made in a file")

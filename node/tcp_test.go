@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Over real sockets the event loop and the log writer write to connections themselves, which they cannot do on the network in
-// memory. The clock is real too, so the election timeout is longer than the test: it elects the leader itself.
+// Over real sockets, the event loop and the log writer write directly to connections, which the in-memory network does not support. The
+// clock is real too, so the test uses a very long election timeout and starts the election itself.
 func TestCommandsAndReadsOverTCP(t *testing.T) {
 	t.Parallel()
 	o := node.Options{ClusterID: "test", Tick: tick, ElectionTicks: 100_000, SegmentBytes: segmentBytes,
@@ -32,8 +32,8 @@ func TestCommandsAndReadsOverTCP(t *testing.T) {
 		}
 		nodes, groups = append(nodes, n), append(groups, g)
 	}
-	for i, g := range groups { // votes are asked for only once
-		eventually(t, "the group has begun, and is connected", func() bool {
+	for i, g := range groups { // votes are requested only once
+		eventually(t, "the group has started and is connected", func() bool {
 			return errors.Is(g.Ready(), node.ErrNoLeader) &&
 				!slices.ContainsFunc(nodes[i].Peers(), func(p transport.PeerStats) bool { return !p.Connected })
 		})

@@ -21,10 +21,10 @@ func init() {
 // The tests inside and outside of the package share these.
 var virtual, virtually = node.Virtual, node.Virtually
 
-// open opens a node on the network in memory.
+// open opens a node on the in-memory network.
 func open(o node.Options) (*node.Node, error) { return node.Open(onNetwork(o)) }
 
-// onNetwork puts a node on the network in memory. It panics if another listener has the node's address.
+// onNetwork puts a node on the in-memory network. It panics if another listener has the node's address.
 func onNetwork(o node.Options) node.Options {
 	if o.PeerDial == nil {
 		o.PeerDial = network.Dial

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// written remembers what an observer is told.
+// written is an observer that records the reported write times.
 type written []WriteTimes
 
 func (w *written) Written(t WriteTimes)   { *w = append(*w, t) }
@@ -21,8 +21,8 @@ func entry(index, term uint64) *pb.Entry {
 
 func TestEachStageOfAWriteIsTimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told written
-		o := observe(&told)
+		var observed written
+		o := observe(&observed)
 		timer := writeTimer{observation: &o, group: 7}
 		after := func(d time.Duration) int64 { time.Sleep(d); return timer.now() }
 
@@ -32,27 +32,27 @@ func TestEachStageOfAWriteIsTimed(t *testing.T) {
 		timer.recordCommitted(5) // the others are faster than the disk of the leader
 		timer.log(5, after(2*time.Millisecond))
 		after(4 * time.Millisecond)
-		timer.recordCommitted(4) // of another entry
+		timer.recordCommitted(4) // a different entry
 		timer.recordCommitted(5)
 		after(8 * time.Millisecond)
 		timer.apply(entry(4, 2))
 		timer.apply(entry(5, 2))
 		want := written{{Group: 7, Index: 5, Queue: time.Millisecond, Log: 2 * time.Millisecond,
 			Replicate: 4 * time.Millisecond, Apply: 8 * time.Millisecond}}
-		if !slices.Equal(told, want) {
-			t.Errorf("told %+v, want %+v", told, want)
+		if !slices.Equal(observed, want) {
+			t.Errorf("observed %+v, want %+v", observed, want)
 		}
 		if timer.first.Load() != 0 || len(timer.mu.writes) != 0 {
-			t.Error("the write is still timed when it is over")
+			t.Error("the completed write is still tracked")
 		}
 	})
 }
 
-// A leader that is replaced never sees some of its entries applied, and others stand in their places.
+// Some entries of a deposed leader are overwritten and never applied.
 func TestTheWriteOfAnotherLeaderIsNotTimed(t *testing.T) {
 	t.Parallel()
-	var told written
-	o := observe(&told)
+	var observed written
+	o := observe(&observed)
 	timer := writeTimer{observation: &o}
 	pass := func(index uint64) {
 		timer.log(index, timer.now())
@@ -66,15 +66,15 @@ func TestTheWriteOfAnotherLeaderIsNotTimed(t *testing.T) {
 	pass(7)
 	timer.apply(entry(6, 4))
 	timer.apply(entry(7, 4))
-	if len(told) != 1 || told[0].Index != 7 {
-		t.Errorf("told %+v, want the write at 7 alone", told)
+	if len(observed) != 1 || observed[0].Index != 7 {
+		t.Errorf("observed %+v, want only the write at index 7", observed)
 	}
 }
 
 func TestTimedWritesAreBounded(t *testing.T) {
 	t.Parallel()
-	var told written
-	o := observe(&told)
+	var observed written
+	o := observe(&observed)
 	timer := writeTimer{observation: &o}
 	for i := range uint64(10 * timedWritesMax) {
 		timer.recordProposed([]*pb.Entry{entry(i+1, 1)})

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Nodes of earlier releases that cannot reach the leader ask the other members to pass their commands on and to answer their
-// reads. A node does not offer that, and refuses such frames with "no leader", upon which the sender looks elsewhere.
-func TestFramesOfNodesWithoutALeaderAreRefused(t *testing.T) {
+// Nodes of earlier releases that cannot reach the leader relay commands and reads through other members. This release does not support
+// that. It rejects such frames with "no leader", so the sender tries another node.
+func TestLegacyRelayFramesAreRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		_, _, peer := underFakeLeader(t)
 		ask := func(kind, answer transport.Kind, body []byte) []byte {
@@ -33,17 +33,17 @@ func TestFramesOfNodesWithoutALeaderAreRefused(t *testing.T) {
 			query: {1, 0, 0, 1, 'q'},
 		} {
 			if got := ask(kind, reply, body); got[0] != 1 || got[1] != codeNotLeader {
-				t.Errorf("the reply to a frame of kind %d is %q", kind, got)
+				t.Errorf("reply to frame kind %d = %q, want codeNotLeader", kind, got)
 			}
 		}
 		got := ask(control, controlAnswer, []byte(`{"ask":"members"}`))
 		if !bytes.Contains(got, []byte(`"leader":2`)) || bytes.Contains(got, []byte(`"passes"`)) {
-			t.Errorf("the node answers %s", got)
+			t.Errorf("members response = %s, want leader 2 and no relay support", got)
 		}
 	})
 }
 
-// A node without the leader gets no new entries. It has caught up only when it has the leader again.
+// A node that is partitioned from the leader receives no entries, so CatchUp must wait until it reconnects.
 func TestNodeWithoutTheLeaderHasNotCaughtUp(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, tick)
@@ -70,7 +70,7 @@ func TestNodeWithoutTheLeaderHasNotCaughtUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s := group(cutOff).Status(); s.Applied < r.Index {
-			t.Errorf("the node has caught up with entry %d applied, and command %d was acknowledged before", s.Applied, r.Index)
+			t.Errorf("Applied = %d after CatchUp, want at least %d", s.Applied, r.Index)
 		}
 	})
 }

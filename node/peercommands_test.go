@@ -15,9 +15,9 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// TestMemberThatCannotTellItsCommands has a member that cannot connect to this node, while this node can connect to the member.
-// The member may know all commands. Once it reaches this node and still tells nothing, it counts as an old version.
-func TestMemberThatCannotTellItsCommands(t *testing.T) {
+// This node can connect to a member, but the member cannot connect back, so it may support every command. Once it connects and still
+// announces nothing, it counts as an old version.
+func TestMemberThatCannotAnnounceItsCommands(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		own, other := listen(t), listen(t)
 		o := node.Options{ClusterID: "test", ID: 1, Dir: t.TempDir(), PeerListener: own, Tick: tick, SegmentBytes: segmentBytes,
@@ -52,7 +52,7 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 			}
 		}
 		start()
-		eventually(t, "the group begins", func() bool { return n.Group(1).Status().LastIndex > 0 })
+		eventually(t, "the group starts", func() bool { return n.Group(1).Status().LastIndex > 0 })
 		reaches.Store(false)
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
@@ -64,19 +64,18 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 		start()
 		eventually(t, "node 1 gets a connection", func() bool { return len(n.Peers()) == 1 && n.Peers()[0].Connected })
 		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
-			t.Errorf("a member that cannot tell counts as one that does not know the command: %+v", lacking)
+			t.Errorf("CommandMismatches = %+v, want none while the member cannot connect", lacking)
 		}
 		reaches.Store(true)
-		eventually(t, "the member that tells nothing counts as old", func() bool {
+		eventually(t, "the member without an announcement counts as old", func() bool {
 			_ = p.SendUrgent(1, 0, 11, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // a node heartbeat of 0.1; fails until it is connected
 			return len(private.Of(n).CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
 
-// TestMemberGoesBackToAnOldVersion has a member tell its commands, and then start again with a program that tells nothing. It
-// does not know any more what it had told.
-func TestMemberGoesBackToAnOldVersion(t *testing.T) {
+// A member announces its commands, and then restarts with a version that announces nothing. Its earlier announcement is discarded.
+func TestDowngradeDiscardsAnnouncedCommands(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
 			o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
@@ -84,27 +83,27 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 		if _, err := n.StartGroup(1, &scripted{}); err != nil {
 			t.Fatal(err)
 		}
-		beat := func(run byte) error { return p.SendUrgent(1, 0, 11, []byte{run, 0, 0, 0, 0, 0, 0, 0}) }
-		if err := beat(1); err != nil {
+		sendHeartbeat := func(run byte) error { return p.SendUrgent(1, 0, 11, []byte{run, 0, 0, 0, 0, 0, 0, 0}) }
+		if err := sendHeartbeat(1); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the member has told that it knows the command", private.Of(n).PeerCommandsKnown)
+		eventually(t, "the member has announced its commands", private.Of(n).PeerCommandsKnown)
 		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
-			t.Fatalf("the member does not know the command: %+v", lacking)
+			t.Fatalf("CommandMismatches = %+v, want none", lacking)
 		}
-		time.Sleep(10 * tick) // of the virtual clock
+		time.Sleep(10 * tick) // virtual time
 		p.restart(t)
 		eventually(t, "the member counts as old", func() bool {
-			_ = beat(2) // fails until it is connected
+			_ = sendHeartbeat(2) // fails until it is connected
 			return len(private.Of(n).CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
 
-func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
+func TestAnnouncementBeforeFirstHeartbeat(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
 			o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
@@ -119,10 +118,10 @@ func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
 			if err := p.SendUrgent(1, 0, 11, []byte{1, 0, 0, 0, 0, 0, 0, 0}); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(tick) // of the virtual clock
+			time.Sleep(tick) // virtual time
 		}
 		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
-			t.Errorf("the member does not know the command: %+v", lacking)
+			t.Errorf("CommandMismatches = %+v, want none", lacking)
 		}
 	})
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// beginWithout begins a cluster of three, and wipes a member before the first election, so that its incarnation
-// is never registered. The others stop when they have had the time to elect a leader.
-func (s *site) beginWithout(lost uint64) {
+// bootstrapWithout bootstraps three nodes, and wipes one before the first election, so that its incarnation is never registered. It stops
+// the others once they have had time to elect a leader.
+func (s *site) bootstrapWithout(lost uint64) {
 	s.t.Helper()
 	all := []uint64{1, 2, 3}
 	for _, id := range all {
@@ -41,7 +41,7 @@ func (s *site) age(first []uint64, ids ...uint64) {
 	}
 }
 
-// positions returns the terms and the ends of the logs of nodes.
+// positions describes each node's term and last log entry.
 func (s *site) positions(ids ...uint64) (text string) {
 	for _, id := range ids {
 		at := s.nodes[id].Group(1).Status()
@@ -50,9 +50,9 @@ func (s *site) positions(ids ...uint64) (text string) {
 	return text
 }
 
-// A member whose incarnation is not registered is reinstalled, and begins another cluster. When the two clusters meet, neither
-// takes a term or an entry from the other, whichever is ahead.
-func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
+// A member whose incarnation is not registered is reinstalled, and bootstraps another cluster. When the two clusters connect, neither
+// accepts a term or an entry from the other, whichever is ahead.
+func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 	fulltest.Only(t)
 	all := []uint64{1, 2, 3}
 	for _, other := range [][]uint64{{3}, {3, 4, 5}} {
@@ -60,7 +60,7 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 			t.Run(fmt.Sprint(other, otherIsAhead), virtually(func(t *testing.T) {
 				s := newSite(t)
 				s.replaceAfter = time.Second
-				s.beginWithout(3)
+				s.bootstrapWithout(3)
 				if !otherIsAhead {
 					s.age(all, 1, 2)
 					s.stop(1, 2)
@@ -80,7 +80,7 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 				time.Sleep(2 * longEnough)
 				s.serve(1, 2)
 				if after := s.positions(other...); after != before {
-					t.Errorf("the other cluster was at\n%s\nand is at\n%s", before, after)
+					t.Errorf("the other cluster moved from\n%s\nto\n%s", before, after)
 				}
 				if got := s.nodes[1].BeganApart(); len(got) != 1 || got[3] != s.nodes[3].Incarnation() {
 					t.Errorf("node 1 reports %v", got)
@@ -104,8 +104,8 @@ func TestMemberThatBeganAnotherClusterIsKeptOut(t *testing.T) {
 	}
 }
 
-// A node that has begun alone gets nothing from a cluster that tries to add it.
-func TestNodeThatBeganAloneIsNotAdded(t *testing.T) {
+// A node that bootstrapped alone accepts no entries from a cluster that tries to add it.
+func TestBootstrappedNodeCannotBeAdded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.begin(1, 2, 3)
@@ -118,14 +118,14 @@ func TestNodeThatBeganAloneIsNotAdded(t *testing.T) {
 			t.Error("the node was added")
 		}
 		if after := s.positions(4); after != before {
-			t.Errorf("it was at %s and is at %s", before, after)
+			t.Errorf("node 4 moved from %s to %s", before, after)
 		}
 		s.serve(1, 2, 3)
 	})
 }
 
-// One node has grown to three. They keep their UUID when the files list all of them as initial members.
-func TestGrownClusterGetsOneFile(t *testing.T) {
+// A cluster has grown from one node to three. It keeps its UUID when the configs list all three as initial members.
+func TestGrownClusterKeepsUUIDWithSharedConfig(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
 		s.begin(1)
@@ -144,9 +144,9 @@ func TestGrownClusterGetsOneFile(t *testing.T) {
 	})
 }
 
-// Only node 4 takes itself for an initial member, and all nodes start together. The other three bootstrap without it.
-func TestNodeWithOtherInitialMembersStopsNoBootstrap(t *testing.T) {
-	for name, joining := range map[string][]uint64{"it is unknown": nil, "it was to join": {4}} {
+// Only node 4's config lists node 4 as an initial member, and all nodes start together. The other three bootstrap without it.
+func TestMisconfiguredNodeDoesNotBlockBootstrap(t *testing.T) {
+	for name, joining := range map[string][]uint64{"unlisted": nil, "listed as joining": {4}} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}
 			s.start(4, []uint64{1, 2, 3, 4})
@@ -156,13 +156,13 @@ func TestNodeWithOtherInitialMembersStopsNoBootstrap(t *testing.T) {
 			time.Sleep(2 * longEnough)
 			s.serve(all...)
 			if err, uuid := s.nodes[4].Group(1).Ready(), s.nodes[4].Cluster().UUID; !errors.Is(err, node.ErrNotAdded) || uuid != "" {
-				t.Errorf("node 4 has the UUID %q, and says %v", uuid, err)
+				t.Errorf("node 4: UUID = %q, Ready = %v; want no UUID and ErrNotAdded", uuid, err)
 			}
 		}))
 	}
 }
 
-// Each file has other initial members. The nodes say so, and bootstrap once the files are corrected.
+// Each config lists different initial members. The nodes report the mismatch, and bootstrap once it is corrected.
 func TestDifferentInitialMembersDoNotBootstrap(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
@@ -171,7 +171,7 @@ func TestDifferentInitialMembersDoNotBootstrap(t *testing.T) {
 		s.start(3, []uint64{2, 3})
 		time.Sleep(longEnough)
 		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "nodes 1 3 have not accepted the same initial members") {
-			t.Errorf("node 2 says %v", err)
+			t.Errorf("node 2: Ready = %v, want an initial member mismatch", err)
 		}
 		s.begin(1, 2, 3)
 	})

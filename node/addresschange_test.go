@@ -24,16 +24,16 @@ func placed(id uint64) node.Member {
 	return node.Member{ID: id, Address: at, Client: at + "1", Admin: at + "2"}
 }
 
-// fleet is a cluster in which each node has a file of its own, and all run two groups.
+// fleet is a cluster in which each node has its own cluster file and runs two groups.
 type fleet struct {
 	*testCluster
 	files   map[uint64][]node.Member
-	first   int           // members up to this id have begun the cluster
+	first   int           // the highest ID of an initial member
 	dialled sync.Map      // addresses
 	cutOff  atomic.Uint64 // a member whose dials fail
 }
 
-// newFleet starts first members, and adds voters and then learners.
+// newFleet starts the initial members, and adds voters and then learners.
 func newFleet(t *testing.T, first, voters, learners int) *fleet {
 	s := &fleet{testCluster: newTestCluster(t, 0, nil), files: map[uint64][]node.Member{}, first: first}
 	var file []node.Member
@@ -174,7 +174,7 @@ func (s *fleet) wantTotal(want uint64) {
 	}
 }
 
-func TestMembersMoveByTheirFiles(t *testing.T) {
+func TestAddressesChangeThroughConfig(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	fleets := map[string]func(*testing.T) *fleet{
@@ -246,9 +246,9 @@ func TestRotatedAddressesAreStored(t *testing.T) {
 	})
 }
 
-// The members move one after the other, and each file has the new addresses of its own node only. To the last node that looks
-// like a renumbered cluster, so it needs the command. Its file must not undo the moves of the others.
-func TestStaleFilesUndoNothing(t *testing.T) {
+// The members move one at a time, and each file has only its own node's new addresses. The last node cannot distinguish that from a move
+// of the whole cluster, so it needs an explicit change. Its file must not revert the other moves.
+func TestStaleConfigDoesNotRevertAddresses(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newPlacedFleet(t, 3)
 		now := slices.Clone(s.files[1])
@@ -269,7 +269,7 @@ func TestStaleFilesUndoNothing(t *testing.T) {
 	})
 }
 
-// Each member is right about itself, whichever node is the first to store its file.
+// Each member's file is authoritative for its own address, whichever node stores its addresses first.
 func TestRenumberedFilesDisagree(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -298,7 +298,7 @@ func TestRenumberedFilesDisagree(t *testing.T) {
 	}
 }
 
-// The first members get new ports and stay where they are. Their file lacks a member that was added.
+// The initial members get new ports but keep their peer addresses. Their file omits a member that was added later.
 func TestNewPortsKeepAnAddedMember(t *testing.T) {
 	t.Parallel()
 	for name, alsoAdmin := range map[string]bool{"client, while it is down": false, "client and admin, while it is cut off": true} {
@@ -399,8 +399,8 @@ func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, begin := range map[string]func(*testing.T) *fleet{
-		"first members": func(t *testing.T) *fleet { return newFleet(t, 3, 0, 0) },
-		"stored":        func(t *testing.T) *fleet { return newPlacedFleet(t, 3) },
+		"initial members": func(t *testing.T) *fleet { return newFleet(t, 3, 0, 0) },
+		"stored":          func(t *testing.T) *fleet { return newPlacedFleet(t, 3) },
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
 			production := begin(t)
@@ -416,7 +416,7 @@ func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
 			staging.add(1, 100)
 			time.Sleep(20 * time.Second)
 
-			// The copies do not take the places of members that are down, even at a node that has restarted.
+			// The copies do not replace members that are down, even on a node that has restarted.
 			production.down(1, 2)
 			staging.add(1, 100)
 			time.Sleep(3 * time.Second)
