@@ -167,10 +167,10 @@ real_processes() {
 	# shellcheck disable=SC2046
 	prove "long tests of real processes" $(long_tests) -processes
 	prove "power failures of disk storage" ./internal/test/torture/accidents -run '^TestPowerLoss' -powerloss.samples=$((2 * times))
-	prove "interrupted snapshot transfers" ./server -run 'TransfersThatBreak' -transfer.rounds=$((2 * times))
+	prove "interrupted snapshot transfers" ./server -run 'InterruptedSnapshotTransfers' -transfer.rounds=$((2 * times))
 	prove "quorum loss" ./example/kv -run 'TestLostMajority$' -recover.rounds=$((2 * times))
 	prove "orders and killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=$((10 * times))
-	prove "watchers on killed nodes" ./server/internal/request/watch -run 'TestSubscribersOutliveKills$' -follow.rounds=$((4 * times))
+	prove "watchers on killed nodes" ./server/internal/request/watch -run 'TestWatchersSurviveKills$' -follow.rounds=$((4 * times))
 	prove "watchers on moving shards" ./internal/test/shards -run 'TestWatchSeeds$' -processes -shards.seeds=$((18 * times))
 	prove "scripts, blocking commands and killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' \
 		-torture.kills=$((10 * times))

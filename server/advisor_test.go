@@ -10,16 +10,16 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// A node asks the members for its next step only while it does not serve, and then at its own pace.
-func TestProbesAskNoMember(t *testing.T) {
+// A node queries the other members for advice only while it is unavailable, and at a rate that is independent of the probes.
+func TestReadinessProbesDoNotQueryMembers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := openThree(t, counterService)
 		closeServer(t, servers[2])
 		settle()
-		var asked atomic.Int64
+		var queries atomic.Int64
 		hung := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			asked.Add(1)
+			queries.Add(1)
 			<-r.Context().Done()
 		})}
 		listener := nettest.ListenAt(t, configs[2].Self().Admin)
@@ -35,12 +35,12 @@ func TestProbesAskNoMember(t *testing.T) {
 			}
 			return body
 		}
-		if body := probe(); body != "ok\n" || asked.Load() != 0 {
-			t.Errorf("the nodes that serve have asked %d times, and /readyz says %q", asked.Load(), body)
+		if body := probe(); body != "ok\n" || queries.Load() != 0 {
+			t.Errorf("ready nodes: %d queries, /readyz = %q; want 0 and ok", queries.Load(), body)
 		}
 		closeServer(t, servers[1])
-		if body := probe(); !strings.Contains(body, "[no-majority]") || asked.Load() > 6 {
-			t.Errorf("the last node has asked %d times, and /readyz says %q", asked.Load(), body)
+		if body := probe(); !strings.Contains(body, "[no-majority]") || queries.Load() > 6 {
+			t.Errorf("last node: %d queries, /readyz = %q; want at most 6 and no-majority", queries.Load(), body)
 		}
 	})
 }

@@ -99,15 +99,14 @@ func TestAnswers(t *testing.T) {
 
 type ring struct{ Next *ring }
 
-// TestAnswersWithoutAForm has types that are refused when a service is declared, and values that show only then what
-// they are.
-func TestAnswersWithoutAForm(t *testing.T) {
+// Unencodable types are rejected when a service is declared. Values behind interfaces can only be rejected when they are encoded.
+func TestUnencodableResponses(t *testing.T) {
 	circle := &ring{}
 	circle.Next = circle
 	for _, answer := range []any{1i, struct{}{}, []any{struct{}{}}, map[string]any{"a": func() {}},
 		struct{ a int }{1}, circle, []any{[]any{make(chan int)}}} {
 		if got, ok := appendAnswer(nil, resp.V2, answer); ok {
-			t.Errorf("%T: got %.100q, want no form", answer, got)
+			t.Errorf("%T: got %.100q, want an encoding failure", answer, got)
 		}
 	}
 	for want, answer := range map[string]any{
@@ -129,13 +128,13 @@ func TestAnswersWithoutAForm(t *testing.T) {
 	}
 }
 
-func TestFinalAnswerOfWait(t *testing.T) {
+func TestTimeoutResponseOfWouldBlock(t *testing.T) {
 	if final, ok := TimeoutResponse(RetryWith(WouldBlock(time.Second, NullArray, "k"), "k")); final != NullArray || !ok {
 		t.Errorf("got %v, %v; want the null array", final, ok)
 	}
 	for _, err := range []error{nil, errors.New("another")} {
 		if _, ok := TimeoutResponse(err); ok {
-			t.Errorf("%v has a final answer", err)
+			t.Errorf("TimeoutResponse(%v) reports true, want false", err)
 		}
 	}
 }

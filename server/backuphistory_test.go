@@ -23,9 +23,9 @@ func backupHeaderOf(t *testing.T, cfg *config.Config) *backup.Header {
 	return new(r.Header())
 }
 
-// Registering the members of a new cluster is a membership change too. It must not pass for the replacement of the members of an
-// earlier cluster whose log was shorter. A real replacement must.
-func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
+// Registering the members of a new cluster is also a membership change. Backup history must distinguish it from replacing the members of
+// an earlier cluster with a shorter log.
+func TestBackupDistinguishesNewClusterFromReplacedMembers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := openThree(t, groupsService)

@@ -15,16 +15,16 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// TestLeadershipsAreSpread has one member lead all groups, and the others take their part of them; but not the one that is
-// drained or avoids leading, and none from a member that is to lead if it can.
-func TestLeadershipsAreSpread(t *testing.T) {
+// One member starts as the leader of all groups, and the others take over their share. A member that is drained or avoids leading gets
+// none, and a healthy preferred leader gets all.
+func TestLeadershipIsBalanced(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name    string
 		leads   map[int]config.Leads
-		drained int  // number of a server, from 0
-		avoids  bool // the second server does
+		drained int  // index of the drained server, or -1
+		avoids  bool // whether the second server avoids leading
 		want    []int
 	}{
 		{name: "even", drained: -1, want: []int{2, 2, 2}},
@@ -43,7 +43,7 @@ func TestLeadershipsAreSpread(t *testing.T) {
 				}
 				servers := openAll(t, configs, groupsService)
 				const groups = 6
-				for id := uint64(2); id <= groups; id++ { // they elect side by side, long before the first balancing
+				for id := uint64(2); id <= groups; id++ { // the elections run in parallel, long before the first balancing
 					if err := servers[0].CreateGroup(t.Context(), id); err != nil {
 						t.Fatal(err)
 					}
@@ -59,7 +59,7 @@ func TestLeadershipsAreSpread(t *testing.T) {
 				if test.avoids {
 					hideLog(t, configs[1])
 				}
-				for range 2 { // they stay where they are
+				for range 2 { // the distribution is stable
 					time.Sleep(server.BalancePeriod + time.Second)
 					if leading := []int{led(servers[0]), led(servers[1]), led(servers[2])}; !slices.Equal(leading, test.want) {
 						t.Errorf("after %v the members lead %v groups, want %v", time.Since(servers[0].Begun()), leading, test.want)

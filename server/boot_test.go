@@ -26,7 +26,7 @@ type booting struct {
 	cfg *config.Config
 }
 
-// newBooting writes a cluster file with more at its end, in which DIR stands for the directory.
+// newBooting writes a cluster file with more appended. DIR in more is replaced by the directory.
 func newBooting(t *testing.T, more string) *booting {
 	b := &booting{t: t, dir: t.TempDir()}
 	text, err := os.ReadFile(writeConfig(t, b.dir, strings.ReplaceAll(more, "DIR", filepath.ToSlash(b.dir))))
@@ -45,7 +45,7 @@ func (b *booting) must(err error) {
 
 func (b *booting) path(name string) string { return filepath.Join(b.dir, name) }
 
-// deliver replaces a file in one step.
+// deliver replaces a file atomically.
 func (b *booting) deliver(name string, text []byte) {
 	b.must(os.WriteFile(b.path("next"), text, 0o600))
 	b.must(os.Rename(b.path("next"), b.path(name)))
@@ -72,7 +72,7 @@ func (b *booting) awaitLog(p *program, words string) {
 	p.within("the log has "+words, func() bool { return strings.Contains(b.log(), words) })
 }
 
-// TestBootWaitsForPortsAndDirectory releases what a predecessor holds, one thing after the other.
+// The test holds the ports and the directory, like a previous process, and releases them one at a time.
 func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	t.Parallel()
 	b := newBooting(t, "")
@@ -88,12 +88,12 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	p := b.start("-level", "error")
 	awaitCause := func(words string) {
 		t.Helper()
-		p.within("/readyz says "+words, func() bool {
+		p.within("/readyz reports "+words, func() bool {
 			code, text := p.get("/readyz")
 			return code == http.StatusServiceUnavailable && strings.HasPrefix(text, "cannot start yet: ") && strings.Contains(text, words)
 		})
 		if code, text := p.get("/healthz"); code != http.StatusOK {
-			t.Errorf("/healthz answers %d: %s", code, text)
+			t.Errorf("/healthz = %d, want 200: %s", code, text)
 		}
 	}
 	b.awaitLog(p, self.Admin)
@@ -114,7 +114,7 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	b.must(lock.Close())
 	p.awaitReady()
 	if got := p.do("incr", waitMax); got != ":1" {
-		t.Errorf("incr answers %s", got)
+		t.Errorf("incr = %s, want :1", got)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestBootWaitsForCredentials(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		text []byte // nil = the file is missing
-		code int    // when the wait runs out
+		code int    // the exit code when the wait times out
 	}{
 		{"cert", nil, 2}, {"key", other.Key, 2}, {"ca", ca.Cert[:100], 2},
 		{"users", nil, 2}, {"users", []byte{}, 2}, {"token", nil, 1}, {"token", []byte{}, 1},
@@ -177,7 +177,7 @@ func TestSignalEndsTheWaitAtBoot(t *testing.T) {
 	}
 }
 
-func TestBootDoesNotWaitForMistakes(t *testing.T) {
+func TestBootFailsImmediatelyOnInvalidFlags(t *testing.T) {
 	t.Parallel()
 	b := newBooting(t, "")
 	for _, c := range []struct {

@@ -10,16 +10,16 @@ import (
 	"strconv"
 )
 
-// asBulk, as the value of asProgram, makes the test binary serve a bulk.
+// asBulk is the value of asProgram that makes the test binary serve the bulk state machine.
 const asBulk = "bulk"
 
-// bulkMiB is the size of its state.
+// bulkMiB names the environment variable that sets the size of its state.
 const bulkMiB = "CONNECT_TEST_BULK_MIB"
 
-// bulk is a counter with a large state, which differs from count to count and is compared when it is restored.
+// bulk is a counter with a large state that is derived from the count and verified by Restore.
 type bulk struct{ counter }
 
-// state yields the bytes that belong to the count.
+// state returns the pseudorandom bytes for the current count, and their size in MiB.
 func (b *bulk) state() (io.Reader, int) {
 	mib, err := strconv.Atoi(os.Getenv(bulkMiB))
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// The node applies a transaction faster than its clients take the messages. These fit into the budget, but not once for each client.
+// The node applies a transaction faster than its clients read the messages. The messages fit in the budget only if clients share them.
 func TestBurstDisconnectsNoHealthyClient(t *testing.T) {
 	onRadio(t, 1<<20, func(t *testing.T, cfg *config.Config, _ *server.Server) {
 		const clients, count = 100, 200

@@ -14,11 +14,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// room has the callers that have entered, until their connections end.
+// room tracks the callers that have entered, until they disconnect.
 type room struct {
 	answering[server.Simple]
-	guests []server.Caller
-	ends   int
+	guests      []server.Caller
+	disconnects int
 }
 
 func (r *room) Apply(_ statemachine.Meta, c server.Command) (server.Simple, error) {
@@ -26,7 +26,7 @@ func (r *room) Apply(_ statemachine.Meta, c server.Command) (server.Simple, erro
 		r.guests = append(r.guests, c.Caller())
 		return server.Simple("in:" + c.Connection()), nil
 	}
-	r.ends++
+	r.disconnects++
 	for i, guest := range r.guests {
 		if guest.Connection == c.Caller().Connection {
 			r.guests[i] = server.Caller{User: "left"}
@@ -40,10 +40,10 @@ func (r *room) Query(server.Command) (server.Simple, error) {
 	for _, guest := range r.guests {
 		names = append(names, guest.User+"/"+guest.Name)
 	}
-	return server.Simple(strings.Join(names, ",") + strings.Repeat("!", r.ends)), nil
+	return server.Simple(strings.Join(names, ",") + strings.Repeat("!", r.disconnects)), nil
 }
 
-func TestCallersAndTheirEnd(t *testing.T) {
+func TestCallerIdentityAndOnDisconnect(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg := anyPort(t)
@@ -71,7 +71,7 @@ func TestCallersAndTheirEnd(t *testing.T) {
 		}
 		for _, forged := range [][]byte{client.Command("gone"), wire.AppendCommandWith(nil, wire.Setting{Text: "  root\n"}, "enter", nil)} {
 			if _, err := c.Write(t.Context(), forged); !errors.Is(err, client.ErrRefused) {
-				t.Errorf("%q: %v, want a refusal", forged, err)
+				t.Errorf("Write(%q) = %v, want ErrRefused", forged, err)
 			}
 		}
 		passer.expectFlat("guests", "+ops/ann,ops/,ops/")
@@ -84,24 +84,24 @@ func TestCallersAndTheirEnd(t *testing.T) {
 	})
 }
 
-// floors counts the ends that each database has learned of.
+// floors counts the disconnects in each database.
 type floors struct {
 	answering[server.Simple]
-	ends [3]byte
+	disconnects [3]byte
 }
 
 func (f *floors) Apply(_ statemachine.Meta, c server.Command) (server.Simple, error) {
 	if c.Name() == "gone" {
-		f.ends[c.Database()]++
+		f.disconnects[c.Database()]++
 	}
 	return "OK", nil
 }
 
 func (f *floors) Query(server.Command) (server.Simple, error) {
-	return server.Simple(fmt.Sprint(f.ends)), nil
+	return server.Simple(fmt.Sprint(f.disconnects)), nil
 }
 
-func TestEndReachesTheDatabasesOfItsWrites(t *testing.T) {
+func TestOnDisconnectRunsInEachWrittenDatabase(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service := server.RESP(new(floors), server.Write("enter", 1).WithCaller(), server.OnDisconnect("gone"), server.Read("ends", 1))

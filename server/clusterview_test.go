@@ -17,20 +17,20 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// viewOf asks a node for the whole cluster, as its page does.
+// viewOf fetches the cluster overview from a node, as the status page does.
 func viewOf(t *testing.T, cfg *config.Config) (c overview.Cluster) {
 	t.Helper()
 	status, body := get(t, cfg, "/v1/cluster?find=1")
 	if err := json.Unmarshal([]byte(body), &c); err != nil || status != http.StatusOK {
 		t.Fatalf("%d %q: %v", status, body, err)
 	}
-	if strings.Contains(body, ":null") { // the page goes through all lists
+	if strings.Contains(body, ":null") { // the status page iterates over every list
 		t.Errorf("a list is null in %s", body)
 	}
 	return c
 }
 
-// Every node tells of all, and of one that is gone for how long.
+// Every node reports all members, and how long an unreachable member has been silent.
 func TestClusterView(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -41,29 +41,29 @@ func TestClusterView(t *testing.T) {
 			if c.Verdict != "" || !c.Serving || c.FailureTolerance != 1 || c.Self != uint64(i+1) || len(c.Members) != 3 ||
 				len(c.Advice) != 0 ||
 				c.Groups.Found != 1 || len(c.Groups.Shown[0].Members) != 3 || len(c.Events) == 0 {
-				t.Errorf("node %d tells %+v", i+1, c)
+				t.Errorf("node %d: unexpected overview %+v", i+1, c)
 			}
 			for _, m := range c.Members {
 				if !m.Healthy || m.TimeSeries == nil || m.Silent != 0 {
-					t.Errorf("node %d tells of a member %+v", i+1, m)
+					t.Errorf("node %d: member = %+v, want a healthy one", i+1, m)
 				}
 			}
 		}
 		if err := servers[2].Close(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second) // a node keeps its view for a second
+		time.Sleep(2 * time.Second) // a node caches its view for a second
 		c := viewOf(t, configs[0])
 		m := c.Members[2]
 		if !c.Serving || !c.Members[0].Healthy || !c.Members[1].Healthy ||
 			m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.TimeSeries != nil || c.FailureTolerance != 0 || len(c.Advice) != 1 ||
 			c.Advice[0].Member != 3 {
-			t.Errorf("without node 3 node 1 tells %+v", c)
+			t.Errorf("node 1: unexpected overview with node 3 down: %+v", c)
 		}
 	})
 }
 
-// A member whose certificate is not believed runs, and so does one that speaks TLS when this node does not.
+// A member is reported as running even if its certificate is untrusted, or if it requires TLS and this node does not use it.
 func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -110,6 +110,6 @@ func TestPage(t *testing.T) {
 	}
 	if !strings.HasPrefix(string(body), "<!doctype html>") || strings.Contains(string(body), "/*script*/") ||
 		len(body) > 40<<10 {
-		t.Errorf("a page of %d bytes: %.100q", len(body), body)
+		t.Errorf("unexpected status page of %d bytes: %.100q", len(body), body)
 	}
 }

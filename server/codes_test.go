@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// shop answers each command with an error whose code is the first argument.
+// shop fails each command with an error whose code is the first argument.
 type shop struct{ answering[any] }
 
 func (s shop) Apply(_ statemachine.Meta, c server.Command) (any, error) { return s.Query(c) }
@@ -33,7 +33,7 @@ func shopService() server.Service {
 	return server.RESP(shop{}, server.Write("buy", 2), server.Read("look", 2), server.Write("queue", 2).Waits())
 }
 
-func TestWordsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {
+func TestRESPServiceCannotReturnReservedCodes(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, shopService, "")
@@ -55,14 +55,14 @@ func TestWordsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {
 				t.Errorf("%T: %q, %v", caller, answer, err)
 			}
 		}
-		// Older releases compare their answers with this one.
+		// Older releases compare their responses with this one.
 		if result, err := s.Node().Group(1).Propose(t.Context(), buy.Command); string(result.Answer) != "-CLOSED shut\r\n" {
-			t.Errorf("the state machine answers %q, %v", result.Answer, err)
+			t.Errorf("Propose = %q, %v; want the original code", result.Answer, err)
 		}
 	})
 }
 
-func TestTypedCommandsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {
+func TestTypedServiceCannotReturnReservedCodes(t *testing.T) {
 	t.Parallel()
 	type state struct{ Sold int }
 	buy := statemachine.Write("buy", func(_ *state, _ statemachine.Meta, code string) (int, error) {
@@ -93,9 +93,9 @@ func TestTypedCommandsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Older releases compare their answers with this one.
+		// Older releases compare their responses with this one.
 		if result, err := s.Node().Group(1).Propose(t.Context(), request.Command); typed.ClusterCodeIn(result.Answer) != "UNKNOWN" {
-			t.Errorf("the state machine answers %q, %v", result.Answer, err)
+			t.Errorf("Propose = %q, %v; want the original code", result.Answer, err)
 		}
 	})
 }

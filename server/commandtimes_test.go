@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// Clients can send any number of different words, and a monitoring system pays for each series.
+// Clients can send arbitrary command names, which must not increase the cardinality of the metrics.
 func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
@@ -21,7 +21,7 @@ func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
 	}
 	for name := range figuresOf(metricsText(t, cfg, "/metrics")) {
 		if _, there := before[name]; !there && strings.HasPrefix(name, "connect_") {
-			t.Errorf("%s has come with commands that the service does not have", name)
+			t.Errorf("unknown commands created the series %s", name)
 		}
 	}
 	for name, want := range map[string]float64{"incr": 1, "get": 2} {

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// tenants answers with the state of the connection of each command.
+// tenants responds to each command with its per-connection state.
 type tenants struct{ answering[string] }
 
 func (tenants) Query(c server.Command) (string, error) { return c.Connection(), nil }
@@ -40,8 +40,8 @@ func tenantsService() server.Service {
 		server.Read("get", 1))
 }
 
-// TestStateOfConnections has a service keep the tenant of each connection.
-func TestStateOfConnections(t *testing.T) {
+// The service stores a tenant for each connection.
+func TestPerConnectionState(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, tenantsService, "")
@@ -68,11 +68,11 @@ func TestStateOfConnections(t *testing.T) {
 		})
 		c := openClient(t, s.ClientAddr().String())
 		if _, err := c.Write(t.Context(), client.Command("use", "ann")); !errors.Is(err, client.ErrRefused) {
-			t.Errorf("a client without connections of its own: %v", err)
+			t.Errorf("connection command from the Go client: got %v, want ErrRefused", err)
 		}
 		forged := wire.AppendCommandWith(nil, wire.Setting{Text: "ann"}, "set", nil)
 		if r, err := c.Write(t.Context(), forged); !errors.Is(err, client.ErrRefused) {
-			t.Errorf("a state that no connection has: %q, %v", r.Answer, err)
+			t.Errorf("forged connection state: got %q, %v; want ErrRefused", r.Answer, err)
 		}
 	})
 }

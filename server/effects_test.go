@@ -70,7 +70,7 @@ func courierService[R any](r *recipient, deliver func(ctx context.Context, parce
 	}
 }
 
-// deliverByName fails as the parcel's name says. The result is the number of the attempt.
+// deliverByName fails in the way that the parcel's name selects. The result is the number of the attempt.
 func deliverByName(ctx context.Context, parcel string, attempt int64) (string, error) {
 	switch {
 	case parcel == "hang", parcel == "timeout" && attempt == 1:
@@ -250,7 +250,7 @@ func TestAttemptsThatIgnoreTheirContextAreAbandoned(t *testing.T) {
 	})
 }
 
-// label is an argument whose marshal methods fail as its text says.
+// label is an argument whose text selects how its marshal methods fail.
 type label string
 
 func (l label) MarshalText() ([]byte, error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// doors is a state of locks, by name.
+// doors is a state machine of named locks.
 type doors struct{ Holders map[string]string }
 
 func (d *doors) Apply(_ statemachine.Meta, c server.Command) (bool, error) {
@@ -22,13 +22,13 @@ func (d *doors) Apply(_ statemachine.Meta, c server.Command) (bool, error) {
 		return isHolder, nil
 	}
 	if _, isHeld := d.Holders[name]; isHeld {
-		return false, server.WouldBlock(10*time.Second, false, name) // the timeout, the answer after it, and the keys
+		return false, server.WouldBlock(10*time.Second, false, name) // the timeout, the response on timeout, and the keys
 	}
 	d.Holders[name] = owner
 	return true, nil
 }
 
-// Version tells only whether a lock is held, so the waiters do not try again just because the lock has changed hands.
+// Version reflects only whether a lock is held, so waiters do not retry when it passes from one holder to another.
 func (d *doors) Version(name string) uint64 {
 	if _, isHeld := d.Holders[name]; isHeld {
 		return 1

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// TestExtendedCommand calls a command whose newer form is another one in the log.
+// The extended form of a command is stored in the log under a different name.
 func TestExtendedCommand(t *testing.T) {
 	table, err := newTable([]CommandSpec{Write("set", -3), Write("set.more", -4).Extends("SET"), Write("add", 2).RequiresUpgrade()})
 	if err != nil {
@@ -21,7 +21,7 @@ func TestExtendedCommand(t *testing.T) {
 	} {
 		words := strings.Fields(line)
 		if spec := table.Find(bytes.Fields([]byte(line))); spec.Name != want {
-			t.Errorf("%s is %s in the log, want %s", line, spec.Name, want)
+			t.Errorf("Find(%s) = %s, want %s", line, spec.Name, want)
 		}
 		a, err := table.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), 0, typed.Identity{})
 		if err != nil {
@@ -29,25 +29,25 @@ func TestExtendedCommand(t *testing.T) {
 		}
 		command, spec, err := table.Parse(a.Command)
 		if err != nil || spec != a.Spec || command.Name != want || len(command.Args) != len(words)-1 {
-			t.Errorf("%s, encoded by a client, is %s with %d arguments in the log, %v", line, command.Name, len(command.Args), err)
+			t.Errorf("%s: client encoding parses as %s with %d arguments, %v", line, command.Name, len(command.Args), err)
 		}
 	}
 	old, _, err := table.Parse(NewCommand("set", "k", "v", "EX", "5").words.Append(nil))
 	if err != nil || old.Name != "set" {
-		t.Errorf("an old call in the log is one of %s, %v", old.Name, err)
+		t.Errorf("Parse of an old entry = %s, %v; want set", old.Name, err)
 	}
 	forms := table.Signatures()
 	if forms["set"] != "" || forms["set.more"] == "" || forms["add"] == "" {
-		t.Errorf("a node that tells nothing knows what has no form: %q", forms)
+		t.Errorf("Signatures = %q, want an empty one only for set", forms)
 	}
 }
 
-func TestExtendsWhatIsNotThere(t *testing.T) {
+func TestInvalidExtendsIsRejected(t *testing.T) {
 	for name, specs := range map[string][]CommandSpec{
-		"no older one":  {Write("b", 2).Extends("a")},
-		"itself":        {Write("a", 2).Extends("a")},
-		"another kind":  {Read("a", 1), Write("b", 2).Extends("a")},
-		"extended once": {Write("a", 1), Write("b", 2).Extends("a"), Write("c", 3).Extends("a")},
+		"no base command": {Write("b", 2).Extends("a")},
+		"itself":          {Write("a", 2).Extends("a")},
+		"another kind":    {Read("a", 1), Write("b", 2).Extends("a")},
+		"extended twice":  {Write("a", 1), Write("b", 2).Extends("a"), Write("c", 3).Extends("a")},
 	} {
 		if _, err := newTable(specs); err == nil {
 			t.Errorf("%s: no error", name)
@@ -56,7 +56,7 @@ func TestExtendsWhatIsNotThere(t *testing.T) {
 }
 
 // A program with several servers, such as a test, declares each service from the same slice.
-func TestTwoServicesOfOneList(t *testing.T) {
+func TestServicesShareCommandSpecs(t *testing.T) {
 	list := []CommandSpec{Write("push", 2), Write("push.many", -3).Extends("push")}
 	for i := range 2 {
 		if _, err := RESP(fatalMachine{}, list...).NewMachine(); err != nil {

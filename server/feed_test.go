@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// All sleeps and times in these tests are those of the virtual clock.
+// These tests run in virtual time.
 
 type newsroom struct {
 	News   statemachine.Feed[string]

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The log names the fields with references once for all groups, and later the one that makes snapshots pause the commands.
+// Fields that contain references are logged once for all groups. A field that makes a snapshot block commands is logged when it does so.
 func TestLogNamesTheFieldsThatSnapshotsWaitFor(t *testing.T) {
 	t.Parallel()
 	type state struct {

@@ -165,7 +165,7 @@ func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
 		ops.postKeyed("/pay", "new", `{"amount":1}`).expect(200, "2")
 
 		// Group 1 returns its memory although it gets no more writes. Only its heavy user loses keys.
-		time.Sleep(6 * time.Minute) // of the virtual clock
+		time.Sleep(6 * time.Minute) // virtual time
 		for i := range keys {
 			web.postKeyed("/pad", fmt.Sprint(i), "65404", "Connect-Group: 2").expect(200, "")
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// postLog asks a node to log from another level on.
-func postLog(t *testing.T, cfg *config.Config, body string) (code int, answer string) {
+// postLog requests a change of a node's log level.
+func postLog(t *testing.T, cfg *config.Config, body string) (code int, response string) {
 	t.Helper()
 	r, err := http.Post("http://"+cfg.Self().Admin+"/v1/log", "application/json", strings.NewReader(body))
 	if err != nil {
@@ -30,8 +30,8 @@ func postLog(t *testing.T, cfg *config.Config, body string) (code int, answer st
 	return r.StatusCode, strings.TrimSpace(string(text))
 }
 
-// A program logs as the configuration and the environment say, and with another level when an operator wants it.
-func TestTheLogOfAProgram(t *testing.T) {
+// The config and the environment set the log level and format, and an operator can change the level at run time.
+func TestLogLevelAndFormat(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
@@ -47,19 +47,19 @@ func TestTheLogOfAProgram(t *testing.T) {
 	text, _ := os.ReadFile(path)
 	for line := range bytes.Lines(text) {
 		if !bytes.Contains(line, []byte(`"level":"ERROR"`)) { // the disk of a busy machine may have hung for a moment
-			t.Errorf("at the level error the program logs %s", line)
+			t.Errorf("unexpected line at level error: %s", line)
 		}
 	}
 	for _, step := range []struct {
-		body, answer string
-		code         int
+		body, response string
+		code           int
 	}{
 		{`{"level":"warn"}`, `{"level":"warn"}`, http.StatusOK},
 		{`{"level":"loud"}`, `want debug, info, warn or error`, http.StatusBadRequest},
 		{`{"level":"info"}`, `{"level":"info"}`, http.StatusOK},
 	} {
-		if code, answer := postLog(t, p.cfg, step.body); code != step.code || !strings.Contains(answer, step.answer) {
-			t.Errorf("%s is answered with %d, %s", step.body, code, answer)
+		if code, response := postLog(t, p.cfg, step.body); code != step.code || !strings.Contains(response, step.response) {
+			t.Errorf("postLog(%s) = %d, %s", step.body, code, response)
 		}
 	}
 	p.within("a slow write is logged as JSON, with the time of each stage", func() bool {
@@ -80,12 +80,12 @@ func TestTheLogOfAProgram(t *testing.T) {
 	})
 }
 
-// The level of a program that has a log of its own is changed where the program has said how.
-func TestTheLevelOfAProgramsOwnLog(t *testing.T) {
+// An embedded server's log level can be changed only if Options.Level is set.
+func TestLogLevelOfEmbeddedServer(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
-	if code, answer := postLog(t, cfg, `{"level":"debug"}`); code != http.StatusNotFound {
-		t.Errorf("without Options.Level: %d, %s", code, answer)
+	if code, response := postLog(t, cfg, `{"level":"debug"}`); code != http.StatusNotFound {
+		t.Errorf("without Options.Level: %d, %s", code, response)
 	}
 	cfg, err := config.Load(writeConfig(t, t.TempDir(), ""), config.Overrides{})
 	if err != nil {
@@ -97,7 +97,7 @@ func TestTheLevelOfAProgramsOwnLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closeServer(t, s)
-	if code, answer := postLog(t, cfg, `{"level":"debug"}`); code != http.StatusOK || level.Level() != slog.LevelDebug {
-		t.Errorf("%d, %s: the level is %v", code, answer, level)
+	if code, response := postLog(t, cfg, `{"level":"debug"}`); code != http.StatusOK || level.Level() != slog.LevelDebug {
+		t.Errorf("%d, %s: the level is %v", code, response, level)
 	}
 }

@@ -40,7 +40,7 @@ var (
 	}).Frees()
 )
 
-// reportReceiver is down until it is told otherwise.
+// reportReceiver is down until isUp is set.
 type reportReceiver struct{ isUp, archives atomic.Bool }
 
 func (to *reportReceiver) service() server.Service {

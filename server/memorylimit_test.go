@@ -80,7 +80,7 @@ func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
 				t.Errorf("in the process: %v", err)
 			}
 			c := dialAt(t, s.ClientAddr().String())
-			c.expectFlat("read 0\nread 0", "…", "…") // after which a pipeline may be sent as one block
+			c.expectFlat("read 0\nread 0", "…", "…") // after which a pipeline may be sent as one transaction
 			c.expectFlat("free 0\nread 0\ngrow 0\nread 0\nfree 0", "0…", "0…", rejected, "0…", "0…")
 			c.expectFlat("multi\nfree 0\ngrow 0\nexec", "+OK", "+QUEUED", "+QUEUED", rejected)
 			c.expectFlat("multi\nfree 0\nread 0\nexec", "+OK", "+QUEUED", "+QUEUED", "*2|…")

@@ -26,14 +26,14 @@ const (
 	monitoringFiles = "../docs/monitoring/"
 )
 
-// exported is a metric as /metrics has it, or as the page lists it.
+// exported describes a metric in /metrics or in the manual.
 type exported struct {
 	kind   string // counter, gauge or histogram
 	labels string // sorted, with commas
 }
 
-// The page about monitoring lists every metric of a node with its type and its labels, and none that there is not.
-func TestThePageListsEveryMetric(t *testing.T) {
+// The monitoring page lists exactly the metrics that a node exports, with their types and labels.
+func TestManualListsEveryMetric(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
@@ -44,14 +44,14 @@ func TestThePageListsEveryMetric(t *testing.T) {
 		if _, err := openClient(t, configs[0].Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
 			t.Fatal(err)
 		}
-		there, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
+		served, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
 		_, withEffects := open(t, courierService(new(recipient), deliverByName), "")
-		maps.Copy(there, metricsIn(metricsText(t, withEffects, "/metrics")))
-		for _, name := range slices.Sorted(maps.Keys(there)) {
+		maps.Copy(served, metricsIn(metricsText(t, withEffects, "/metrics")))
+		for _, name := range slices.Sorted(maps.Keys(served)) {
 			if page, ok := listed[name]; !ok {
-				t.Errorf("%s lacks %s, %+v", monitoringPage, name, there[name])
-			} else if page != there[name] {
-				t.Errorf("%s lists %s as %+v, and it is %+v", monitoringPage, name, page, there[name])
+				t.Errorf("%s lacks %s, %+v", monitoringPage, name, served[name])
+			} else if page != served[name] {
+				t.Errorf("%s lists %s as %+v, want %+v", monitoringPage, name, page, served[name])
 			}
 			delete(listed, name)
 		}
@@ -61,7 +61,7 @@ func TestThePageListsEveryMetric(t *testing.T) {
 	})
 }
 
-// The rules and the dashboard ask for nothing that there is not.
+// The alert rules and the dashboard reference only existing metrics.
 func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 	t.Parallel()
 	listed := metricsOnThePage(t)
@@ -79,31 +79,31 @@ func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 				}
 			}
 			if _, ok := listed[metric]; !ok {
-				t.Errorf("%s asks for %s, which no node has", file, series)
+				t.Errorf("%s references the unknown metric %s", file, series)
 			}
 		}
 	}
 }
 
-// Each alert is tried, and the page says what to do about it.
-func TestEveryAlertIsTriedAndExplained(t *testing.T) {
+// Each alert has a test, and an entry in the manual.
+func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 	t.Parallel()
-	rules, tries, page := monitoringFile(t, "alerts.yml"), monitoringFile(t, "alerts_test.yml"), monitoringFile(t, "../monitoring.md")
+	rules, tests, page := monitoringFile(t, "alerts.yml"), monitoringFile(t, "alerts_test.yml"), monitoringFile(t, "../monitoring.md")
 	names := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1)
 	if len(names) == 0 {
 		t.Error("there are no alerts")
 	}
 	for _, name := range names {
-		if !strings.Contains(tries, `alertname="`+name[1]+`"`) {
-			t.Errorf("alerts_test.yml does not try %s", name[1])
+		if !strings.Contains(tests, `alertname="`+name[1]+`"`) {
+			t.Errorf("alerts_test.yml does not test %s", name[1])
 		}
 		if !strings.Contains(page, "\n| `"+name[1]+"` | ") {
-			t.Errorf("%s does not say what to do about %s", monitoringPage, name[1])
+			t.Errorf("%s does not document %s", monitoringPage, name[1])
 		}
 	}
 }
 
-// restoring is a counter that takes a snapshot when the test lets it.
+// restoring is a counter whose Restore blocks until proceed is closed.
 type restoring struct {
 	counter
 	proceed chan struct{}
@@ -114,7 +114,7 @@ func (r *restoring) Restore(in io.Reader) error {
 	return r.counter.Restore(in)
 }
 
-// A node that takes long to recover has figures, so that ConnectNodeNotReady fires.
+// A node exports metrics during a slow recovery, so that ConnectNodeNotReady fires.
 func TestANodeThatRecoversHasMetrics(t *testing.T) {
 	t.Parallel()
 	s, cfg := open(t, counterService, "")
@@ -136,24 +136,24 @@ func TestANodeThatRecoversHasMetrics(t *testing.T) {
 		}
 		closeServer(t, s)
 	})
-	var there string
-	proctest.Within(t, waitMax, "the node has figures of its group", func() bool {
-		answer, err := http.Get("http://" + cfg.Self().Admin + "/metrics")
+	var served string
+	proctest.Within(t, waitMax, "the node exports its group's metrics", func() bool {
+		response, err := http.Get("http://" + cfg.Self().Admin + "/metrics")
 		if err != nil {
 			return false // it does not listen yet
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
-		there = string(text)
-		return err == nil && strings.Contains(there, "\nconnect_groups 1\n")
+		defer response.Body.Close()
+		text, err := io.ReadAll(response.Body)
+		served = string(text)
+		return err == nil && strings.Contains(served, "\nconnect_groups 1\n")
 	})
-	if !strings.Contains(there, "\nconnect_raft_ready{group=\"1\"} 0\n") {
-		t.Errorf("the group is ready, or has no figures:\n%s", there)
+	if !strings.Contains(served, "\nconnect_raft_ready{group=\"1\"} 0\n") {
+		t.Errorf("want connect_raft_ready 0 in:\n%s", served)
 	}
 }
 
-// Prometheus takes the rules and the expressions of the dashboard, and each alert fires when it should.
-func TestPrometheusTakesRulesAndPanels(t *testing.T) {
+// Prometheus accepts the rules and the expressions of the dashboard, and each alert fires when it should.
+func TestPrometheusAcceptsRulesAndPanels(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("there is no promtool, which comes with Prometheus")
@@ -196,7 +196,7 @@ func monitoringFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// metricsIn returns the metrics of Connect in an answer of /metrics.
+// metricsIn returns the metrics of Connect in a /metrics response.
 func metricsIn(text string) map[string]exported {
 	metrics := map[string]exported{}
 	label := regexp.MustCompile(`([a-z_]+)="`)
@@ -222,7 +222,7 @@ func metricsIn(text string) map[string]exported {
 	return metrics
 }
 
-// metricsOnThePage returns the rows of its tables: | `name` | type | `label`, `label` | meaning |.
+// metricsOnThePage parses the table rows of the monitoring page: | `name` | type | `label`, `label` | meaning |.
 func metricsOnThePage(t *testing.T) map[string]exported {
 	t.Helper()
 	metrics := map[string]exported{}

@@ -18,7 +18,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// loseLog starts member 3 of a cluster with two groups again, without its log and with its snapshots. Each group has counted to 1.
+// loseLog restarts member 3 of a cluster with two groups, with its snapshots but without its log. Each group's counter is 1.
 func loseLog(t *testing.T, replaceAfter time.Duration) ([]*server.Server, []*config.Config) {
 	t.Helper()
 	servers, configs := openThree(t, groupsService)
@@ -41,7 +41,8 @@ func loseLog(t *testing.T, replaceAfter time.Duration) ([]*server.Server, []*con
 	return servers, configs
 }
 
-// A node that has kept its snapshots is a proxy too while it waits. Then it serves by itself, and its log can be replayed.
+// A node that has kept its snapshots also acts as a proxy while it waits to rejoin. It then serves requests itself, and its log can be
+// replayed.
 func TestNodeWithANewLogRejoins(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -49,14 +50,14 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 		const wait = 30 * time.Second
 		servers, configs := loseLog(t, wait)
 		begun, lost := time.Now(), configs[2]
-		await(t, "the node says what it waits for", func() bool {
+		await(t, "the node reports what it waits for", func() bool {
 			s := statusOf(t, lost)
 			return s.NewDisk && !s.Manual && s.State == admin.StateRefused && strings.Contains(s.NotReady, "30s")
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":2", "+OK", ":2")
 		if view := viewOf(t, configs[0]); view.Members[2].NewDisk != "new disk, not admitted yet" || view.FailureTolerance != 0 ||
 			len(view.Advice) != 2 || strings.Contains(view.Advice[0].Command, "replace") { // only the second offers not to wait
-			t.Errorf("the page has %+v, and the advice %+v", view.Members[2].Row, view.Advice)
+			t.Errorf("overview row = %+v, advice = %+v", view.Members[2].Row, view.Advice)
 		}
 		await(t, "the node is ready", func() bool {
 			code, _ := get(t, lost, "/readyz")
@@ -66,11 +67,11 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 			t.Errorf("ready after %v", took)
 		}
 		closeServer(t, servers[0])
-		await(t, "the node makes a majority", func() bool {
+		await(t, "the node is part of the quorum", func() bool {
 			return servers[2].Node().Group(1).Leader() > 1 && servers[2].Node().Group(2).Leader() > 1
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":3", "+OK", ":3")
-		dial(t, lost).expect("select 2\r\nget\r\n", "+OK", ":3") // the leader answers a write before this node has applied it
+		dial(t, lost).expect("select 2\r\nget\r\n", "+OK", ":3") // the leader acknowledges a write before this node has applied it
 		last := fmt.Sprint(servers[2].Node().Group(2).Applied())
 		closeServer(t, servers[2])
 		var out strings.Builder
@@ -118,8 +119,8 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 	})
 }
 
-// A node of one cluster loses its log, and gets a file that names the members of another one with the same id.
-func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
+// A node loses its log, and gets a config that lists the members of another cluster with the same ID.
+func TestRejoiningNodeDoesNotProxyToAnotherCluster(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		others := threeConfigs(t)
@@ -129,7 +130,7 @@ func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 		first := openAll(t, others, groupsService)[0]
 		createGroup(t, first, openClient(t, others[0].Self().Client), 2)
 		awaitRegistered(t, others[0])
-		for _, g := range first.Node().Groups() { // while member 3 leads, the node does not even begin a new log
+		for _, g := range first.Node().Groups() { // while member 3 leads, the node does not even create a new log
 			if err := g.TransferLeadership(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
@@ -141,7 +142,7 @@ func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 		}
 		copy(lost.Members, others[0].Members[:2])
 		serve(t, lost, groupsService)
-		await(t, "the node has met the other cluster", func() bool {
+		await(t, "the node has contacted the other cluster", func() bool {
 			s := statusOf(t, lost)
 			return s.NewDisk && slices.ContainsFunc(s.Peers, func(p admin.Peer) bool { return strings.Contains(p.LastError, "wrong cluster") })
 		})

@@ -35,8 +35,8 @@ func openNotes(t *testing.T, cfg *config.Config, more ...statemachine.On[*bbolt.
 	return openWith(t, cfg, server.OnDisk(bolt.Buckets("notes"), append(more, note, notes)...), server.Options{})
 }
 
-// A read of a state on disk may take long. Commands, commits and other reads go on, and it sees nothing of them.
-func TestLongReadsHoldNothingUp(t *testing.T) {
+// A long read of an on-disk state does not block writes, commits or other reads, and is isolated from them.
+func TestLongReadsDoNotBlockOtherRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		begun, end := make(chan struct{}), make(chan struct{})
@@ -59,7 +59,7 @@ func TestLongReadsHoldNothingUp(t *testing.T) {
 		}()
 		<-begun
 		var written []func(context.Context) (uint64, error)
-		for range 300 { // so much that there are several commits; all at once, because a slow disk takes long for each sync
+		for range 300 { // enough for several commits, and pipelined because fsync may be slow
 			written = append(written, note.Start(ctx, s, strings.Repeat("x", 100_000)))
 		}
 		for _, wait := range written {
@@ -68,7 +68,7 @@ func TestLongReadsHoldNothingUp(t *testing.T) {
 			}
 		}
 		if n, err := notes.Call(ctx, s, struct{}{}); err != nil || n != 301 {
-			t.Errorf("another read finds %d notes, %v, want 301", n, err)
+			t.Errorf("concurrent read = %d notes, %v; want 301", n, err)
 		}
 		close(end)
 		if n := <-answer; n != 1 {
@@ -77,7 +77,7 @@ func TestLongReadsHoldNothingUp(t *testing.T) {
 	})
 }
 
-// Each group has a state of its own, which goes with the group, and none is read anew when the node starts again.
+// Each group has its own on-disk state, which survives a restart and is deleted with the group.
 func TestGroupsOnDisk(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestGroupsOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(filepath.Join(cfg.Node.Data, "state", "2")); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("the state of a group that was removed: %v", err)
+			t.Errorf("Stat of the removed group's state = %v, want ErrNotExist", err)
 		}
 		closeServer(t, s)
 		s = openNotes(t, cfg)

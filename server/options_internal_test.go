@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// TestPortsShareTheFiles has a port for HTTP beside that for other clients.
-func TestPortsShareTheFiles(t *testing.T) {
+// The HTTP port and the client port share the file descriptor limit.
+func TestPortsShareFileDescriptorLimit(t *testing.T) {
 	for http, want := range map[string]struct{ few, enough int }{"": {512, 10_000}, "127.0.0.1:0": {256, 10_000}} {
 		cfg := config.Default()
 		cfg.Node.ID, cfg.Members = 1, []config.Member{{ID: 1, HTTP: http}}

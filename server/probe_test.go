@@ -42,7 +42,7 @@ func TestProbeBehindAWriteAfterAStart(t *testing.T) {
 				return
 			}
 			if reply.Status != wire.NoLeader {
-				t.Errorf("the write: %v %s, want one that can be sent again", reply.Status, reply.Payload)
+				t.Errorf("write = %v %s, want the retryable status NoLeader", reply.Status, reply.Payload)
 			}
 		}
 	})

@@ -19,8 +19,8 @@ const (
 	noGroup2 = "-NOGROUP group 2 does not run on this node; not applied"
 )
 
-// TestANodeWithoutDataIsAProxy has a node lose its data directory and wait for an operator. Members serve its clients until it is removed,
-// also on connections that were opened when no member ran.
+// A node loses its data directory and waits for an operator. It proxies its clients to members until it is removed, including connections
+// that were opened while no member was running.
 func TestANodeWithoutDataIsAProxy(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, testANodeWithoutDataIsAProxy)
@@ -38,14 +38,14 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := serve(t, lost, groupsService)
-	says := func(what string) {
+	awaitReason := func(what string) {
 		t.Helper()
-		proctest.Within(t, waitMax, "/readyz says "+what, func() bool {
+		proctest.Within(t, waitMax, "/readyz reports "+what, func() bool {
 			code, why := operate(t, lost, "GET", "/readyz", "")
 			return code == http.StatusServiceUnavailable && strings.Contains(why, what)
 		})
 	}
-	says("connect member replace 3=")
+	awaitReason("connect member replace 3=")
 	c := dial(t, lost)
 	c.expect("incr\r\nget\r\n", ":2", ":2")
 	if r, err := openClient(t, lost.Self().Client).Write(t.Context(), client.Command("incr")); err != nil ||
@@ -56,7 +56,7 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	half.send("get\r\nget\r\n")
 	half.closeWrite()
 	if first, second := half.line(), half.line(); first != ":3" || second != ":3" {
-		t.Errorf("answers after the end of the requests: %q %q", first, second)
+		t.Errorf("responses after a half-close = %q, %q; want :3 twice", first, second)
 	}
 	half.expectEnd()
 
@@ -65,11 +65,11 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	c.expectEnd()
 	c, f := dial(t, lost), frames(t, lost.Self().Client)
 	c.expect("get\r\n", noMember)
-	ofGroup := dial(t, lost) // asks for nothing else, and this node does not know that there is such a group
-	ofGroup.expect("select 2\r\n", noGroup2)
-	framesOfGroup := frames(t, lost.Self().Client)
-	getOfGroup := wire.Frame{Kind: wire.Read, Request: wire.Request{Group: 2}, Payload: client.Command("get")}
-	if reply := framesOfGroup.do(getOfGroup); reply.Status != wire.NoGroup {
+	groupConn := dial(t, lost) // uses only group 2, which is unknown to this node
+	groupConn.expect("select 2\r\n", noGroup2)
+	groupFrames := frames(t, lost.Self().Client)
+	groupGet := wire.Frame{Kind: wire.Read, Request: wire.Request{Group: 2}, Payload: client.Command("get")}
+	if reply := groupFrames.do(groupGet); reply.Status != wire.NoGroup {
 		t.Errorf("a group without members: %v %q", reply.Status, reply.Payload)
 	}
 	get := wire.Frame{Kind: wire.Read, Payload: client.Command("get")}
@@ -82,16 +82,16 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 		return c.line() == ":3" && f.do(get).Status == wire.OK
 	})
 	proctest.Within(t, waitMax, "members serve the connections to another group", func() bool {
-		ofGroup.send("select 2\r\n")
-		return ofGroup.line() == "+OK" && framesOfGroup.do(getOfGroup).Status == wire.OK
+		groupConn.send("select 2\r\n")
+		return groupConn.line() == "+OK" && groupFrames.do(groupGet).Status == wire.OK
 	})
-	says("connect member replace 3=")
+	awaitReason("connect member replace 3=")
 
 	if code, answer := operate(t, configs[0], "POST", "/v1/members", `{"remove":[3]}`); code != http.StatusOK ||
 		strings.Contains(answer, `"error"`) {
 		t.Fatalf("remove: %d %s", code, answer)
 	}
-	says("connect member add")
+	awaitReason("connect member add")
 	time.Sleep(time.Second) // the proxy caches the result of its last search for a member for 100 ms
 	dial(t, lost).expect("get\r\n", noMember)
 	c.expect("get\r\n", ":3")
@@ -99,10 +99,10 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	c.expectEnd()
 }
 
-// awaitRegistered waits until a cluster of three knows the data directories of its members.
+// awaitRegistered waits until a cluster of three has registered the incarnations of its members.
 func awaitRegistered(t *testing.T, cfg *config.Config) {
 	t.Helper()
-	proctest.Within(t, waitMax, "the cluster knows the directories", func() bool {
+	proctest.Within(t, waitMax, "all incarnations are registered", func() bool {
 		known := 0
 		for _, m := range statusOf(t, cfg).Groups[0].Membership.Voters {
 			if m.Incarnation != 0 {

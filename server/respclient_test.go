@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// shapes answers with a value of each kind.
+// shapes returns a value of each RESP type.
 type shapes struct{ answering[any] }
 
 func (shapes) Query(c server.Command) (any, error) {
@@ -29,7 +29,7 @@ func shapesService() server.Service {
 		server.Write("make", 2))
 }
 
-// TestHello chooses the version of the protocol, in which all answers are from then on.
+// HELLO selects the protocol version of all later replies.
 func TestHello(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, shapesService, "")
@@ -43,7 +43,7 @@ func TestHello(t *testing.T) {
 		{"hello 3 setname", []string{"-ERR Syntax error in HELLO option 'setname'"}},
 		{"hello 3 setname me auth someone x", []string{"-WRONGPASS invalid username-password pair or user is disabled."}},
 		{`hello 3 setname "m e"`, []string{"-ERR Client names cannot contain spaces, newlines or special characters."}},
-		{"client getname", []string{"$-1"}}, // nothing of what was refused is set
+		{"client getname", []string{"$-1"}}, // a rejected HELLO sets nothing
 		{"shape map", []string{"*2", "$1", "a", ":1"}},
 		{"make set", []string{"*1", "$1", "a"}},
 		{"hello 3 AUTH default x SETNAME me", []string{"%7", "$6", "server", "$7", "connect", "$7", "version", "$6", "7.0.15",
@@ -72,7 +72,7 @@ func TestHello(t *testing.T) {
 	d.expect("", "$3", "0.5")
 }
 
-// TestClientCommands has what client libraries and people ask when they connect.
+// These are the commands that client libraries and interactive users send when they connect.
 func TestClientCommands(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, shapesService, "")
@@ -125,7 +125,7 @@ func TestClientCommands(t *testing.T) {
 	}
 }
 
-// TestDocsOfTypedCommands has redis-cli learn the names of arguments.
+// COMMAND DOCS returns the argument names, which redis-cli shows as hints.
 func TestDocsOfTypedCommands(t *testing.T) {
 	t.Parallel()
 	s := openTyped(t, seatsService(), server.Options{})
@@ -142,8 +142,8 @@ func TestDocsOfTypedCommands(t *testing.T) {
 	}
 }
 
-// TestClientsThatKeepAnswers are told to forget each one directly after it.
-func TestClientsThatKeepAnswers(t *testing.T) {
+// If the service does not track keys, each cacheable reply is immediately followed by an invalidation.
+func TestCachedRepliesAreInvalidatedImmediately(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, shapesService, "")
 	c := dial(t, cfg)
@@ -157,20 +157,20 @@ func TestClientsThatKeepAnswers(t *testing.T) {
 		append([]string{"+OK", "+OK", "+QUEUED", "*1", ",0.5"}, append(invalidate, "_")...)...)
 	c.expect("client caching yes\r\nclient caching yes\r\nclient getname\r\nshape double\r\nshape null\r\n",
 		append([]string{"+OK", "+OK", "_", ",0.5"}, append(invalidate, "_")...)...)
-	c.send("hello 2\r\nping\r\n") // version 2 has no such messages
+	c.send("hello 2\r\nping\r\n") // RESP2 has no push messages
 	for c.line() != "+PONG" {
 	}
 	c.expect("client caching yes\r\n",
 		"-ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
 }
 
-// databases answers with the database of each command.
+// databases returns the database of each command.
 type databases struct{ answering[int] }
 
 func (databases) Query(c server.Command) (int, error)                      { return c.Database(), nil }
 func (databases) Apply(_ statemachine.Meta, c server.Command) (int, error) { return c.Database(), nil }
 
-// TestDatabases has SELECT choose a database of the service, also within transactions.
+// SELECT switches between the service's databases, also within a transaction.
 func TestDatabases(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, func() server.Service {
@@ -199,12 +199,12 @@ func TestDatabases(t *testing.T) {
 	})
 	_, err := server.Open(cfg, seatsService().WithDatabases(2), nil)
 	if err == nil || !strings.Contains(err.Error(), "requires a RESP service") {
-		t.Errorf("databases of typed commands: %v", err)
+		t.Errorf("Open of a typed service with databases = %v, want an error", err)
 	}
 }
 
-// TestCheckBeforeTheLog has a service look at arguments before they get into the log.
-func TestCheckBeforeTheLog(t *testing.T) {
+// Check validates arguments before the command is proposed.
+func TestCheckRunsBeforePropose(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
@@ -224,13 +224,13 @@ func TestCheckBeforeTheLog(t *testing.T) {
 		c := openClient(t, s.ClientAddr().String())
 		_, err := c.Write(t.Context(), client.Command("size", "bad"))
 		if err == nil || !strings.Contains(err.Error(), "want good") {
-			t.Errorf("a command of package client: %v", err)
+			t.Errorf("Go client: Write = %v, want the error from Check", err)
 		}
 	})
 }
 
-// TestManyWords deletes 70,000 keys with one command.
-func TestManyWords(t *testing.T) {
+// One command has 70,000 arguments, like a bulk delete.
+func TestCommandWithManyArguments(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
 	const words = 70_000

@@ -14,10 +14,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestClientLibraries sends what client libraries have sent to a server with their default options: when they connect, and
-// for a few commands and transactions. The files have it as quoted strings, after ">", and the answers that the libraries
-// were content with, after "<". After "~" is what an answer to INFO has to have in it. The name of a file is that of a
-// library and its version.
+// The test replays transcripts of client libraries with their default options: the handshake, a few commands and transactions. Each line
+// holds a quoted string. ">" marks a request, "<" the reply that the library accepted, and "~" a substring that the INFO reply must
+// contain. Each file is named after a library and its version.
 func TestClientLibraries(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/clients/*.txt")
@@ -60,7 +59,7 @@ func TestClientLibraries(t *testing.T) {
 	}
 }
 
-// verbatim reads a text.
+// verbatim reads a RESP3 verbatim string.
 func (c *rawClient) verbatim() string {
 	c.t.Helper()
 	size, err := strconv.Atoi(strings.TrimPrefix(c.line(), "="))

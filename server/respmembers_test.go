@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// askAnew sends commands on a new connection, and returns all replies with spaces between their lines.
-func askAnew(t *testing.T, cfg *config.Config, commands ...string) string {
+// repliesTo sends commands on a new connection, and returns all replies with spaces between their lines.
+func repliesTo(t *testing.T, cfg *config.Config, commands ...string) string {
 	t.Helper()
 	c := dial(t, cfg)
 	c.send(strings.Join(commands, "\r\n") + "\r\nquit\r\n")
@@ -26,7 +26,7 @@ func askAnew(t *testing.T, cfg *config.Config, commands ...string) string {
 	return strings.Join(strings.Fields(string(all)), " ")
 }
 
-// slotsOf returns the reply to CLUSTER SLOTS that names these nodes, the master first, as askAnew shows it.
+// slotsOf returns the reply to CLUSTER SLOTS that names these nodes, the master first, as repliesTo formats it.
 func slotsOf(nodes ...*config.Config) string {
 	text := fmt.Sprintf("*1 *%d :0 :16383", 2+len(nodes))
 	for _, n := range nodes {
@@ -36,14 +36,14 @@ func slotsOf(nodes ...*config.Config) string {
 	return text + " +OK"
 }
 
-func TestEachMemberNamesItself(t *testing.T) {
+func TestEachMemberAdvertisesItselfAsMaster(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
 		servers := serveAll(t, configs, counterService)
 		awaitSlots := func(nodes ...*config.Config) {
 			t.Helper()
-			await(t, slotsOf(nodes...), func() bool { return askAnew(t, nodes[0], "cluster slots") == slotsOf(nodes...) })
+			await(t, slotsOf(nodes...), func() bool { return repliesTo(t, nodes[0], "cluster slots") == slotsOf(nodes...) })
 		}
 		awaitSlots(configs[0], configs[1], configs[2])
 		awaitSlots(configs[2], configs[0], configs[1])
@@ -56,7 +56,7 @@ func TestEachMemberNamesItself(t *testing.T) {
 			"cluster keyslot 123456789": ":12739", "cluster keyslot a{123456789}{b}": ":12739", "cluster keyslot {}{a}": ":13650",
 			"cluster failover": "-ERR unknown subcommand", "cluster slots 1": "-ERR unknown subcommand",
 		} {
-			if got := askAnew(t, configs[1], command); !strings.Contains(got, want) {
+			if got := repliesTo(t, configs[1], command); !strings.Contains(got, want) {
 				t.Errorf("%s: no %q in %q", command, want, got)
 			}
 		}
@@ -70,20 +70,20 @@ func TestEachMemberNamesItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitSlots(configs[0], configs[1])
-		await(t, "the removed node sends clients away", func() bool {
-			return strings.HasPrefix(askAnew(t, configs[2], "cluster slots"), "-CLUSTERDOWN")
+		await(t, "the removed node returns CLUSTERDOWN", func() bool {
+			return strings.HasPrefix(repliesTo(t, configs[2], "cluster slots"), "-CLUSTERDOWN")
 		})
 	})
 }
 
-func TestNodeApartFromTheLeaderIsNoMaster(t *testing.T) {
+func TestPartitionedNodeIsNotAdvertisedAsMaster(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
-		time.Sleep(10 * time.Second) // of the virtual clock: longer than an election
+		time.Sleep(10 * time.Second) // virtual time; longer than an election
 		for command, want := range map[string]string{"cluster slots": "-CLUSTERDOWN", "cluster shards": "-CLUSTERDOWN",
 			"cluster info": "cluster_state:fail", "sentinel get-master-addr-by-name test": "-CLUSTERDOWN", "sentinel masters": "master,s_down"} {
-			if apart, third := askAnew(t, p.apart, command), askAnew(t, p.third, command); !strings.Contains(apart, want) ||
+			if apart, third := repliesTo(t, p.apart, command), repliesTo(t, p.third, command); !strings.Contains(apart, want) ||
 				strings.Contains(third, want) {
 				t.Errorf("%s: want %q in %q, and not in %q", command, want, apart, third)
 			}
@@ -103,13 +103,13 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 				"hello 2,cluster slots": true, "client setinfo lib-name mine,cluster slots": true, "cluster nodes": true,
 				"client setinfo lib-name ioredis,cluster info": false, "client setinfo lib-name go-redis,cluster info": true,
 			} {
-				got, isRefused := askAnew(t, cfg, strings.Split(commands, ",")...), isProbe && !isCluster
+				got, isRefused := repliesTo(t, cfg, strings.Split(commands, ",")...), isProbe && !isCluster
 				if !isRefused && !strings.Contains(got, "1638") ||
 					strings.HasSuffix(got, "-ERR This instance has cluster support disabled +OK") != isRefused {
 					t.Errorf("cluster = %t, %s: %s", isCluster, commands, got)
 				}
 			}
-			if got := askAnew(t, cfg, "info cluster"); strings.Contains(got, "cluster_enabled:1") != isCluster {
+			if got := repliesTo(t, cfg, "info cluster"); strings.Contains(got, "cluster_enabled:1") != isCluster {
 				t.Errorf("cluster = %t: %s", isCluster, got)
 			}
 		})
@@ -117,17 +117,17 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 }
 
 // Libraries would follow such a message to the address in it.
-func TestClientsCannotSpeakForASentinel(t *testing.T) {
+func TestClientsCannotForgeSentinelMessages(t *testing.T) {
 	onRadio(t, 1<<20, func(t *testing.T, cfg *config.Config, s *server.Server) {
 		awaitReady(t, s)
 		c := dial(t, cfg)
 		c.expect("psubscribe *\r\n", "*3", "$10", "psubscribe", "$1", "*", ":1")
-		askAnew(t, cfg, "publish +switch-master x", "publish +sentinel x", "publish +reboot x", "publish +1 y")
+		repliesTo(t, cfg, "publish +switch-master x", "publish +sentinel x", "publish +reboot x", "publish +1 y")
 		c.expect("", "*4", "$8", "pmessage", "$1", "*", "$2", "+1", "$1", "y")
 	})
 }
 
-func TestKeysAtNoFixedPositions(t *testing.T) {
+func TestMovableKeys(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		second := func(c server.Command) []string { return []string{c.Arg(1)} }
@@ -135,7 +135,7 @@ func TestKeysAtNoFixedPositions(t *testing.T) {
 		c := dial(t, cfg)
 		c.expect("command getkeys size of a b\r\n", "*1", "$1", "b")
 		c.expect("command getkeys size of a\r\n", "-ERR The command has no key arguments") // second has panicked
-		if got := askAnew(t, cfg, "command info size"); !strings.Contains(got, "+movablekeys") {
+		if got := repliesTo(t, cfg, "command info size"); !strings.Contains(got, "+movablekeys") {
 			t.Error(got)
 		}
 	})

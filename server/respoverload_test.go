@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestCommandsWithoutMemory has clients begin large commands and not finish them, until there is no memory for one
-// more. That one is answered, and its connection goes on.
-func TestCommandsWithoutMemory(t *testing.T) {
+// Clients send incomplete large commands until the input budget is exhausted. The next large command is rejected, and its connection
+// stays usable.
+func TestLargeCommandIsRejectedWhenBudgetIsExhausted(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		const size = 900 << 10
@@ -29,8 +29,8 @@ func TestCommandsWithoutMemory(t *testing.T) {
 	})
 }
 
-// TestTransactionsOfOneGroup refuses those that have to do with two groups, before anything is applied.
-func TestTransactionsOfOneGroup(t *testing.T) {
+// A transaction that spans two groups is rejected before anything is applied.
+func TestTransactionCannotSpanGroups(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// flatReply reads a reply or a message, and returns it in one line: its parts between bars, without the lengths of strings.
+// flatReply reads a reply or a push message, and returns its elements joined by "|", without string lengths.
 func (c *rawClient) flatReply() string {
 	c.t.Helper()
 	line := c.line()
@@ -38,7 +38,7 @@ func (c *rawClient) flatReply() string {
 	return line
 }
 
-// expectFlat sends inline commands, and expects replies as flatReply shows them. One that ends with … is a prefix.
+// expectFlat sends inline commands, and checks the replies in flatReply's format. A wanted reply that ends with … matches as a prefix.
 func (c *rawClient) expectFlat(send string, want ...string) {
 	c.t.Helper()
 	if send != "" {
@@ -52,12 +52,12 @@ func (c *rawClient) expectFlat(send string, want ...string) {
 	}
 }
 
-// failureMessage is the beginning of a message of version 2 with an error.
+// failureMessage returns the prefix of a RESP2 message that carries an error.
 func failureMessage(channel, code string) string {
 	return fmt.Sprintf(`*3|message|%s|{"error":{"code":%q,…`, channel, code)
 }
 
-// subscribeToBlank follows a key of a board that has no note.
+// subscribeToBlank watches a board key that has no note.
 func (c *rawClient) subscribeToBlank(key string) *rawClient {
 	c.t.Helper()
 	c.expectFlat(`subscribe "note `+key+`"`, "*3|subscribe|note "+key+"|…", failureMessage("note "+key, "BLANK"))
@@ -76,7 +76,7 @@ func TestSubscribe(t *testing.T) {
 				head+"subscribe|note a|:1", head+"subscribe|note a|:1", head+`message|note a|"one"`)
 			c.expectFlat(`SUBSCRIBE "NOTE 'b c'" "note a"`, head+"subscribe|NOTE 'b c'|:2", head+"subscribe|note a|:2",
 				head+`message|NOTE 'b c'|{"error":{"code":"BLANK","text":"nothing is pinned there"}}`)
-			time.Sleep(time.Minute) // of the virtual clock
+			time.Sleep(time.Minute) // virtual time
 			large := strings.Repeat("x", 100<<10)
 			b.set(t, s, "b c", large)
 			c.expectFlat("", head+`message|NOTE 'b c'|"`+large+`"`)
@@ -107,7 +107,7 @@ func TestSubscribe(t *testing.T) {
 	}
 }
 
-func TestSubscribeRefusesAllOrNothing(t *testing.T) {
+func TestSubscribeIsAllOrNothing(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := dialAt(t, openTyped(t, newBoardService().service(), server.Options{}).ClientAddr().String())
@@ -149,14 +149,14 @@ func TestFailedSubscriberEndsItsConnection(t *testing.T) {
 		c = dial(t, cfg)
 		c.expectFlat(`subscribe "note b" "note c"`, "*3|subscribe|note b|:1", "*3|subscribe|note c|:2",
 			failureMessage("note c", "FOLLOWLIMIT"), failureMessage("note b", "BLANK"))
-		if c.expectEnd(); time.Since(begun) < time.Second { // by the virtual clock
+		if c.expectEnd(); time.Since(begun) < time.Second { // virtual time
 			t.Errorf("closed after %v: a library would connect again without a pause", time.Since(begun))
 		}
 		settle()
 		_ = c.conn.Close()
 		settle()
 
-		c = dial(t, cfg).subscribeToBlank("b") // in the room of the connection before
+		c = dial(t, cfg).subscribeToBlank("b") // takes the slot of the closed connection
 		b.set(t, s, "b", "panic")
 		c.expectFlat("", failureMessage("note b", "ERR"))
 		c.expectEnd()
@@ -167,7 +167,7 @@ func TestFailedSubscriberEndsItsConnection(t *testing.T) {
 	})
 }
 
-func TestRedisSubscriberHearsOfALostMajority(t *testing.T) {
+func TestRedisSubscriberIsNotifiedOfQuorumLoss(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
@@ -185,7 +185,7 @@ func TestRedisSubscriberHearsOfALostMajority(t *testing.T) {
 	})
 }
 
-func TestIdleRedisSubscriberLosesItsRight(t *testing.T) {
+func TestIdleRedisSubscriberIsRevoked(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, path := guarded(t, newBoardService().service)
@@ -197,7 +197,7 @@ func TestIdleRedisSubscriberLosesItsRight(t *testing.T) {
 		writeUsers(t, path, "web")
 		begun := time.Now()
 		reader.expectFlat("", failureMessage("note a", "NOAUTH"))
-		if reader.expectEnd(); time.Since(begun) > usersTime+time.Second { // by the virtual clock
+		if reader.expectEnd(); time.Since(begun) > usersTime+time.Second { // virtual time
 			t.Errorf("ended after %v", time.Since(begun))
 		}
 		web.expectFlat("ping", "*2|pong|")
@@ -230,7 +230,7 @@ func TestRedisSubscriberThatDoesNotRead(t *testing.T) {
 		set := func(texts ...string) {
 			for _, text := range texts {
 				b.set(t, s, "a", text+large)
-				time.Sleep(time.Second) // of the virtual clock
+				time.Sleep(time.Second) // virtual time
 			}
 		}
 		slow := dial(t, cfg).subscribeToBlank("a")
@@ -240,7 +240,7 @@ func TestRedisSubscriberThatDoesNotRead(t *testing.T) {
 		set("5", "6", "7", "6")
 		slow.expectFlat("", `*3|message|note a|"5x…`, `*3|message|note a|"6x…`)
 		time.Sleep(3 * cfg.Limits.RequestTimeout)
-		slow.expectFlat("ping", "*2|pong|") // and no repeat before it
-		dial(t, cfg).subscribeToBlank("b")  // in the room of the other one
+		slow.expectFlat("ping", "*2|pong|") // no duplicate message precedes it
+		dial(t, cfg).subscribeToBlank("b")  // takes the slot of the stalled subscriber
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// tail is a service with one log. "after n" answers with the line that follows the first n, and "after now" with the next that is added.
+// tail is a service with one log. "after n" returns the line that follows the first n, and "after now" the next line to be added.
 type tail struct {
 	answering[any]
 	lines []string
@@ -21,16 +21,16 @@ func (l *tail) Apply(_ statemachine.Meta, c server.Command) (any, error) {
 }
 
 func (l *tail) Query(c server.Command) (any, error) {
-	nothingYet := server.WouldBlock(0, "never", "log")
+	wouldBlock := server.WouldBlock(0, "never", "log")
 	switch seen, _ := strconv.Atoi(c.Arg(0)); {
 	case c.Arg(0) == "now":
-		return nil, server.RetryWith(nothingYet, strconv.Itoa(len(l.lines)))
+		return nil, server.RetryWith(wouldBlock, strconv.Itoa(len(l.lines)))
 	case c.Arg(0) == "unfit":
-		return nil, server.RetryWith(nothingYet)
+		return nil, server.RetryWith(wouldBlock)
 	case seen < len(l.lines):
 		return server.Map{seen, server.Simple(l.lines[seen])}, nil
 	}
-	return nil, nothingYet
+	return nil, wouldBlock
 }
 
 func (l *tail) Version(string) uint64 { return uint64(len(l.lines)) }

@@ -18,9 +18,8 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestOpenStreamsEndWithTheirRights changes the user ops while it has streams open on all ports. All times are those of the
-// virtual clock.
-func TestOpenStreamsEndWithTheirRights(t *testing.T) {
+// The user ops is modified while it has streams open on all ports. The test runs in virtual time.
+func TestOpenStreamsEndWhenAccessIsRevoked(t *testing.T) {
 	t.Parallel()
 	for _, change := range []struct {
 		name, users      string
@@ -76,16 +75,16 @@ func TestOpenStreamsEndWithTheirRights(t *testing.T) {
 					inGo.expectLast(client.ErrRefused)
 				}
 				if _, err := backup.Verify(saved.lines, nil); (err == nil) != change.isAnAdmin {
-					t.Errorf("the backup ends with %v", err)
+					t.Errorf("unexpected result of backup.Verify: %v", err)
 				}
 				select {
 				case <-eventsEnded:
 					if change.reads {
-						t.Error("the events have ended")
+						t.Error("the event stream ended, want it open")
 					}
 				case <-time.After(time.Second):
 					if !change.reads {
-						t.Error("the events go on")
+						t.Error("the event stream is open, want it closed")
 					}
 				}
 			})
@@ -93,7 +92,7 @@ func TestOpenStreamsEndWithTheirRights(t *testing.T) {
 	}
 }
 
-func TestAChangeOfMembersAndAProfileEndWithTheirUser(t *testing.T) {
+func TestRemovingUserEndsMembershipChangeAndProfile(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "users.toml")
@@ -111,15 +110,15 @@ func TestAChangeOfMembersAndAProfileEndWithTheirUser(t *testing.T) {
 		defer time.AfterFunc(time.Minute, func() { _ = change.Body.Close() }).Stop()
 		lines, _ := io.ReadAll(change.lines)
 		if change.StatusCode != http.StatusOK || !strings.Contains(string(lines), "progress") || strings.Contains(string(lines), `"error"`) {
-			t.Errorf("the change has the status %d and the lines %s", change.StatusCode, lines)
+			t.Errorf("membership change: status %d, output %s; want progress without an error", change.StatusCode, lines)
 		}
 		if status, took := profile().StatusCode, time.Since(removed); status == http.StatusOK || took > usersTime {
-			t.Errorf("both have ended after %v, the profile with the status %d", took, status)
+			t.Errorf("the requests ended after %v with profile status %d, want a prompt failure", took, status)
 		}
 	})
 }
 
-func TestAWaitingWriteEndsWithALowerRole(t *testing.T) {
+func TestBlockedWriteFailsWhenRoleIsLowered(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)

@@ -66,7 +66,7 @@ func (b *boardService) set(t *testing.T, caller statemachine.Caller, key, text s
 	}
 }
 
-// followed is a loop over a sequence on a goroutine of its own, which takes an item only when the test asks for one.
+// followed iterates over a sequence in its own goroutine, and advances only when the test requests an item.
 type followed[R any] struct {
 	t     *testing.T
 	items chan followedItem[R]
@@ -101,7 +101,7 @@ func (f followed[R]) next() (R, error) {
 		}
 		return item.value, item.err
 	case <-time.After(waitMax):
-		f.t.Fatal("no item has come")
+		f.t.Fatal("timed out waiting for an item")
 		panic("unreachable")
 	}
 }
@@ -120,11 +120,11 @@ func (f followed[R]) expectLast(want error) {
 		f.t.Fatalf("got %v, want %v", err, want)
 	}
 	if item, ok := <-f.items; ok {
-		f.t.Fatalf("%v came after the last error", item)
+		f.t.Fatalf("got %v after the terminal error", item)
 	}
 }
 
-func TestFollowInTheProcess(t *testing.T) {
+func TestInProcessWatch(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -136,7 +136,7 @@ func TestFollowInTheProcess(t *testing.T) {
 		b.set(t, s, "a", "one")
 		f.expect("one", nil)
 		b.set(t, s, "a", "one")
-		time.Sleep(10 * time.Second) // of the virtual clock
+		time.Sleep(10 * time.Second) // virtual time
 		b.set(t, s, "a", "two")
 		f.expect("two", nil)
 		cancel()
@@ -150,7 +150,7 @@ func TestFollowInTheProcess(t *testing.T) {
 
 		for _, err := range b.pin.Watch(t.Context(), s, pin{}) {
 			if err == nil || !strings.Contains(err.Error(), "only a read can be watched") {
-				t.Errorf("a write: %v", err)
+				t.Errorf("watching a write: got %v, want a rejection", err)
 			}
 		}
 		startFollowing(t, b.note.Watch(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
@@ -177,22 +177,22 @@ func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
 		for i := 7; i < len(all); i += 100 {
 			all[i].expect("x", nil)
 		}
-		time.Sleep(10 * time.Second) // of the virtual clock
+		time.Sleep(10 * time.Second) // virtual time
 		if runs := b.runs.Load(); runs != 1 {
-			t.Errorf("%d reads have run after the change of one answer with three subscribers", runs)
+			t.Errorf("got %d evaluations for one change with three watchers, want 1", runs)
 		}
 	})
 }
 
-// A subscriber that does not read gets the newest answer in the end, and one that reads gets at most one for each round.
-func TestSlowSubscriberSkipsAnswers(t *testing.T) {
+// A slow watcher skips to the newest result, and the rate limit bounds the number of evaluations.
+func TestSlowWatcherSkipsResults(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "0")
 		slow := startFollowing(t, b.note.Watch(t.Context(), s, "a"))
-		time.Sleep(time.Second) // of the virtual clock
+		time.Sleep(time.Second) // virtual time
 		begun := time.Now()
 		for i := range 2000 {
 			b.set(t, s, "a", fmt.Sprint(i+1))
@@ -207,7 +207,7 @@ func TestSlowSubscriberSkipsAnswers(t *testing.T) {
 	})
 }
 
-func TestUpdatesConfirmTheAnswer(t *testing.T) {
+func TestUpdatesConfirmUnchangedResult(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -228,7 +228,7 @@ func TestUpdatesConfirmTheAnswer(t *testing.T) {
 	})
 }
 
-func TestLimitsOfSubscribers(t *testing.T) {
+func TestWatchLimits(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
@@ -244,11 +244,11 @@ func TestLimitsOfSubscribers(t *testing.T) {
 		grows.expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "b", "small")
 		stays.expect("small", nil)
-		follow("b").expect("small", nil) // in the room of the one that has ended
+		follow("b").expect("small", nil) // takes the slot of the ended watch
 	})
 }
 
-func TestSubscriberStaysThroughAnElectionAndHearsOfALostMajority(t *testing.T) {
+func TestWatchSurvivesElectionAndReportsQuorumLoss(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -266,22 +266,22 @@ func TestSubscriberStaysThroughAnElectionAndHearsOfALostMajority(t *testing.T) {
 		kill(t, other)
 		begun, raft := time.Now(), configs[0].Raft
 		f.expect("", statemachine.ErrUnconfirmed)
-		if took, most := time.Since(begun), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // by the virtual clock
-			t.Errorf("told after %v, want %v", took, most)
+		if took, most := time.Since(begun), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // virtual time
+			t.Errorf("reported after %v, want at most %v", took, most)
 		}
 		back := serve(t, configs[leader], b.service)
 		f.expect("two", nil)
 
 		kill(t, back)
 		f.expect("", statemachine.ErrUnconfirmed)
-		time.Sleep(10 * time.Second) // of the virtual clock
+		time.Sleep(10 * time.Second) // virtual time
 		closeServer(t, stays)
 		f.expectLast(node.ErrClosed)
 	})
 }
 
-// On disk a read may be answered from the last commit, which must have the change.
-func TestFollowAStateOnDisk(t *testing.T) {
+// A read of an on-disk state may be served from the last commit, which must include the change.
+func TestWatchOnDiskState(t *testing.T) {
 	t.Parallel()
 	put := statemachine.Write("put", func(tx *bbolt.Tx, _ statemachine.Meta, text string) (bool, error) {
 		return true, tx.Bucket([]byte("b")).Put([]byte("k"), []byte(text))
@@ -302,7 +302,7 @@ func TestFollowAStateOnDisk(t *testing.T) {
 	})
 }
 
-// stamped is a wrapper of a service with a state of its own: it answers every read with the number of its commands.
+// stamped wraps a machine and has its own state: every read returns the number of applied commands.
 type stamped struct {
 	statemachine.Machine
 	commands byte
@@ -317,7 +317,7 @@ func (m *stamped) Apply(meta statemachine.Meta, command []byte) ([]byte, error) 
 
 func (m *stamped) Query([]byte) ([]byte, error) { return []byte{m.commands}, nil }
 
-func TestFollowAMachineThatTheServiceWraps(t *testing.T) {
+func TestWatchWrappedMachine(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -351,8 +351,8 @@ func TestVolatileReadRunsWithoutAWrite(t *testing.T) {
 	})
 }
 
-// A leader holds a commit index back for the next entry, but not after a quiet time.
-func TestLoneWriteReachesASubscriberOnAFollowerAtOnce(t *testing.T) {
+// A leader delays the commit index to piggyback it on the next entry, but not after an idle period.
+func TestSingleWriteReachesWatcherOnFollowerImmediately(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -362,14 +362,14 @@ func TestLoneWriteReachesASubscriberOnAFollowerAtOnce(t *testing.T) {
 		f.expect("", errBlank)
 		var delays []time.Duration
 		for i := range 9 {
-			time.Sleep(37 * time.Millisecond) // of the virtual clock
+			time.Sleep(37 * time.Millisecond) // virtual time
 			b.set(t, servers[leader], "a", fmt.Sprint(i))
 			acknowledged := time.Now()
 			f.expect(fmt.Sprint(i), nil)
 			delays = append(delays, time.Since(acknowledged))
 		}
-		if slices.Sort(delays); delays[4] > 2*memnet.Latency { // the median: a confirmation may have used the quiet time up
-			t.Errorf("the subscriber is told %v after the writer", delays)
+		if slices.Sort(delays); delays[4] > 2*memnet.Latency { // the median, because a confirmation may interrupt an idle period
+			t.Errorf("the watcher was notified %v after the writer", delays)
 		}
 	})
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// parrot answers with how each command has reached it.
+// parrot echoes the kind, name and arguments of each command.
 type parrot struct{ answering[server.Simple] }
 
-func (parrot) Query(c server.Command) (server.Simple, error) { return heard("read", c), nil }
+func (parrot) Query(c server.Command) (server.Simple, error) { return describeCall("read", c), nil }
 func (parrot) Apply(_ statemachine.Meta, c server.Command) (server.Simple, error) {
-	return heard("write", c), nil
+	return describeCall("write", c), nil
 }
 
-func heard(kind string, c server.Command) server.Simple {
+func describeCall(kind string, c server.Command) server.Simple {
 	return server.Simple(kind + ":" + strings.ReplaceAll(c.Name(), " ", "/") + ":" + strings.Join(slices.Collect(c.Args()), ","))
 }
 
@@ -35,7 +35,7 @@ func parrotService() server.Service {
 		server.Read("size", -1), server.Write("size set", 3))
 }
 
-// TestSubcommandsAndOptions has one first word reach reads and writes, from a Redis client and from the Go client.
+// One command name dispatches to reads and writes by subcommand or option, for both Redis clients and the Go client.
 func TestSubcommandsAndOptions(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -79,7 +79,7 @@ func TestTimersFireWithoutPausesAfterRestarts(t *testing.T) {
 				t.Errorf("node %d: got %+v, %v; alarm set: %t", i+1, f, err, s.WaitsToWake(1))
 			}
 		}
-		c.expectOdd()
+		c.expectDiverged()
 	})
 }
 
@@ -95,10 +95,10 @@ func TestTimerAddedDuringRolloutIsReported(t *testing.T) {
 		c.restart(2, reminderService)
 		c.remind(remindArgs{})
 		time.Sleep(11 * time.Second) // two comparisons, in virtual time
-		c.expectOdd()
+		c.expectDiverged()
 		c.remind(remindArgs{To: 1, After: time.Hour})
 		time.Sleep(11 * time.Second)
-		c.expectOdd(`timer "ring"`)
+		c.expectDiverged(`timer "ring"`)
 	})
 }
 

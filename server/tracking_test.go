@@ -18,7 +18,7 @@ func invalidate(keys ...string) string {
 	return fmt.Sprintf(">2|invalidate|*%d|%s", len(keys), strings.Join(keys, "|"))
 }
 
-// tracker returns a client of version 3 that has turned tracking on.
+// tracker returns a RESP3 client with tracking enabled.
 func tracker(t *testing.T, cfg *config.Config, options string) *rawClient {
 	t.Helper()
 	c := dial(t, cfg)
@@ -51,10 +51,10 @@ func TestTracking(t *testing.T) {
 	})
 }
 
-func TestTrackingByChoice(t *testing.T) {
+func TestTrackingOptInAndOptOut(t *testing.T) {
 	onRadio(t, 0, func(t *testing.T, cfg *config.Config, _ *server.Server) {
 		in, out, w := tracker(t, cfg, "optin"), tracker(t, cfg, "optout"), dial(t, cfg)
-		for range 3 { // later rounds mix reads and writes in one block where they can
+		for range 3 { // later rounds mix reads and writes in one transaction where they can
 			const commands = "set x 1\nget a\nset x 1\nclient caching %[1]s\nget b\nset x 1\nget c\nclient caching %[1]s\nmulti\nget d\nexec"
 			for c, answer := range map[*rawClient]string{in: "yes", out: "no"} {
 				c.expectFlat(fmt.Sprintf(commands, answer), ":1", "+…", ":1", "+OK", "+…", ":1", "+…", "+OK", "+OK", "+QUEUED", "*1|+…")
@@ -112,7 +112,7 @@ func TestTrackingWithRedirect(t *testing.T) {
 	})
 }
 
-// The leader answers the writes of a follower's client before that follower applies them.
+// The leader acknowledges the writes of a follower's client before that follower applies them.
 func TestTrackingOnALaggingFollower(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, _ *radioNode) {
 		c, w := tracker(t, follower.cfg, "noloop"), dial(t, leader.cfg)
@@ -129,7 +129,7 @@ func TestTrackingOnALaggingFollower(t *testing.T) {
 	})
 }
 
-// As in Redis, the invalidation directly follows the reply to the client's own write, even though the leader answers before this node.
+// As in Redis, the invalidation directly follows the reply to the client's own write, even though the leader responds before this node.
 func TestOwnWriteIsInvalidatedBeforeTheNextCommand(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, _, follower, _ *radioNode) {
 		follower.lag.Store(int64(50 * time.Millisecond))
@@ -163,7 +163,7 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 	})
 }
 
-// A client that reads again after each invalidation ends with the last value only if none is lost, or overtakes its reply.
+// A client that rereads after each invalidation reaches the last value only if no invalidation is lost or overtakes its reply.
 func TestCacheFollowsConcurrentWrites(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, third *radioNode) {
 		const last = 200
@@ -176,7 +176,7 @@ func TestCacheFollowsConcurrentWrites(t *testing.T) {
 						c.send(read)
 						reply := ""
 						for left := replies; left > 0; {
-							if reply = c.flatReply(); reply != invalidate("k") { // one before the reply does not concern it
+							if reply = c.flatReply(); reply != invalidate("k") { // an invalidation before the reply refers to an older value
 								left--
 							}
 						}

@@ -26,23 +26,23 @@ import (
 )
 
 var (
-	transferRounds = flag.Int("transfer.rounds", 1, "rounds of TestTransfersThatBreak")
-	transferMiB    = flag.Int("transfer.mib", 32, "size of the state that they send")
+	transferRounds = flag.Int("transfer.rounds", 1, "rounds of TestInterruptedSnapshotTransfers")
+	transferMiB    = flag.Int("transfer.mib", 32, "size of the transferred state in MiB")
 	transferSeed   = flag.Uint64("transfer.seed", 1, "seed of the first round")
 )
 
 // transferWait bounds the waits of this test: a large state takes long to write and to load on a busy machine.
 const transferWait = 10 * waitMax
 
-// bulkEnvironment has processes that package proctest starts serve a bulk: it starts this binary. Tests that run beside
-// each other cannot set that themselves.
+// bulkEnvironment makes the child processes of this binary serve the bulk state machine. Parallel tests cannot set the environment
+// themselves.
 func bulkEnvironment() {
 	if err := errors.Join(os.Setenv(asProgram, asBulk), os.Setenv(bulkMiB, fmt.Sprint(*transferMiB))); err != nil {
 		panic(err)
 	}
 }
 
-// transferRound is a cluster of one member, which gets a second one by a snapshot that breaks again and again.
+// transferRound is a single-member cluster that adds a second member through a repeatedly interrupted snapshot transfer.
 type transferRound struct {
 	*testing.T
 	*proctest.Cluster
@@ -51,12 +51,12 @@ type transferRound struct {
 	passed           byteCounter // through link, towards the receiver
 	sender, receiver *proctest.Node
 	random           *rand.Rand
-	writes           bool // clients write meanwhile, so that newer snapshots are cut
+	writes           bool // whether clients write concurrently, which creates newer snapshots
 }
 
-// TestTransfersThatBreak kills the sender and the receiver of a snapshot, and cuts their connections, at random moments.
-// Each transfer ends all the same, sends hardly more than the snapshot has, and leaves no file of its own.
-func TestTransfersThatBreak(t *testing.T) {
+// The test kills the sender and the receiver of a snapshot, and drops their connections, at random times. Each transfer must still
+// complete, resume where it stopped, and leave no temporary file.
+func TestInterruptedSnapshotTransfers(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	operator := proctest.NewOperator(t, "../cmd/connect")
@@ -107,36 +107,36 @@ func (r *transferRound) run() {
 	work.Go(func() {
 		defer close(added)
 		for ctx.Err() == nil {
-			// The command ends when the member that it asks is killed, and goes on when it is given again.
+			// The command fails when its member is killed, and resumes when it is run again.
 			if code, _ := r.operator.Try("member add", r.receiver.Admin, "--admin", r.sender.Admin); code == 0 {
 				return
 			}
 		}
 	})
-	breaks, has, sent := 1+r.random.IntN(4), int64(0), int64(0)
+	interruptions, received, sent := 1+r.random.IntN(4), int64(0), int64(0)
 	size := int64(*transferMiB) << 20
-	for i := range breaks {
-		at := size*int64(i)/int64(breaks) + r.random.Int64N(size/int64(breaks))
+	for i := range interruptions {
+		at := size*int64(i)/int64(interruptions) + r.random.Int64N(size/int64(interruptions))
 		proctest.Within(r, transferWait, fmt.Sprintf("%d MiB have arrived", at>>20), func() bool { return r.arrived() > at })
-		before := has
-		if has, sent = r.breakIt(); has < before {
-			r.Errorf("the receiver had %d bytes, and has %d after another break", before, has)
+		before := received
+		if received, sent = r.interrupt(); received < before {
+			r.Errorf("the received size fell from %d to %d bytes after an interruption", before, received)
 		}
 	}
 	select {
 	case <-added:
 	case <-time.After(transferWait):
-		r.Fatal("the member is not added")
+		r.Fatal("timed out waiting for the member to be added")
 	}
-	stop() // else there is always a snapshot that is being cut
+	stop() // otherwise a snapshot is always in progress
 	work.Wait()
-	r.end(sent, has)
+	r.verify(sent, received)
 }
 
-// breakIt ends the transfer in one of three ways, and returns how much of it has arrived and how much was sent. A sender
-// that has newer snapshots after its restart sends another file, so it is spared then.
-func (r *transferRound) breakIt() (has, sent int64) {
-	measure := func() { has, sent = r.arrived(), r.passed.Load() }
+// interrupt breaks the transfer in one of three ways, and returns the bytes received and sent so far. With concurrent writes the sender
+// is not killed, because it would send a newer snapshot after its restart.
+func (r *transferRound) interrupt() (received, sent int64) {
+	measure := func() { received, sent = r.arrived(), r.passed.Load() }
 	ways := 3
 	if r.writes {
 		ways = 2
@@ -158,7 +158,7 @@ func (r *transferRound) breakIt() (has, sent int64) {
 		measure()
 		r.Start(r.sender)
 	}
-	return has, sent
+	return received, sent
 }
 
 // arrived returns how much of the snapshot the receiver has on its disk.
@@ -167,23 +167,23 @@ func (r *transferRound) arrived() (size int64) {
 	return r.largest(r.receiver)
 }
 
-// end waits for the member. sent bytes were sent until the last break, and of these the receiver had a part: the rest was
-// in the buffers of the connection. From then on nothing may be sent that it has.
-func (r *transferRound) end(sent, has int64) {
+// verify waits for the new member, and checks that no received data was sent again. sent and received are the byte counts at the last
+// interruption.
+func (r *transferRound) verify(sent, received int64) {
 	r.Helper()
 	r.Ready()
 	const others = 2 << 20 // raft's own messages
 	size, after := r.largest(r.receiver), r.passed.Load()-sent
-	r.Logf("writes %v: %.1f of %.1f MiB had arrived, and %.1f MiB were sent after that", r.writes, mib(has), mib(size), mib(after))
-	if after > size-has+others {
-		r.Errorf("%d bytes were sent after the last break; the receiver had %d of %d", after, has, size)
+	r.Logf("writes %v: %.1f of %.1f MiB had arrived, and %.1f MiB were sent after that", r.writes, mib(received), mib(size), mib(after))
+	if after > size-received+others {
+		r.Errorf("%d bytes were sent after the last interruption; the receiver had %d of %d", after, received, size)
 	}
 	proctest.Within(r, transferWait, "no partial file is left", func() bool {
 		return !slices.ContainsFunc(r.files(r.receiver), func(file string) bool { return strings.HasSuffix(file, ".part") })
 	})
 }
 
-// files returns what a member has in its directory of snapshots.
+// files lists a member's snapshot directory.
 func (r *transferRound) files(n *proctest.Node) []string {
 	r.Helper()
 	files, err := filepath.Glob(filepath.Join(n.Dir, "snap", "*"))
@@ -193,7 +193,7 @@ func (r *transferRound) files(n *proctest.Node) []string {
 	return files
 }
 
-// largest returns the size of the largest of them. All snapshots of a round are nearly the same.
+// largest returns the size of a member's largest snapshot file. All snapshots of a round have nearly the same size.
 func (r *transferRound) largest(n *proctest.Node) (size int64) {
 	r.Helper()
 	for _, file := range r.files(n) {
@@ -206,15 +206,15 @@ func (r *transferRound) largest(n *proctest.Node) (size int64) {
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
-// incr counts on, and reports whether the sender has done it.
+// incr increments the counter on the sender, and reports whether it succeeded.
 func (r *transferRound) incr() bool {
 	conn, err := resptest.Dial(r.sender.Client)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
-	answer, err := conn.Do("incr", waitMax)
-	return err == nil && strings.HasPrefix(answer, ":")
+	reply, err := conn.Do("incr", waitMax)
+	return err == nil && strings.HasPrefix(reply, ":")
 }
 
 // byteCounter counts the bytes that are written to it.

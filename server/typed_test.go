@@ -25,7 +25,7 @@ import (
 
 func seatsService() server.Service { return server.Typed(seats.New, seats.Reserve, seats.Holder) }
 
-// anyPort is a configuration without a file whose ports are free ones.
+// anyPort returns a single-node config with free ports.
 func anyPort(t *testing.T) *config.Config {
 	t.Helper()
 	c := config.Default()
@@ -57,9 +57,8 @@ func openWith(t *testing.T, cfg *config.Config, service server.Service, o server
 	return s
 }
 
-// TestTypedCommandsFromEverywhere calls the same commands in the process, with a client, in a session, with words and over
-// HTTP.
-func TestTypedCommandsFromEverywhere(t *testing.T) {
+// The same commands are called in process, through a client, in a session, and in RESP encoding.
+func TestTypedCommandsFromEveryCaller(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, seatsService(), server.Options{})
@@ -84,20 +83,20 @@ func TestTypedCommandsFromEverywhere(t *testing.T) {
 			}
 		}
 		if h, err := seats.Holder.Call(t.Context(), c.Group(1).At(client.Lease), "of server"); err != nil || h.Who != "ann" {
-			t.Errorf("at a level: %v, %v", h, err)
+			t.Errorf("lease read: %v, %v", h, err)
 		}
 		r, err := c.Write(t.Context(), client.Command("reserve", "of client", "bob", "1m"))
 		if want := "-TAKEN somebody else holds the seat\r\n"; err != nil || string(r.Answer) != want {
-			t.Errorf("words: %q, %v, want %q", r.Answer, err, want)
+			t.Errorf("RESP command: %q, %v, want %q", r.Answer, err, want)
 		}
 		_, err = c.Write(t.Context(), client.Command("reserve", "2B", "bob", "soon"))
 		if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), `for = "soon": want a duration`) {
-			t.Errorf("bad words: %v", err)
+			t.Errorf("invalid RESP command: got %v, want ErrRefused", err)
 		}
 	})
 }
 
-func TestTypedCommandsAsWords(t *testing.T) {
+func TestTypedCommandsOverRESP(t *testing.T) {
 	t.Parallel()
 	s := openTyped(t, seatsService(), server.Options{})
 	c := dialAt(t, s.ClientAddr().String())
@@ -159,16 +158,16 @@ func TestTypedCommandsOverHTTP(t *testing.T) {
 				body, err, test.status, test.want)
 		}
 		if allowed := response.Header.Get("Allow"); (test.status == 405) != (allowed == "POST") {
-			t.Errorf("%s %.60s: the status is %d, and allowed is %q", test.method, test.path, test.status, allowed)
+			t.Errorf("%s %.60s: status = %d, Allow = %q", test.method, test.path, test.status, allowed)
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
-	// A proxy between HTTP/2 and this port does not know yet that no body follows.
+	// An HTTP/2 proxy may forward a GET with an empty chunked body.
 	c := dialAt(t, s.HTTPAddr().String())
 	c.expect("GET /holder?seat=1A HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "HTTP/1.1 200 OK")
 }
 
-// leases is a state that ends leases by itself.
+// leases is a state whose lease expires through Wake.
 type leases struct {
 	Until time.Time
 	Ended int
@@ -187,8 +186,8 @@ func (l *leases) Wake(statemachine.Meta) {
 	l.Ended++
 }
 
-// TestLeasesEndWithoutClients waits for the end of a lease that no command comes after.
-func TestLeasesEndWithoutClients(t *testing.T) {
+// A lease expires on time even if no command follows it.
+func TestLeasesExpireWithoutClients(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
@@ -208,7 +207,7 @@ func TestLeasesEndWithoutClients(t *testing.T) {
 	})
 }
 
-// TestFirstWakeNeedsNoCommand begins with a state that wants to be called.
+// The initial state already has a wake time.
 func TestFirstWakeNeedsNoCommand(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -217,7 +216,7 @@ func TestFirstWakeNeedsNoCommand(t *testing.T) {
 		s := openTyped(t, server.Typed(begun, ended), server.Options{})
 		time.Sleep(time.Second)
 		if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != 1 {
-			t.Errorf("the state was called %d times, %v, want once", n, err)
+			t.Errorf("Wake was called %d times, %v; want 1", n, err)
 		}
 	})
 }
@@ -231,7 +230,7 @@ func TestLeasesOfAGroupThatIsCreatedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := take.Call(t.Context(), s.Group(7), time.Hour); err != nil || !s.WaitsToWake(7) {
-		t.Fatalf("take: %v, and its end is awaited: %v", err, s.WaitsToWake(7))
+		t.Fatalf("take = %v, WaitsToWake = %v; want nil, true", err, s.WaitsToWake(7))
 	}
 	request, err := http.NewRequest(http.MethodPost, "http://"+s.AdminAddr().String()+"/v1/groups", strings.NewReader(`{"group":7}`))
 	if err != nil {
@@ -239,12 +238,12 @@ func TestLeasesOfAGroupThatIsCreatedAgain(t *testing.T) {
 	}
 	request.Header.Set("Content-Type", "application/json")
 	if status, body := do(t, request); status != http.StatusConflict || !s.WaitsToWake(7) {
-		t.Errorf("%d %s: the end of the lease is awaited: %v", status, body, s.WaitsToWake(7))
+		t.Errorf("got %d %s, WaitsToWake = %v; want 409, true", status, body, s.WaitsToWake(7))
 	}
 }
 
-// TestLeasesBesideAGroupThatIsBusy checks that leases expire on time while another group with an expired lease is blocked.
-func TestLeasesBesideAGroupThatIsBusy(t *testing.T) {
+// Leases expire on time while another group with an expired lease is blocked.
+func TestLeasesExpireWhileAnotherGroupIsBlocked(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		begun, release := make(chan struct{}), make(chan struct{})
@@ -270,7 +269,7 @@ func TestLeasesBesideAGroupThatIsBusy(t *testing.T) {
 			if _, err := take.Call(t.Context(), s, time.Nanosecond); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(200 * time.Millisecond) // a tick of the blocked group is given up after 5 s
+			time.Sleep(200 * time.Millisecond) // a tick of the blocked group times out after 5 s
 			if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != round+1 {
 				t.Fatalf("%d leases have ended, %v, want %d", n, err, round+1)
 			}
@@ -278,7 +277,7 @@ func TestLeasesBesideAGroupThatIsBusy(t *testing.T) {
 	})
 }
 
-// TestWaitReadyEnds when the server is closed meanwhile, and when the service has stopped.
+// WaitReady returns an error if the server is closed or the service has stopped.
 func TestWaitReadyEnds(t *testing.T) {
 	t.Parallel()
 	s := openTyped(t, seatsService(), server.Options{})
@@ -299,8 +298,8 @@ func TestWaitReadyEnds(t *testing.T) {
 	}
 }
 
-// TestStartBeyondTheRoom starts more commands in the process than may be under way.
-func TestStartBeyondTheRoom(t *testing.T) {
+// In-process calls of Start succeed even if they exceed the in-flight limit.
+func TestStartBeyondInflightLimit(t *testing.T) {
 	t.Parallel()
 	cfg := anyPort(t)
 	cfg.Limits.InflightCommands = 1
@@ -317,17 +316,17 @@ func TestStartBeyondTheRoom(t *testing.T) {
 	}
 }
 
-// TestRefusalsInTheProcess say that nothing was applied.
-func TestRefusalsInTheProcess(t *testing.T) {
+// Rejected in-process calls report that nothing was applied.
+func TestInProcessRejectionsAreNotApplied(t *testing.T) {
 	t.Parallel()
 	s := openTyped(t, server.Typed(seats.New, seats.Holder), server.Options{})
 	_, err := seats.Reserve.Call(t.Context(), s, seats.ReserveArgs{Seat: "1A", Who: "ann", For: 1})
 	if err == nil || node.OutcomeOf(err) != node.NotApplied {
-		t.Errorf("a command that the service does not have: %v, %v", node.OutcomeOf(err), err)
+		t.Errorf("unknown command: %v, %v", node.OutcomeOf(err), err)
 	}
 	_, err = seats.Reserve.Call(t.Context(), s, seats.ReserveArgs{Seat: "1A"})
 	if want := (node.Advice{Outcome: node.NotApplied, RetrySafe: true}); err == nil || node.AdviceOf(err) != want {
-		t.Errorf("what Validate refuses: %+v, %v", node.AdviceOf(err), err)
+		t.Errorf("invalid arguments: %+v, %v", node.AdviceOf(err), err)
 	}
 	_, err = seats.Holder.Call(t.Context(), s.Group(7), "1A")
 	if want := (node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryOnAnotherNode}); node.AdviceOf(err) != want {
@@ -335,7 +334,7 @@ func TestRefusalsInTheProcess(t *testing.T) {
 	}
 }
 
-// TestOwnRegistry gives the metrics to a registry of the program, and takes them away at the end.
+// The server registers its metrics with Options.Registry, and unregisters them on Close.
 func TestOwnRegistry(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
@@ -349,7 +348,7 @@ func TestOwnRegistry(t *testing.T) {
 		return len(families)
 	}
 	if n := count(); n < 20 {
-		t.Errorf("%d metrics", n)
+		t.Errorf("got %d metrics, want at least 20", n)
 	}
 	if _, err := server.OpenWith(anyPort(t), seatsService(), server.Options{Registry: registry}); err == nil ||
 		!strings.Contains(err.Error(), "WrapRegistererWith") {
@@ -367,13 +366,13 @@ func TestHTTPNeedsTypedCommands(t *testing.T) {
 	t.Parallel()
 	_, err := server.OpenWith(anyPort(t), counterService(), server.Options{})
 	if err == nil || !strings.Contains(err.Error(), "requires a typed service") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("OpenWith = %v, want an error that requires a typed service", err)
 	}
 }
 
 func ExampleTyped() {
 	service := server.Typed(seats.New, seats.Reserve, seats.Holder)
-	cfg := config.Default() // of one node, with ports that are free
+	cfg := config.Default() // a single node with free ports
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
 		fmt.Println(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// account is a service of which there is a newer version with another command and another argument.
+// account is a service whose newer version adds a command and an argument.
 type account struct{ Balance int }
 
 type payOld struct{ Amount int }
@@ -54,8 +54,7 @@ var (
 func accountBefore() server.Service { return server.Typed(newAccount, payBefore) }
 func accountAfter() server.Service  { return server.Typed(newAccount, payAfter, clearAll) }
 
-// TestRollingUpgrade starts a new program on one node after the other while clients send the new command all the time. It
-// is refused until every node knows it, and stops none.
+// The nodes are upgraded one at a time. The new command is rejected until every node supports it, and does not stop any node.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -94,7 +93,7 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 }
 
-// awaitUpgrading calls what an old node does not know until it has heard that a new one does.
+// awaitUpgrading retries a call on an old node until it returns UPGRADING, which requires an upgraded peer's announcement.
 func awaitUpgrading(t *testing.T, call func() error) {
 	t.Helper()
 	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
@@ -117,14 +116,14 @@ func openThreeOf(t *testing.T, service func() server.Service) ([]*server.Server,
 	return serveAll(t, configs, service), configs
 }
 
-// entryBytes is the size of an entry of the log in the clusters of openThreeOf.
+// entryBytes is the maximum size of a log entry in the clusters of openThreeOf.
 const entryBytes = 1 << 10
 
-// halfAnEntry is an argument. An entry has room for only one command with it.
+// halfAnEntry is an argument so large that only one command with it fits in an entry.
 var halfAnEntry = strings.Repeat("x", entryBytes/2)
 
-// fillABlock makes calls for more than a block of 1,024 entries, of which members compare a sample. Each has halfAnEntry, and many are under
-// way at a time, so that a slow disk stores several entries with one sync.
+// fillABlock makes enough calls to fill a block of 1,024 entries, of which members compare a sample. Each call must use halfAnEntry. The
+// calls run concurrently, so that a slow disk stores several entries per fsync.
 func fillABlock(t *testing.T, call func(i int) error) {
 	t.Helper()
 	var callers sync.WaitGroup
@@ -154,8 +153,8 @@ func awaitReady(t *testing.T, s *server.Server) {
 	}
 }
 
-// TestNewReadDuringAnUpgrade has one node with a new read. It answers that itself, also between writes that were sent
-// at once: the leader, whose program is older, could not. As a part of a transaction the read is refused.
+// Only one follower supports a new read. It serves the read locally, even between pipelined writes, because the older leader could not.
+// Within a transaction, the read is rejected.
 func TestNewReadDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -170,22 +169,21 @@ func TestNewReadDuringAnUpgrade(t *testing.T) {
 		c.expect("pay 1\r\nshow\r\npay 1\r\nshow\r\n", ":2", ":2", ":3", ":3")
 		c.expect("multi\r\npay 1\r\n", "+OK", "+QUEUED")
 		c.send("show\r\n")
-		if answer := c.line(); !strings.HasPrefix(answer, "-UPGRADING") {
-			t.Errorf("as a part of a transaction: %s", answer)
+		if reply := c.line(); !strings.HasPrefix(reply, "-UPGRADING") {
+			t.Errorf("read in a transaction = %s, want UPGRADING", reply)
 		}
 		c.expect("exec\r\nshow\r\n", aborted, ":3")
 	})
 }
 
-// balance is an answer that gets another field.
+// The new version of this response adds a field.
 type (
 	balanceOld struct{ Amount int }
 	balanceNew struct{ Amount, Count int }
 )
 
-// TestUpgradeOfAnswers changes answers in ways that an upgrade may: another field, and another text of an error. The
-// states are equal all the time, and no alarm says that they differ.
-func TestUpgradeOfAnswers(t *testing.T) {
+// An upgrade may add a field to a response, or change an error's text. The states stay equal, so no divergence is reported.
+func TestUpgradeMayChangeResponses(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	fail := func(text string) *statemachine.Command[*account, string, int] {
@@ -219,7 +217,7 @@ func TestUpgradeOfAnswers(t *testing.T) {
 					_, err := pay.Call(t.Context(), servers[1], halfAnEntry)
 					return err
 				})
-				time.Sleep(time.Minute) // in which differences are found
+				time.Sleep(time.Minute) // long enough to detect a divergence
 				for len(events.C) > 0 {
 					if e := <-events.C; e.Kind == node.ReplicasDiverged {
 						t.Errorf("%s", e.Detail)
@@ -230,8 +228,7 @@ func TestUpgradeOfAnswers(t *testing.T) {
 	}
 }
 
-// TestTransactionsDuringAnUpgrade refuses them, and answers in version 2 of the Redis protocol, while a member does not know
-// them.
+// While a member does not support transactions, they are rejected, and replies to writes use RESP2.
 func TestTransactionsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -257,14 +254,14 @@ func TestTransactionsDuringAnUpgrade(t *testing.T) {
 		c.expect("make double\r\n"+transaction+"watch a\r\n", "$3", "0.5", "+OK", "+QUEUED", upgrading, upgrading)
 		closeServer(t, servers[2])
 		awaitReady(t, serve(t, configs[2], shapesService))
-		for begun := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has heard of it
+		for begun := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has received the announcement
 			c.send(transaction)
 			c.line()
 			c.line()
-			if answer := c.line(); answer == "*1" {
+			if reply := c.line(); reply == "*1" {
 				break
-			} else if answer != upgrading || time.Since(begun) > waitMax {
-				t.Fatal(answer)
+			} else if reply != upgrading || time.Since(begun) > waitMax {
+				t.Fatal(reply)
 			}
 		}
 		c.expect("make double\r\n", ",0.5", ",0.5")

@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// piles is a service of queues whose commands wait:
+// piles is a queue service with blocking commands:
 //
 //	put pile item...        adds items
 //	take timeout pile...    removes the first item of the first pile that has one
@@ -141,7 +141,7 @@ func TestWaitersAreServedInOrder(t *testing.T) {
 	})
 }
 
-func TestWaitersCostNoEntries(t *testing.T) {
+func TestIdleWaitersDoNotRetry(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, takes *atomic.Int64) {
 		var all []*rawClient
 		for range 40 {
@@ -149,7 +149,7 @@ func TestWaitersCostNoEntries(t *testing.T) {
 		}
 		expectTakes := func(when string, least, most int64) {
 			t.Helper()
-			time.Sleep(time.Second) // of the virtual clock
+			time.Sleep(time.Second) // virtual time
 			if got := takes.Swap(0); got < least || got > most {
 				t.Fatalf("%s: %d attempts, want %d to %d", when, got, least, most)
 			}
@@ -170,8 +170,8 @@ func TestWaitersCostNoEntries(t *testing.T) {
 	})
 }
 
-// With versions, waiters need not have equal commands to be spared, and other keys do not concern them.
-func TestVersionsSpareAttempts(t *testing.T) {
+// With versions, needless retries are skipped even if the waiters' commands differ, and changes to other keys cause none.
+func TestVersionsAvoidNeedlessRetries(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, takes := pilesService(true)
@@ -197,7 +197,7 @@ func TestVersionsSpareAttempts(t *testing.T) {
 	})
 }
 
-func TestWaitEndsInTime(t *testing.T) {
+func TestBlockedCommandTimesOut(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
 		c, begun := waitWith(t, cfg, "ping"), time.Now()
 		c.expect("take 5s a\r\n", "+PONG")
@@ -214,7 +214,7 @@ func TestWaitEndsInTime(t *testing.T) {
 	})
 }
 
-func TestReadsWaitAndWakersWake(t *testing.T) {
+func TestWakeUnblocksReads(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
 		one, two := waitWith(t, cfg, "peek 0 a"), waitWith(t, cfg, "peek 0 a")
 		dial(t, cfg).expect("later 3s a\r\n", "+OK")
@@ -223,7 +223,7 @@ func TestReadsWaitAndWakersWake(t *testing.T) {
 	})
 }
 
-func TestWaiterLeaves(t *testing.T) {
+func TestWaiterDisconnects(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
 		closes, ends := waitWith(t, cfg, "take 0 a"), waitWith(t, cfg, "take 0 a\r\nput b x")
 		stays := waitWith(t, cfg, "take 0 a")
@@ -242,7 +242,7 @@ func TestWaitInPipelinesAndTransactions(t *testing.T) {
 		c, other := dial(t, cfg), dial(t, cfg)
 		c.expect("put b x\r\nping\r\ntake 0 a\r\nput c y\r\n", "+OK", "+PONG")
 		settle()
-		const more = 10_000 // than the server reads ahead
+		const more = 10_000 // more than the server reads ahead
 		go func() { _, _ = io.WriteString(c.conn, strings.Repeat("ping\r\n", more)+"take 0 c\r\n") }()
 		settle()
 		other.expect("try 0 c\r\nput a z\r\n", "*-1", "+OK")
@@ -286,7 +286,7 @@ func TestOtherClientsDoNotWait(t *testing.T) {
 	})
 }
 
-func TestWaitEndsWithTheNode(t *testing.T) {
+func TestBlockedCommandFailsOnClose(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
@@ -301,7 +301,7 @@ func TestWaitEndsWithTheNode(t *testing.T) {
 	})
 }
 
-func TestWaitEndsWithTheRight(t *testing.T) {
+func TestBlockedCommandFailsWhenUserIsRemoved(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
@@ -314,7 +314,7 @@ func TestWaitEndsWithTheRight(t *testing.T) {
 	})
 }
 
-func TestWaitersOutliveTheLeader(t *testing.T) {
+func TestWaitersSurviveLeaderFailure(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
@@ -343,7 +343,7 @@ func TestWaitersOutliveTheLeader(t *testing.T) {
 	})
 }
 
-// The versions of piles come back all the time, so a lost wake-up would leave a taker waiting.
+// The version of a pile often returns to an earlier value, so a lost wake-up would leave a client blocked.
 func TestEachItemIsTakenOnce(t *testing.T) {
 	t.Parallel()
 	for _, hasVersions := range []bool{true, false} {
@@ -379,7 +379,7 @@ func TestEachItemIsTakenOnce(t *testing.T) {
 }
 
 // The lock changes hands faster than the hub runs its reads, and has only two versions. No waiter may be forgotten.
-func TestLockThatWaits(t *testing.T) {
+func TestBlockingLock(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
@@ -392,7 +392,7 @@ func TestLockThatWaits(t *testing.T) {
 				for range 6 {
 					c.expect(fmt.Sprintf("lock door %d\r\n", i), ":1")
 					if holders.Add(1) > 1 {
-						t.Error("two hold the lock")
+						t.Error("two clients hold the lock")
 					}
 					time.Sleep(time.Duration(i) * 100 * time.Microsecond)
 					holders.Add(-1)
@@ -404,8 +404,8 @@ func TestLockThatWaits(t *testing.T) {
 	})
 }
 
-// blinking is a service whose key has another version only while the first attempt of "once" looks at it, like a lock that is taken
-// and released between two runs of a read. All attempts after that one succeed.
+// blinking is a service whose key has a different version only during the first attempt of "once", like a lock that is acquired and
+// released between two evaluations of a read. All later attempts succeed.
 type blinking struct {
 	answering[any]
 	hasFailed, isHeld bool
@@ -436,13 +436,13 @@ func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
 			return server.RESP(new(blinking), server.Write("early", 1).Waits(), server.Write("once", 1).Waits())
 		}, "")
 		awaitReady(t, s)
-		waitWith(t, cfg, "early") // so the key is followed already
+		waitWith(t, cfg, "early") // so that the key is already watched
 		dial(t, cfg).expect("once\r\n", ":1")
 	})
 }
 
-// Without versions every write makes all waiters due, and one turn takes as long as a write.
-func TestLastWaiterGetsItsTurnWhileTheStateKeepsChanging(t *testing.T) {
+// Without versions, every write schedules a retry of all waiters, and each retry takes as long as a write.
+func TestLastWaiterIsNotStarvedByWrites(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -458,7 +458,7 @@ func TestLastWaiterGetsItsTurnWhileTheStateKeepsChanging(t *testing.T) {
 				writer.expect("put mine x\r\n", "+OK")
 			}
 			writer.expect("put other x\r\n", "+OK")
-			time.Sleep(5 * time.Millisecond) // of the virtual clock
+			time.Sleep(5 * time.Millisecond) // virtual time
 		}
 		expectPrefix(t, last, "+x")
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// A write is timed at every stage, on the leader and on the node that has passed it on.
+// A write is timed at every stage, on the leader and on the node that forwarded it.
 func TestStagesOfAWriteAreTimed(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -25,13 +25,13 @@ func TestStagesOfAWriteAreTimed(t *testing.T) {
 		}
 		timed := map[string]float64{}
 		for i, cfg := range configs {
-			figures := figuresOf(metricsText(t, cfg, "/metrics"))
-			if figures[`connect_write_stage_seconds_count{stage="answer"}`] == 0 {
-				t.Errorf("node %d: no answer was timed", i+1)
+			samples := figuresOf(metricsText(t, cfg, "/metrics"))
+			if samples[`connect_write_stage_seconds_count{stage="answer"}`] == 0 {
+				t.Errorf("node %d: the answer stage has no samples", i+1)
 			}
 			for _, stage := range []string{"queue", "log", "replicate", "apply"} {
-				timed[stage] += figures[`connect_write_stage_seconds_count{stage="`+stage+`"}`]
-				took := figures[`connect_write_stage_seconds_sum{stage="`+stage+`"}`]
+				timed[stage] += samples[`connect_write_stage_seconds_count{stage="`+stage+`"}`]
+				took := samples[`connect_write_stage_seconds_sum{stage="`+stage+`"}`]
 				if took < 0 || took > 1 {
 					t.Errorf("node %d: %s took %v s", i+1, stage, took)
 				}
@@ -45,9 +45,9 @@ func TestStagesOfAWriteAreTimed(t *testing.T) {
 	})
 }
 
-// figuresOf returns the samples of an answer of /metrics, by name and labels.
+// figuresOf returns the samples of a /metrics response, by name and labels.
 func figuresOf(text string) map[string]float64 {
-	figures := map[string]float64{}
+	samples := map[string]float64{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
 		if value != "" {
@@ -56,8 +56,8 @@ func figuresOf(text string) map[string]float64 {
 			name, value, _ = strings.Cut(strings.TrimSpace(line), " ")
 		}
 		if n, err := strconv.ParseFloat(value, 64); err == nil {
-			figures[name] = n
+			samples[name] = n
 		}
 	}
-	return figures
+	return samples
 }

@@ -10,7 +10,7 @@ import (
 
 func up(uint64) bool { return true }
 
-// cluster returns groups of three voters, the first led of which by the first member, and so on.
+// cluster returns groups of three voters, of which member i+1 leads led[i].
 func cluster(led ...int) (groups []balance.Group) {
 	for i, n := range led {
 		for range n {
@@ -20,13 +20,13 @@ func cluster(led ...int) (groups []balance.Group) {
 	return groups
 }
 
-// carryOut returns how many groups each of three members leads after the moves.
-func carryOut(t *testing.T, groups []balance.Group, moves []balance.Move) (led [3]int) {
+// applyMoves applies the moves, and returns how many groups each of the three members then leads.
+func applyMoves(t *testing.T, groups []balance.Group, moves []balance.Move) (led [3]int) {
 	t.Helper()
 	for _, m := range moves {
 		g := &groups[m.Group-1]
 		if g.Leader != m.From || m.To == m.From {
-			t.Errorf("%+v, while member %d leads", m, g.Leader)
+			t.Errorf("invalid move %+v while member %d leads", m, g.Leader)
 		}
 		g.Leader = m.To
 	}
@@ -62,17 +62,17 @@ func TestPlan(t *testing.T) {
 			}
 			groups, members := cluster(test.led...), balance.Members{Rank: test.ranks, Up: test.up}
 			moves := balance.Plan(groups, members)
-			if got := carryOut(t, groups, moves); got != test.want || len(moves) != test.moves {
+			if got := applyMoves(t, groups, moves); got != test.want || len(moves) != test.moves {
 				t.Errorf("%d moves to %v, want %d to %v: %v", len(moves), got, test.moves, test.want, moves)
 			}
 			if again := balance.Plan(groups, members); len(again) > 0 {
-				t.Errorf("the plan goes on with %v", again)
+				t.Errorf("second Plan = %v, want no moves", again)
 			}
 		})
 	}
 }
 
-// TestPlanWithoutALeader moves no group that has none, or whose leader has no vote any more.
+// Plan skips groups that have no leader, or whose leader is no longer a voter.
 func TestPlanWithoutALeader(t *testing.T) {
 	groups := []balance.Group{{ID: 1, Voters: []uint64{1, 2}}, {ID: 2, Leader: 3, Voters: []uint64{1, 2}},
 		{ID: 3, Leader: 3, Voters: []uint64{1, 2}}}
@@ -81,9 +81,8 @@ func TestPlanWithoutALeader(t *testing.T) {
 	}
 }
 
-// TestPlanSettles makes plans for random clusters in which each member carries out only its own moves: after a few of
-// them nothing moves any more.
-func TestPlanSettles(t *testing.T) {
+// On random clusters, repeated planning converges within a few rounds.
+func TestPlanConverges(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		members := balance.Members{Rank: map[uint64]balance.Rank{}, Up: up}
@@ -110,7 +109,7 @@ func TestPlanSettles(t *testing.T) {
 			}
 		}
 		if rounds > 5 {
-			t.Fatalf("%d plans, and groups still move: %+v, %+v", rounds, groups, members.Rank)
+			t.Fatalf("no convergence after %d rounds: %+v, %+v", rounds, groups, members.Rank)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// Requests whose passwords wait do not take the admin port from probes, nor from those whose password is known.
-func TestGuessesLeaveTheAdminPortToOthers(t *testing.T) {
+// A full queue of password checks blocks neither health probes nor requests whose password needs no hashing.
+func TestPasswordGuessesDoNotBlockAdminPort(t *testing.T) {
 	t.Setenv("OPS", "pass")
 	file := filepath.Join(t.TempDir(), "users.toml")
 	text := "[[user]]\nname = \"ops\"\nrole = \"admin\"\npassword = \"env:OPS\"\n"
@@ -38,10 +38,10 @@ func TestGuessesLeaveTheAdminPortToOthers(t *testing.T) {
 	}{
 		{"/healthz", "x", http.StatusOK}, {"/status", "x", http.StatusServiceUnavailable}, {"/status", "pass", http.StatusOK},
 	} {
-		request, answer := httptest.NewRequest("GET", c.path, nil), httptest.NewRecorder()
+		request, response := httptest.NewRequest("GET", c.path, nil), httptest.NewRecorder()
 		request.SetBasicAuth("ops", c.password)
-		if handler.ServeHTTP(answer, request); answer.Code != c.want {
-			t.Errorf("%s with %q: %d, want %d", c.path, c.password, answer.Code, c.want)
+		if handler.ServeHTTP(response, request); response.Code != c.want {
+			t.Errorf("%s with %q: %d, want %d", c.path, c.password, response.Code, c.want)
 		}
 	}
 }

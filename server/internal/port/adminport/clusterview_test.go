@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// A node that lags in the membership shows a newer member as one that it has not heard of, and does not ask it.
-func TestViewOfMembersThatOthersName(t *testing.T) {
+// A node with a stale membership lists a member that only its peers report as unknown, and does not query it.
+func TestUnknownMembersFromPeerResponses(t *testing.T) {
 	t.Parallel()
 	status := func(id uint64, version uint64, voters ...uint64) overview.Response {
 		m := admin.Membership{Group: backend.FirstGroup, Version: version}
@@ -19,12 +19,12 @@ func TestViewOfMembersThatOthersName(t *testing.T) {
 		return overview.Response{Member: admin.Member{ID: id},
 			Status: &admin.Status{Self: admin.Member{ID: id}, Groups: []admin.Group{{Group: backend.FirstGroup, Membership: m}}}}
 	}
-	answers := []overview.Response{status(1, 3, 1, 2), status(2, 7, 1, 2, 4)}
-	missing := unknownMembers(answers)
+	responses := []overview.Response{status(1, 3, 1, 2), status(2, 7, 1, 2, 4)}
+	missing := unknownMembers(responses)
 	if len(missing) != 1 || missing[0].Member.ID != 4 || missing[0].Member.Admin != "10.0.0.9:2" || missing[0].Err == nil {
 		t.Errorf("got %+v, want member 4", missing)
 	}
-	if more := unknownMembers(append(answers, missing...)); len(more) > 0 {
-		t.Errorf("got %+v again", more)
+	if more := unknownMembers(append(responses, missing...)); len(more) > 0 {
+		t.Errorf("second unknownMembers = %+v, want none", more)
 	}
 }

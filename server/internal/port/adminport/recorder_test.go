@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// A thousand groups that change their leader at once, or a busy machine, must not push everything else out.
-func TestEventsThatAreAlikeAreOne(t *testing.T) {
+// Simultaneous leader changes in many groups, or repeated slow stages, must not evict all other events.
+func TestSimilarEventsAreCoalesced(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(backend.New(config.Default(), nil, 0, nil))
 	at := time.Now()
@@ -25,12 +25,12 @@ func TestEventsThatAreAlikeAreOne(t *testing.T) {
 	r.record(&node.Event{Time: at.Add(time.Minute), Kind: node.LeaderChanged, Group: 1, Peer: 2})
 	events := r.report().Events
 	if len(events) != 4 {
-		t.Fatalf("%d events are kept: %+v", len(events), events)
+		t.Fatalf("got %d events, want 4: %+v", len(events), events)
 	}
 	if e := events[1]; e.Kind != "leader_changed" || e.Group != 1 || e.More != 999 {
-		t.Errorf("got %+v, want the first change of a leader and 999 more", e)
+		t.Errorf("got %+v, want the first leader change and 999 more", e)
 	}
 	if e := events[2]; e.Took != time.Second || e.More != 999 || !e.Time.Equal(at.Add(999*20*time.Millisecond)) {
-		t.Errorf("got %+v, want the last time of a slow stage with the longest one", e)
+		t.Errorf("got %+v, want the latest time and the longest duration", e)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-func TestHeadersThatFollow(t *testing.T) {
+func TestParseWatchOptions(t *testing.T) {
 	const text, restored = "7-0123456789abcdef", "9-0123456789abcdef-20260102030405-00ff00ff00ff00ff"
 	id := responseID{index: 7, digest: "0123456789abcdef"}
 	later := responseID{index: 9, digest: id.digest, generation: "20260102030405-00ff00ff00ff00ff"}
@@ -21,7 +21,7 @@ func TestHeadersThatFollow(t *testing.T) {
 	for _, test := range []struct {
 		headers string // separated by |
 		want    watchOptions
-		refusal string
+		wantErr string
 	}{
 		{headers: "Accept: */*"},
 		{headers: "Accept: text/*"},
@@ -41,16 +41,16 @@ func TestHeadersThatFollow(t *testing.T) {
 		{headers: "Connect-After: " + text + "|Connect-Wait: 0", want: watchOptions{after: id}},
 		{headers: "Connect-Wait: 1.5", want: watchOptions{wait: 1500 * time.Millisecond}},
 		{headers: "Connect-Wait: 10m", want: watchOptions{wait: waitMax}},
-		{headers: "Connect-Wait: 601", refusal: `Connect-Wait is "601": want a duration from 0s to 10m`},
-		{headers: "Connect-Wait: -1s", refusal: "Connect-Wait is"},
-		{headers: "Connect-Wait: soon", refusal: "Connect-Wait is"},
-		{headers: "Connect-Wait: 99999999999999999999", refusal: "Connect-Wait is"},
-		{headers: "Connect-Wait: 1|Connect-Wait: 2", refusal: "Connect-Wait is"},
-		{headers: "Connect-After: 7", refusal: `Connect-After is "7": want the unmodified Connect-Id`},
-		{headers: "Connect-After: " + text[:10], refusal: "Connect-After is"},
-		{headers: "Connect-After: 9999999999999999999" + text, refusal: "Connect-After is"},
-		{headers: "Connect-After: " + restored + "|Connect-After: " + text, refusal: "Connect-After is"},
-		{headers: "Accept: text/event-stream|Last-Event-ID: " + text + "-", refusal: "Last-Event-ID is"},
+		{headers: "Connect-Wait: 601", wantErr: `Connect-Wait is "601": want a duration from 0s to 10m`},
+		{headers: "Connect-Wait: -1s", wantErr: "Connect-Wait is"},
+		{headers: "Connect-Wait: soon", wantErr: "Connect-Wait is"},
+		{headers: "Connect-Wait: 99999999999999999999", wantErr: "Connect-Wait is"},
+		{headers: "Connect-Wait: 1|Connect-Wait: 2", wantErr: "Connect-Wait is"},
+		{headers: "Connect-After: 7", wantErr: `Connect-After is "7": want the unmodified Connect-Id`},
+		{headers: "Connect-After: " + text[:10], wantErr: "Connect-After is"},
+		{headers: "Connect-After: 9999999999999999999" + text, wantErr: "Connect-After is"},
+		{headers: "Connect-After: " + restored + "|Connect-After: " + text, wantErr: "Connect-After is"},
+		{headers: "Accept: text/event-stream|Last-Event-ID: " + text + "-", wantErr: "Last-Event-ID is"},
 		{headers: "Accept: text/event-stream|Connect-Wait: 30", want: stream},
 	} {
 		h := http.Header{}
@@ -59,14 +59,14 @@ func TestHeadersThatFollow(t *testing.T) {
 			h.Add(name, value)
 		}
 		got, err := parseWatchOptions(h, &commands.Spec{Kind: commands.Read})
-		if test.refusal == "" && (err != nil || got != test.want) ||
-			test.refusal != "" && (err == nil || !strings.Contains(err.Error(), test.refusal)) {
-			t.Errorf("%s: %+v, %v, want %+v, %q", test.headers, got, err, test.want, test.refusal)
+		if test.wantErr == "" && (err != nil || got != test.want) ||
+			test.wantErr != "" && (err == nil || !strings.Contains(err.Error(), test.wantErr)) {
+			t.Errorf("%s: %+v, %v, want %+v, %q", test.headers, got, err, test.want, test.wantErr)
 		}
 	}
 }
 
-func TestWhichMessagesAClientNeeds(t *testing.T) {
+func TestResponseIDAdvance(t *testing.T) {
 	one, two := &watch.Response{Bytes: []byte("1")}, &watch.Response{Bytes: []byte("2")}
 	var id responseID
 	for i, step := range []struct {
@@ -81,7 +81,7 @@ func TestWhichMessagesAClientNeeds(t *testing.T) {
 		{watch.Message{Generation: "b", Index: 9, Response: two}, true, true},
 	} {
 		if isChanged, isReset := id.advance(step.Message); isChanged != step.isChanged || isReset != step.isReset || id.index != step.Index {
-			t.Errorf("step %d: changed %v, anew %v, ID %v", i, isChanged, isReset, id)
+			t.Errorf("step %d: changed %v, reset %v, ID %v", i, isChanged, isReset, id)
 		}
 	}
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestHeadAsksForTheSameAsGet checks that HEAD takes its arguments from the query, as GET does.
-func TestHeadAsksForTheSameAsGet(t *testing.T) {
+// HEAD takes its arguments from the query string, as GET does.
+func TestHeadAndGetParseTheSameCommand(t *testing.T) {
 	holder := statemachine.Read("holder", func(_ *struct{}, seat string) (string, error) { return seat, nil })
 	a, spec := &api{backend: &backend.Backend{Config: config.Default()}}, &commands.Spec{Declaration: typed.DeclarationOf(holder)}
-	var asked [2]string
+	var parsed [2]string
 	for i, method := range []string{http.MethodGet, http.MethodHead} {
 		command, err := a.readCommand(httptest.NewRecorder(), httptest.NewRequest(method, "/holder?seat=1A", nil), spec, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked[i] = string(command)
+		parsed[i] = string(command)
 	}
-	if asked[0] != asked[1] {
-		t.Errorf("GET asks for %q, and HEAD for %q", asked[0], asked[1])
+	if parsed[0] != parsed[1] {
+		t.Errorf("GET command = %q, HEAD command = %q; want them equal", parsed[0], parsed[1])
 	}
 }

@@ -17,7 +17,7 @@ func TestFailures(t *testing.T) {
 		err    error
 		kind   commands.Kind
 		status wire.Status
-		begin  string
+		prefix string
 	}{
 		{node.ErrNoLeader, commands.Write, wire.NoLeader, "CLUSTERDOWN "},
 		{fmt.Errorf("wrapped: %w", node.ErrOverloaded), commands.Write, wire.Overloaded, "OVERLOADED "},
@@ -43,13 +43,13 @@ func TestFailures(t *testing.T) {
 	}
 	for _, test := range tests {
 		f := failureOf(test.err, test.kind, address)
-		if f.Status != test.status || !strings.HasPrefix(f.Text, test.begin) {
+		if f.Status != test.status || !strings.HasPrefix(f.Text, test.prefix) {
 			t.Errorf("%v: got %v %q", test.err, f.Status, f.Text)
 		}
-		// What a client is told must agree with what the node knows.
-		isSure := node.OutcomeOf(test.err) == node.NotApplied
-		if says := strings.Contains(f.Text, "not applied"); says != isSure {
-			t.Errorf("%v: not applied is %v, the text is %q", test.err, isSure, f.Text)
+		// The error text must agree with the outcome.
+		wantNotApplied := node.OutcomeOf(test.err) == node.NotApplied
+		if gotNotApplied := strings.Contains(f.Text, "not applied"); gotNotApplied != wantNotApplied {
+			t.Errorf("%v: not applied is %v, the text is %q", test.err, wantNotApplied, f.Text)
 		}
 	}
 	if f := failureOf(&node.NotLeaderError{Leader: 2}, commands.Write, address); !strings.HasSuffix(

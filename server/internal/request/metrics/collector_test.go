@@ -5,17 +5,17 @@ import (
 	"testing"
 )
 
-// With many groups the age of a snapshot is that of the oldest one, and no sum that grows with the groups.
-func TestFiguresOfManyGroupsAreAddedByKind(t *testing.T) {
+// Across groups, the snapshot age is aggregated as a maximum, and the other metrics as sums.
+func TestGroupMetricsAreAggregatedByKind(t *testing.T) {
 	t.Parallel()
-	of := func(failed, age, standstill float64) []groupMetric {
+	metricsOf := func(failed, age, blocked float64) []groupMetric {
 		return []groupMetric{{name: "connect_raft_failed", value: failed}, {name: "connect_raft_snapshot_age_seconds", value: age},
-			{name: "connect_raft_standstill_seconds_total", value: standstill}}
+			{name: "connect_raft_standstill_seconds_total", value: blocked}}
 	}
-	sum := of(1, 60, 2)
-	addMetrics(sum, of(0, 90, 3))
-	addMetrics(sum, of(1, 30, 4))
-	if want := of(2, 90, 9); !slices.Equal(sum, want) {
+	sum := metricsOf(1, 60, 2)
+	addMetrics(sum, metricsOf(0, 90, 3))
+	addMetrics(sum, metricsOf(1, 30, 4))
+	if want := metricsOf(2, 90, 9); !slices.Equal(sum, want) {
 		t.Errorf("got %v, want %v", sum, want)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// An alert does not see the first event of a kind that has no series before.
-func TestEveryKindOfEventIsCountedFromTheBeginning(t *testing.T) {
+// Every event kind needs a series from startup. Otherwise an alert would miss its first event.
+func TestEveryEventKindHasASeriesAtStartup(t *testing.T) {
 	t.Parallel()
 	file, err := parser.ParseFile(token.NewFileSet(), "../../../../node/events.go", nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -33,7 +33,7 @@ func TestEveryKindOfEventIsCountedFromTheBeginning(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.Contains(eventKinds(), node.EventKind(value)) {
-			t.Errorf("events of the kind %s are not counted from the beginning", value)
+			t.Errorf("eventKinds lacks %s", value)
 		}
 		return true
 	})

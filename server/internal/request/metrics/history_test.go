@@ -11,11 +11,11 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-func TestFigures(t *testing.T) {
+func TestHistoryTimeSeries(t *testing.T) {
 	t.Parallel()
 	m := New(nil)
-	var syncs, answers uint64
-	m.AddWatches(func() admin.Watchers { return admin.Watchers{Updates: answers} })
+	var syncs, updates uint64
+	m.AddWatches(func() admin.Watchers { return admin.Watchers{Updates: updates} })
 	f := m.NewHistory(func() (uint64, time.Duration) { return syncs, time.Duration(syncs) * 4 * time.Millisecond })
 	now := time.Now()
 	f.Sample(now)
@@ -28,7 +28,7 @@ func TestFigures(t *testing.T) {
 	}
 	m.Observe(nil, commands.Write, nil, node.ErrOverloaded, time.Millisecond)
 	m.Observe(nil, commands.Read, nil, errors.New("lost"), time.Hour)
-	syncs, answers = 10, 35
+	syncs, updates = 10, 35
 	f.Sample(now.Add(SamplePeriod))
 	f.Sample(now.Add(4 * SamplePeriod)) // two periods are missing
 	r := f.TimeSeries()

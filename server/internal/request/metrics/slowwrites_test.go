@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-func TestOneSlowWriteInASecondIsLogged(t *testing.T) {
+func TestSlowWriteLogIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		s := SlowWrites{logger: slog.New(slog.NewTextHandler(&out, nil)), limit: time.Second, start: time.Now()}
@@ -35,6 +35,6 @@ func TestOneSlowWriteInASecondIsLogged(t *testing.T) {
 		logs("two more at once", "")
 		time.Sleep(time.Second)
 		s.LogForwarded(7, 2, time.Minute, errors.New("lost"), trace.TraceID{})
-		logs("one that another node leads", "WARN msg=\"slow write\" group=7 leader=2 took=1m0s outcome=unknown not_logged=2\n")
+		logs("a forwarded write", "WARN msg=\"slow write\" group=7 leader=2 took=1m0s outcome=unknown not_logged=2\n")
 	})
 }

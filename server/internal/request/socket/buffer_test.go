@@ -5,24 +5,24 @@ import (
 	"testing"
 )
 
-func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
+func TestBufferGrowsAsBytesArrive(t *testing.T) {
 	budget := NewBudget(1 << 20)
 	in := NewBuffer(budget)
 	source := bytes.NewReader(make([]byte, 300_000))
 	for in.Fill(source) == nil {
 	}
 	if got := len(in.Unread()); got != 300_000 {
-		t.Fatalf("%d bytes arrived", got)
+		t.Fatalf("got %d unread bytes, want 300,000", got)
 	}
 	if len(in.b) > 2*300_000 || in.reserved != int64(len(in.b)) {
-		t.Fatalf("%d bytes taken for 300,000, %d of the budget", len(in.b), in.reserved)
+		t.Fatalf("allocated %d bytes and reserved %d for 300,000", len(in.b), in.reserved)
 	}
 	in.Use(300_000)
 	if err := in.Fill(bytes.NewReader([]byte("x"))); err != nil || len(in.b) > LargeBytes {
 		t.Fatalf("%d bytes kept, %v", len(in.b), err)
 	}
 	if !budget.TryAcquire(1 << 20) {
-		t.Fatal("the budget was not given back")
+		t.Fatal("the budget was not released")
 	}
 }
 
@@ -41,10 +41,10 @@ func TestInBuffersShareABudget(t *testing.T) {
 	}
 	first.Release()
 	if err := second.Fill(zeros(1)); err != nil {
-		t.Fatalf("after the first buffer ended: %v", err)
+		t.Fatalf("Fill after releasing the first buffer: %v", err)
 	}
 	second.Release()
 	if !budget.TryAcquire(256 << 10) {
-		t.Fatal("the budget was not given back")
+		t.Fatal("the budget was not released")
 	}
 }

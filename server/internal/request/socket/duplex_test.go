@@ -21,15 +21,15 @@ func budgetOf(size int64) *atomic.Int64 {
 	return free
 }
 
-// TestBothSidesWriteFirst has a client and a server write more than the network holds before they read.
+// The client and the server both write more than the network buffers before they read.
 func TestBothSidesWriteFirst(t *testing.T) {
 	t.Parallel()
 	request := make([]byte, largeAnswer)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(request)
 	for name, test := range map[string]struct {
-		budget   int64
-		patience time.Duration
-		want     error
+		budget         int64
+		readAheadAfter time.Duration
+		want           error
 	}{
 		"enough memory":     {2 * largeAnswer, slowPeriod / 4, nil},
 		"too little memory": {largeAnswer / 4, slowPeriod / 4, os.ErrDeadlineExceeded},
@@ -45,18 +45,18 @@ func TestBothSidesWriteFirst(t *testing.T) {
 				}()
 				budget := budgetOf(test.budget)
 				d := NewDuplex(ours, budget)
-				d.ReadAheadAfter(test.patience)
+				d.ReadAheadAfter(test.readAheadAfter)
 				_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
 				if _, err := d.Write(make([]byte, largeAnswer)); !errors.Is(err, test.want) {
 					t.Fatalf("got %v, want %v", err, test.want)
 				}
 				got := make([]byte, len(request)/2) // the rest is left to Release
 				if _, err := io.ReadFull(d, got); err != nil || !bytes.HasPrefix(request, got) {
-					t.Errorf("the input has changed, or: %v", err)
+					t.Errorf("the input is corrupt or unreadable: %v", err)
 				}
 				d.Release()
 				_ = d.Close()
-				time.Sleep(slowPeriod) // of the virtual clock
+				time.Sleep(slowPeriod) // virtual time
 				if budget.Load() != test.budget {
 					t.Error("memory was not returned")
 				}
@@ -65,7 +65,7 @@ func TestBothSidesWriteFirst(t *testing.T) {
 	}
 }
 
-// TestDeadlineEndsAReadThatOutlastsTheWrite has the client send nothing while the write is stuck.
+// The client sends nothing while the write is blocked.
 func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -82,12 +82,12 @@ func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
 		}
 		_ = d.SetReadDeadline(time.Now().Add(slowPeriod))
 		if _, err := d.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("%v, want a missed deadline", err)
+			t.Errorf("Read = %v, want ErrDeadlineExceeded", err)
 		}
 	})
 }
 
-// TestClientsShareTheBudget has one client send more than the whole budget, and never read.
+// One client sends more than the whole budget, and never reads.
 func TestClientsShareTheBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestClientsShareTheBudget(t *testing.T) {
 			t.Fatal("the budget was exceeded")
 		}
 		if _, err := exchange(1); err != nil {
-			t.Fatalf("beside the greedy client: %v", err)
+			t.Fatalf("while the greedy client holds memory: %v", err)
 		}
 		time.AfterFunc(slowPeriod/2, greedy.Release)
 		if _, err := exchange(1); err != nil {
@@ -141,14 +141,14 @@ func TestSendOverTCP(t *testing.T) {
 	}
 	_ = d.Close()
 	if got := <-received; !bytes.Equal(got, reply) {
-		t.Errorf("the client got %d bytes that are not the %d of the reply", len(got), len(reply))
+		t.Errorf("received %d bytes that differ from the %d sent", len(got), len(reply))
 	}
 	if err := d.Send(reply[:1], waittest.Timeout); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("after Close: %v, want net.ErrClosed", err)
 	}
 }
 
-// A client that reads again after a reply was cut off must not take the next reply for the rest of it.
+// A client that reads again after a reply was cut off must not mistake the next reply for the rest of it.
 func TestNothingIsSentAfterAFailure(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -29,17 +29,17 @@ func TestIdleConnectionOutlastsALoadBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		answers := bufio.NewReader(conn)
+		responses := bufio.NewReader(conn)
 		for _, idle := range []time.Duration{0, 10 * time.Minute} {
 			time.Sleep(idle)
 			if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: node\r\n\r\n"); err != nil {
 				t.Fatalf("after %v: %v", idle, err)
 			}
-			answer, err := http.ReadResponse(answers, nil)
+			response, err := http.ReadResponse(responses, nil)
 			if err != nil {
 				t.Fatalf("after %v: %v", idle, err)
 			}
-			_ = answer.Body.Close()
+			_ = response.Body.Close()
 		}
 	})
 }

@@ -28,11 +28,11 @@ func pair(t *testing.T) (ours, client net.Conn) {
 }
 
 const (
-	largeAnswer = 24 << 20 // more than the system holds for a client
+	largeAnswer = 24 << 20 // larger than the kernel's socket buffers
 	slowPeriod  = time.Second
 )
 
-// TestSlowReader has a client read an answer for much longer than the time in which it has to take some of it.
+// The write timeout limits the time without progress, so a slow client can take much longer to read a response.
 func TestSlowReader(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestSlowReader(t *testing.T) {
 			if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
 				t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(begun), err, <-written)
 			}
-			time.Sleep(slowPeriod / 8) // this is what a slow reader is
+			time.Sleep(slowPeriod / 8) // simulates a slow reader
 		}
 		if err := <-written; err != nil || time.Since(begun) < 2*slowPeriod {
 			t.Errorf("after %v: %v", time.Since(begun), err)
@@ -52,11 +52,11 @@ func TestSlowReader(t *testing.T) {
 	})
 }
 
-// TestReaderThatHangs has a client read nothing. The socket is real, because the kernel is asked how much it still holds.
+// The client reads nothing. The test uses a real socket, because Write queries the kernel's send queue.
 func TestReaderThatHangs(t *testing.T) {
 	t.Parallel()
 	ours, _ := pair(t)
 	if err := Write(ours, make([]byte, largeAnswer), slowPeriod/4); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("%v, want a missed deadline", err)
+		t.Errorf("Write = %v, want ErrDeadlineExceeded", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestSlowReaderWithTLS has a client with TLS read an answer for much longer than the time in which it has to take
-// some of it: a write of TLS cannot go on after it has timed out.
+// A slow TLS client takes much longer than the write timeout to read a response. This needs separate handling, because a TLS write cannot
+// resume after a timeout.
 func TestSlowReaderWithTLS(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestSlowReaderWithTLS(t *testing.T) {
 			if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
 				t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(begun), err, <-written)
 			}
-			time.Sleep(period / 8) // this is what a slow reader is
+			time.Sleep(period / 8) // simulates a slow reader
 		}
 		if err := <-written; err != nil || time.Since(begun) < 2*period {
 			t.Errorf("after %v: %v", time.Since(begun), err)

@@ -26,7 +26,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-var killRounds = flag.Int("follow.rounds", 1, "how often TestSubscribersOutliveKills kills each kind of node")
+var killRounds = flag.Int("follow.rounds", 1, "how often TestWatchersSurviveKills kills each kind of node")
 
 func TestMain(m *testing.M) {
 	proctest.RunMainIfChild(func() { server.Main(server.Typed(func() *tally { return new(tally) }, addMark, lastMark)) })
@@ -47,9 +47,9 @@ var (
 	lastMark = statemachine.Read("last", func(s *tally, _ struct{}) (mark, error) { return s.At("last"), nil })
 )
 
-// TestSubscribersOutliveKills kills real processes while a client writes. The writes stop right after each kill, so no later
-// change can make up for an answer that was lost with the node.
-func TestSubscribersOutliveKills(t *testing.T) {
+// The test kills real processes while a client writes. The writes stop right after each kill, so no later change can mask an update that
+// was lost with the node.
+func TestWatchersSurviveKills(t *testing.T) {
 	var members []harness.Member
 	var addresses, urls []string
 	for a := range slices.Chunk(porttest.Addresses(t, 12), 4) {
@@ -67,8 +67,8 @@ func TestSubscribersOutliveKills(t *testing.T) {
 	w := newMarker(t, addresses)
 	subscribing := openClient(t, addresses)
 	inGo, overHTTP := &observer{t: t, name: "Go"}, &observer{t: t, name: "HTTP"}
-	running.Go(func() { inGo.followUpdates(ctx, subscribing) })
-	running.Go(func() { overHTTP.followEvents(ctx, urls) })
+	running.Go(func() { inGo.watchUpdates(ctx, subscribing) })
+	running.Go(func() { overHTTP.watchEvents(ctx, urls) })
 	awaitCount := func(what string, count uint64) {
 		c.Await(what, func() bool { return t.Failed() || min(inGo.count.Load(), overHTTP.count.Load()) >= count })
 		if t.Failed() {
@@ -78,16 +78,16 @@ func TestSubscribersOutliveKills(t *testing.T) {
 
 	victims := []func() *proctest.Node{
 		c.AwaitLeader,
-		func() *proctest.Node { return nodeOfGoSubscriber(c, overHTTP) },
+		func() *proctest.Node { return nodeOfGoWatcher(c, overHTTP) },
 		func() *proctest.Node { return c.Nodes[overHTTP.node.Load()] },
 	}
 	for _, choose := range slices.Repeat(victims, *killRounds) {
 		before := uint64(len(w.marks))
 		stopWriting := w.start(ctx, &running)
-		awaitCount("the subscribers get changes", before+20)
+		awaitCount("the watchers get changes", before+20)
 		victim := choose()
 		c.Kill(victim)
-		awaitCount(fmt.Sprintf("the last answer arrives without node %d", victim.ID), stopWriting())
+		awaitCount(fmt.Sprintf("the last update arrives without node %d", victim.ID), stopWriting())
 		c.Start(victim)
 		c.Ready()
 	}
@@ -108,9 +108,9 @@ func openClient(t *testing.T, addresses []string) *client.Client {
 
 var subscribersMetric = regexp.MustCompile(`(?m)^connect_subscribers(?:\{.*\})? (\d+)$`)
 
-// nodeOfGoSubscriber returns the node that has a subscriber besides the HTTP stream.
-func nodeOfGoSubscriber(c *proctest.Cluster, stream *observer) (found *proctest.Node) {
-	c.Await("a node has the Go subscriber", func() bool {
+// nodeOfGoWatcher returns the node that has a watcher other than the HTTP stream.
+func nodeOfGoWatcher(c *proctest.Cluster, stream *observer) (found *proctest.Node) {
+	c.Await("a node has the Go watcher", func() bool {
 		for i, n := range c.Nodes {
 			_, metrics := n.Get("/metrics")
 			match := subscribersMetric.FindSubmatch(metrics)
@@ -170,22 +170,22 @@ func (w *marker) start(ctx context.Context, running *sync.WaitGroup) (stop func(
 	}
 }
 
-// observer records what a subscriber is told. While the subscriber runs, other goroutines use only the atomic fields.
+// observer records the updates that a watcher receives. While the watcher runs, other goroutines use only the atomic fields.
 type observer struct {
 	t           *testing.T
 	name        string
-	count       atomic.Uint64 // of the last answer
+	count       atomic.Uint64 // the count in the last update
 	node        atomic.Int64  // which node has sent the last event of an HTTP stream
 	seen        []statemachine.Update[mark]
 	unconfirmed int
 }
 
-func (o *observer) note(answer mark, index uint64) {
-	o.seen = append(o.seen, statemachine.Update[mark]{Answer: answer, Index: index})
-	o.count.Store(answer.Count)
+func (o *observer) note(result mark, index uint64) {
+	o.seen = append(o.seen, statemachine.Update[mark]{Answer: result, Index: index})
+	o.count.Store(result.Count)
 }
 
-func (o *observer) followUpdates(ctx context.Context, c *client.Client) {
+func (o *observer) watchUpdates(ctx context.Context, c *client.Client) {
 	for u, err := range lastMark.Updates(ctx, c, struct{}{}) {
 		switch {
 		case ctx.Err() != nil:
@@ -200,10 +200,10 @@ func (o *observer) followUpdates(ctx context.Context, c *client.Client) {
 	}
 }
 
-// followEvents resumes its stream on the next node each time it ends.
-func (o *observer) followEvents(ctx context.Context, urls []string) {
+// watchEvents resumes its stream on the next node each time it ends.
+func (o *observer) watchEvents(ctx context.Context, urls []string) {
 	id := ""
-	for node := 1; ctx.Err() == nil; node = (node + 1) % len(urls) { // the Go subscriber begins on node 0
+	for node := 1; ctx.Err() == nil; node = (node + 1) % len(urls) { // the Go watcher starts on node 0
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, urls[node], nil)
 		if err != nil {
 			o.t.Error(err)
@@ -240,7 +240,7 @@ func (o *observer) readEvents(stream io.Reader, node int, id string) string {
 		if lines.Text() != "" {
 			continue
 		}
-		var answer mark
+		var result mark
 		var index uint64
 		switch {
 		case fields["event"] == "end" && strings.Contains(fields["data"], "CLUSTERDOWN"):
@@ -249,20 +249,20 @@ func (o *observer) readEvents(stream io.Reader, node int, id string) string {
 			o.t.Errorf("HTTP: event %q", fields)
 		case fields["data"] != "":
 			_, err := fmt.Sscanf(fields["id"], "%d-", &index)
-			err = errors.Join(err, json.Unmarshal([]byte(fields["data"]), &answer))
-			if err != nil || id != "" && answer.Count <= o.count.Load() {
+			err = errors.Join(err, json.Unmarshal([]byte(fields["data"]), &result))
+			if err != nil || id != "" && result.Count <= o.count.Load() {
 				o.t.Errorf("HTTP: event %q after count %d: %v", fields, o.count.Load(), err)
 			}
 			id = fields["id"]
 			o.node.Store(int64(node))
-			o.note(answer, index)
+			o.note(result, index)
 		}
 		clear(fields)
 	}
 	return id
 }
 
-// check compares all that the subscriber was told with the writes.
+// check compares all received updates with the writes.
 func (o *observer) check(marks []mark) {
 	var previous uint64
 	for _, u := range o.seen {
@@ -277,5 +277,5 @@ func (o *observer) check(marks []mark) {
 		}
 		previous = u.Index
 	}
-	o.t.Logf("%s: %d answers for %d writes; %d times a node could not confirm the answer", o.name, len(o.seen), len(marks)-1, o.unconfirmed)
+	o.t.Logf("%s: %d updates for %d writes; %d unconfirmed", o.name, len(o.seen), len(marks)-1, o.unconfirmed)
 }

@@ -2,7 +2,7 @@ package process
 
 import "testing"
 
-func TestGarbageOfALargeHeap(t *testing.T) {
+func TestGarbagePercent(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	for _, c := range []struct {
 		live, pointers uint64
@@ -20,7 +20,7 @@ func TestGarbageOfALargeHeap(t *testing.T) {
 		{1000 * gib, gib, 1},
 	} {
 		if percent := garbagePercent(c.live, c.pointers); percent != c.want {
-			t.Errorf("a heap of %d MiB, %d MiB of it with pointers, may have %d %% of garbage, want %d", c.live/mib,
+			t.Errorf("garbagePercent(%d MiB live, %d MiB with pointers) = %d, want %d", c.live/mib,
 				c.pointers/mib, percent, c.want)
 		}
 	}

@@ -59,7 +59,7 @@ func (m *model) pass() {
 	m.scheduleRetries(keys)
 }
 
-func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
+func TestWaitersRetryInArrivalOrderAcrossKeys(t *testing.T) {
 	m := newModel()
 	all := []*Waiter{m.arrive("b", "b"), m.arrive("other b", "b"), m.arrive("a b", "a", "b"), m.arrive("b", "b"), m.arrive("a", "a")}
 	expect := func(want ...int) {
@@ -72,7 +72,7 @@ func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Fatalf("waiters %v have got a turn, want %v", got, want)
+			t.Fatalf("woken waiters = %v, want %v", got, want)
 		}
 	}
 	expect()
@@ -80,7 +80,7 @@ func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
 	expect(0)
 	m.leave(all[0])
 	expect(1)
-	m.failAttempt(all[1], "b") // which spares waiter 3 its attempt
+	m.failAttempt(all[1], "b") // waiter 3 has the same command, so it is skipped
 	expect(2)
 	m.leave(all[2])
 	expect(4)

@@ -19,31 +19,31 @@ func subscribed(t *testing.T, names ...string) *pubsub.Hub {
 	return h
 }
 
-// watched is a context that calls a function whenever a census has looked at its error.
+// watched is a context that calls onErr after each call of Err.
 type watched struct {
 	context.Context
-	looked func()
+	onErr func()
 }
 
 func (c watched) Err() error {
-	defer c.looked()
+	defer c.onErr()
 	return c.Context.Err()
 }
 
-// A long pattern and a long name take minutes to compare, and Close of the node waits for the census.
-func TestCensusEndsWithinOneName(t *testing.T) {
+// Matching a long pattern against a long name can take minutes, and closing the node waits for Count.
+func TestCountIsCanceledDuringMatch(t *testing.T) {
 	h := subscribed(t, strings.Repeat("a", 1000)+"b")
-	census := pubsub.CountQuery{Pattern: "*" + strings.Repeat("a", 100) + "b"}
-	if counts := h.Count(t.Context(), 1, census); len(counts) != 1 {
+	query := pubsub.CountQuery{Pattern: "*" + strings.Repeat("a", 100) + "b"}
+	if counts := h.Count(t.Context(), 1, query); len(counts) != 1 {
 		t.Fatalf("%d names match, want 1", len(counts))
 	}
-	ctx, end := context.WithCancel(t.Context())
-	if counts := h.Count(watched{ctx, end}, 1, census); len(counts) != 0 {
-		t.Error("the comparison went on after its context had ended")
+	ctx, cancel := context.WithCancel(t.Context())
+	if counts := h.Count(watched{ctx, cancel}, 1, query); len(counts) != 0 {
+		t.Error("matching continued after the context was canceled")
 	}
 }
 
-func TestOneCensusAtATimeLooksAtAllNames(t *testing.T) {
+func TestCountRunsOneFullScanAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := subscribed(t, "a")
 		var scans atomic.Int64
@@ -55,10 +55,10 @@ func TestOneCensusAtATimeLooksAtAllNames(t *testing.T) {
 			go h.Count(slow, 1, pubsub.CountQuery{Pattern: "*"})
 		}
 		if synctest.Wait(); scans.Load() != 1 {
-			t.Errorf("%d censuses run, want 1", scans.Load())
+			t.Errorf("%d scans are running, want 1", scans.Load())
 		}
 		if counts := h.Count(t.Context(), 1, pubsub.CountQuery{Names: []string{"a"}}); counts["a"] != 1 {
-			t.Errorf("a census of one name counts %v meanwhile", counts)
+			t.Errorf("Count of one name during a scan = %v, want 1 subscriber", counts)
 		}
 	})
 }

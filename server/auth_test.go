@@ -24,8 +24,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// testUsers are those of these tests. The password of each is "pass of NAME"; their hashes are quicker than those of a
-// real file.
+// testUsers holds the users file entries for these tests. Each password is "pass of NAME", hashed with fewer iterations than in
+// production.
 var testUsers = map[string]string{
 	"default": user("default", "write", "c2FsdCBvZiBkZWZhdWx0Lg$+7rzWrOwsDN5BMB0IJ2vVXXhGjoWGtF0y7JguZyEapI"),
 	"reader":  user("reader", "read", "c2FsdCBvZiByZWFkZXIuLg$C/3aL2I7hrQJIc2crJd5Zi+uMUTzZZiFxLQGMeE3KxY"),
@@ -34,7 +34,7 @@ var testUsers = map[string]string{
 		"token = \"sha256:06c8db7124765a9300d9f8d517f3704b8e12ff779f4f4eb4ec4008dd37597650\"\n",
 }
 
-// usersTime is within which a server notices that its file of users has changed.
+// usersTime is the longest time that a server takes to reload a changed users file.
 const usersTime = time.Second + time.Millisecond
 
 const opsToken = "token of ops"
@@ -43,7 +43,7 @@ func user(name, role, hash string) string {
 	return fmt.Sprintf("[[user]]\nname = %q\nrole = %q\npassword = \"$pbkdf2-sha256$i=10000$%s\"\n", name, role, hash)
 }
 
-// writeUsers writes a file of users.
+// writeUsers writes a users file.
 func writeUsers(t *testing.T, path string, names ...string) {
 	t.Helper()
 	text := ""
@@ -55,7 +55,7 @@ func writeUsers(t *testing.T, path string, names ...string) {
 	}
 }
 
-// guarded opens a server whose file of users has all of them, and returns the path of the file.
+// guarded opens a server with all test users, and returns its config and the path of the users file.
 func guarded(t *testing.T, service func() server.Service) (*config.Config, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "users.toml")
@@ -91,7 +91,7 @@ func TestRedisClientsAuthenticate(t *testing.T) {
 	c.expect("incr\r\n", ":1")
 	c.expect(fmt.Sprintf("*2\r\n$4\r\nsize\r\n$%d\r\n%s\r\n", len(large), large), fmt.Sprint(":", len(large)))
 	c.expect("auth nobody x\r\n", wrong)
-	c.expect("incr\r\n", ":2") // it is who it was
+	c.expect("incr\r\n", ":2") // a failed AUTH keeps the current user
 	c.expect("auth reader \"pass of reader\"\r\n", "+OK")
 	const noPermission = "-NOPERM User reader has no permissions to run the 'incr' command"
 	c.expect("get\r\nincr\r\nget\r\n", ":2", noPermission, ":2")
@@ -113,7 +113,7 @@ func TestRedisClientsAuthenticate(t *testing.T) {
 	c.expectEnd()
 }
 
-// The binary protocol has no word for a stranger's request but "refused".
+// The binary protocol reports every authentication and authorization failure with the status Refused.
 func TestBinaryClientsAuthenticate(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -152,7 +152,7 @@ func TestBinaryClientsAuthenticate(t *testing.T) {
 			t.Errorf("a leader probe without a login: %v %q", r.Status, r.Payload)
 		}
 
-		// A client that does not wait for the answer to its login is told why everything is refused.
+		// Requests that are pipelined behind a failed login are rejected with the login's error.
 		f := frames(t, address)
 		for range 5 {
 			f.send(wire.Login(1, "web", "x"))
@@ -160,17 +160,17 @@ func TestBinaryClientsAuthenticate(t *testing.T) {
 		}
 		for i := range 9 {
 			if r := f.receive(); r.Status != wire.Refused || !strings.HasPrefix(string(r.Payload), "WRONGPASS") {
-				t.Errorf("answer %d: %v %s", i, r.Status, r.Payload)
+				t.Errorf("response %d = %v %s, want WRONGPASS", i, r.Status, r.Payload)
 			}
 		}
 		if _, err := f.in.ReadByte(); err == nil {
-			t.Error("the connection goes on after five wrong passwords")
+			t.Error("the connection is still open after five wrong passwords")
 		}
 	})
 }
 
-// A client may have a password before the servers want one.
-func TestAPasswordForAServerWithoutUsers(t *testing.T) {
+// Clients can be given a password before the servers require one.
+func TestServerWithoutUsersIgnoresPassword(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, counterService, "")
@@ -181,7 +181,7 @@ func TestAPasswordForAServerWithoutUsers(t *testing.T) {
 	})
 }
 
-// logBuffer takes a log while a test reads it.
+// logBuffer is a log destination that is safe for concurrent use.
 type logBuffer struct {
 	sync.Mutex
 	text strings.Builder
@@ -209,7 +209,7 @@ func TestAccessOverHTTP(t *testing.T) {
 		admin, typed := "http://"+s.AdminAddr().String(), "http://"+s.HTTPAddr().String()
 
 		const nobody, wrong, token = "", "web:x", "Bearer"
-		type codes = map[string]int // by who asks
+		type codes = map[string]int // the expected status for each caller
 		for _, c := range []struct {
 			method, url, body string
 			codes             codes
@@ -277,7 +277,7 @@ func TestAccessOverHTTP(t *testing.T) {
 	})
 }
 
-// What a user may do changes on open connections as soon as the file does.
+// Changes to the users file also apply to open connections.
 func TestUsersChangeWhileClientsAreConnected(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -298,7 +298,7 @@ func TestUsersChangeWhileClientsAreConnected(t *testing.T) {
 	})
 }
 
-// guardedClient opens a server with users, and a client of the user web. path is the file of users.
+// guardedClient opens a server with users, and a client of the user web. path is the users file.
 func guardedClient(t *testing.T) (c *client.Client, path string) {
 	t.Helper()
 	cfg, path := guarded(t, counterService)
@@ -352,21 +352,21 @@ func TestRefusedWritesAreDefinite(t *testing.T) {
 	})
 }
 
-func TestNothingStartsWithoutItsUsers(t *testing.T) {
+func TestOpenFailsWithoutUsersFile(t *testing.T) {
 	t.Parallel()
 	cfg := anyPort(t)
 	cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
 	_, err := server.Open(cfg, counterService(), nil)
 	if _, isConfig := errors.AsType[*config.Error](err); !isConfig {
-		t.Errorf("no file of users: %v", err)
+		t.Errorf("Open = %v, want a config error", err)
 	}
 	if entries, _ := os.ReadDir(cfg.Node.Data); len(entries) > 0 {
 		t.Errorf("the data directory has %v", entries)
 	}
 }
 
-// Nodes ask each other for the page, and for a node that has lost its directory.
-func TestNodesShowWhoTheyAre(t *testing.T) {
+// Nodes authenticate to each other to build the status page, and to proxy for a node that has lost its directory.
+func TestNodesAuthenticateToEachOther(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
 		path := filepath.Join(t.TempDir(), "users.toml")
@@ -379,7 +379,7 @@ func TestNodesShowWhoTheyAre(t *testing.T) {
 		for _, s := range servers {
 			awaitReady(t, s)
 		}
-		// as asks a node with a password.
+		// as sends a GET request with the user's password.
 		as := func(user string, cfg *config.Config, path string, into any) {
 			t.Helper()
 			request, err := http.NewRequest("GET", "http://"+cfg.Self().Admin+path, nil)
@@ -398,7 +398,7 @@ func TestNodesShowWhoTheyAre(t *testing.T) {
 		}
 
 		lost := configs[2]
-		await(t, "the cluster knows the directories", func() bool {
+		await(t, "the member's incarnation is registered", func() bool {
 			var status admin.Status
 			as("reader", configs[0], "/v1/status", &status)
 			m, _ := status.Groups[0].Membership.Find(lost.Node.ID)
@@ -417,6 +417,6 @@ func TestNodesShowWhoTheyAre(t *testing.T) {
 			c.send("get\r\n")
 			return c.line() == ":0"
 		})
-		c.expect("incr\r\n", ":1") // only once: after an unknown outcome another one would count on
+		c.expect("incr\r\n", ":1") // not retried, because a retry could increment twice
 	})
 }

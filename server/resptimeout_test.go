@@ -12,9 +12,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestClientsThatGiveUp has a node without a majority, to which clients send a counter's increment. One of them waits, and
-// gets an answer before client libraries give up. Another one leaves, and sends the command again when the majority is back.
-func TestClientsThatGiveUp(t *testing.T) {
+// Two clients send an increment to a node without a quorum. One waits, and gets an error before a client library would time out. The
+// other disconnects, and retries once the quorum is back.
+func TestWritesWithoutQuorumAreNotAppliedLater(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
@@ -22,9 +22,9 @@ func TestClientsThatGiveUp(t *testing.T) {
 			cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout
 		}
 		servers := serveAll(t, configs, countersOfGroups)
-		stays := int(servers[0].Node().Group(1).Leader() % 3) // a follower
-		leaveAlone(t, servers, stays)
-		address := configs[stays].Self().Client
+		survivor := int(servers[0].Node().Group(1).Leader() % 3) // a follower
+		leaveAlone(t, servers, survivor)
+		address := configs[survivor].Self().Client
 		waits, begun := dialAt(t, address), time.Now()
 		waits.send("incr waits\r\n")
 		leaves := dialAt(t, address)
@@ -32,31 +32,30 @@ func TestClientsThatGiveUp(t *testing.T) {
 		if err := leaves.conn.Close(); err != nil {
 			t.Fatal(err)
 		}
-		const limit = 3 * time.Second // of the library that gives up first
-		if answer := waits.line(); !strings.Contains(answer, "not applied") || time.Since(begun) >= limit {
-			t.Errorf("after %v: %s, want in less than %v that it is not applied", time.Since(begun), answer, limit)
+		const limit = 3 * time.Second // the shortest default timeout among client libraries
+		if reply := waits.line(); !strings.Contains(reply, "not applied") || time.Since(begun) >= limit {
+			t.Errorf("after %v: got %s, want a not-applied error within %v", time.Since(begun), reply, limit)
 		}
-		serveAll(t, slices.Delete(configs, stays, stays+1), countersOfGroups)
-		awaitReady(t, servers[stays])
+		serveAll(t, slices.Delete(configs, survivor, survivor+1), countersOfGroups)
+		awaitReady(t, servers[survivor])
 		dialAt(t, address).expect("incr leaves\r\nget waits\r\n", ":1", ":0")
 	})
 }
 
-// muse is a shelf with a write that takes long.
-type muse struct{ shelf }
+// slowShelf is a shelf with a slow write.
+type slowShelf struct{ shelf }
 
-func (m *muse) Apply(meta statemachine.Meta, command server.Command) (any, error) {
+func (m *slowShelf) Apply(meta statemachine.Meta, command server.Command) (any, error) {
 	time.Sleep(300 * time.Millisecond)
 	return m.shelf.Apply(meta, command)
 }
 
-// TestClientThatReadsSlowly takes its time for the answers to large reads. The write after them has the time of any
-// other one.
+// A client reads large replies slowly. A write that is pipelined behind them still gets the full request timeout.
 func TestClientThatReadsSlowly(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, func() server.Service {
-			return server.RESP(new(muse), server.Write("incr", 1), server.Read("large", 1))
+			return server.RESP(new(slowShelf), server.Write("incr", 1), server.Read("large", 1))
 		}, "[limits]\nrequest_timeout = \"3s\"\n")
 		waitReady(t, cfg)
 		c := dial(t, cfg)
@@ -71,13 +70,13 @@ func TestClientThatReadsSlowly(t *testing.T) {
 	})
 }
 
-// TestReadOfAClientThatSendsNoMore has a client that ends its side of the connection and waits for the answer to a
-// read, as "echo get | nc -N" does. The state machine is busy meanwhile.
-func TestReadOfAClientThatSendsNoMore(t *testing.T) {
+// A client half-closes its connection and waits for the reply to a read, as "echo get | nc -N" does. The state machine is busy in the
+// meantime.
+func TestReadAfterHalfClose(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, func() server.Service {
-			return server.RESP(new(muse), server.Write("incr", 1), server.Read("get", 1))
+			return server.RESP(new(slowShelf), server.Write("incr", 1), server.Read("get", 1))
 		}, "")
 		waitReady(t, cfg)
 		writes, reads := dial(t, cfg), dial(t, cfg)
@@ -85,8 +84,8 @@ func TestReadOfAClientThatSendsNoMore(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		reads.send("get\r\n")
 		reads.closeWrite()
-		if answer := reads.line(); answer != ":1" {
-			t.Error(answer)
+		if reply := reads.line(); reply != ":1" {
+			t.Error(reply)
 		}
 		reads.expectEnd()
 	})

@@ -16,7 +16,7 @@ import (
 )
 
 // Earlier releases created a data directory under any name. A node that has its data there must still find it.
-func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
+func TestExistingDataDirectoryWithUnexpandedVariable(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, file := anyPort(t), filepath.Join(t.TempDir(), "cluster.toml")
@@ -25,7 +25,7 @@ func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := config.Load(file, config.Overrides{}); err == nil {
-			t.Error("a new directory may have this name")
+			t.Error("Load accepted an unexpanded variable for a new directory")
 		}
 		log := new(logBuffer)
 		s := openWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
@@ -34,12 +34,12 @@ func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
 			t.Errorf("no warning:\n%s", log)
 		}
 		if loaded, err := config.Load(file, config.Overrides{}); err != nil || loaded.Node.Data != cfg.Node.Data {
-			t.Errorf("with data there: %+v, %v", loaded, err)
+			t.Errorf("Load with existing data = %+v, %v", loaded, err)
 		}
 	})
 }
 
-// A supervisor starts the node in another directory than the operator did, who had the cluster file and the data in one place.
+// The cluster file and the data share a directory, but a supervisor starts the node from a different working directory.
 func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 	home := t.TempDir()
 	file := writeConfig(t, home, "")
@@ -51,12 +51,12 @@ func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 		p.signal(os.Kill)
 		p.end(waitMax)
 		if strings.Contains(log.String(), "relative paths are resolved from the working directory") == (work == home) {
-			t.Errorf("with the cluster file in %s, the log in %s has:\n%s", home, work, log)
+			t.Errorf("cluster file in %s, working directory %s: unexpected log:\n%s", home, work, log)
 		}
 	}
 }
 
-func TestClientsWithSpoiledOptions(t *testing.T) {
+func TestClientOptionsWithStrayCharacters(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, _ := guarded(t, counterService)

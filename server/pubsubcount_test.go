@@ -39,13 +39,13 @@ func TestPubSubCountsOnAllNodes(t *testing.T) {
 	})
 }
 
-func TestPubSubLeavesOutOnlyASilentMember(t *testing.T) {
+func TestPubSubOmitsOnlyUnresponsiveMember(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, third *radioNode) {
 		for _, n := range []*radioNode{leader, follower, third} {
 			subscriber(t, n.cfg, "a")
 		}
 		c, tick := dial(t, follower.cfg), follower.cfg.Raft.Tick
-		time.Sleep(time.Minute) // of the virtual clock
+		time.Sleep(time.Minute) // virtual time
 		heal := part(follower, third)
 		c.send("pubsub numsub a\n")
 		time.Sleep(tick)
@@ -55,7 +55,7 @@ func TestPubSubLeavesOutOnlyASilentMember(t *testing.T) {
 		kill(t, follower.Server)
 		follower.Server = serveWith(t, follower.cfg, radioService(), server.Options{Dialer: follower.dialer})
 		c = dial(t, follower.cfg)
-		c.expectFlat("pubsub numsub a", "*2|a|:2") // before it has heard the others
+		c.expectFlat("pubsub numsub a", "*2|a|:2") // before the first heartbeats arrive
 
 		kill(t, third.Server)
 		c.expectFlat("pubsub numsub a", "*2|a|:1")
@@ -67,12 +67,12 @@ func TestPubSubLeavesOutOnlyASilentMember(t *testing.T) {
 	})
 }
 
-// TestPubSubOutlivesALostAnswer asks a member that gets the question, but has no connection for its answer at that moment.
-func TestPubSubOutlivesALostAnswer(t *testing.T) {
+// A member receives the request while it has no connection for the response.
+func TestPubSubRetriesAfterLostResponse(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, _, follower, third *radioNode) {
 		subscriber(t, third.cfg, "a")
 		c, tick := dial(t, follower.cfg), follower.cfg.Raft.Tick
-		time.Sleep(time.Minute) // of the virtual clock
+		time.Sleep(time.Minute) // virtual time
 		third.dialer.block(follower.cfg.Self().Peer)
 		time.Sleep(tick)
 		c.send("pubsub numsub a\n")
@@ -86,7 +86,7 @@ func TestPubSubFailsRatherThanCountTooFew(t *testing.T) {
 	usualTimeout := func(cfg *config.Config) { cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout }
 	onThreeRadios(t, usualTimeout, func(t *testing.T, leader, follower, third *radioNode) {
 		c := dial(t, follower.cfg)
-		follower.dialer.block(third.cfg.Self().Peer) // it hears the third node, and cannot ask it
+		follower.dialer.block(third.cfg.Self().Peer) // it receives from the third node, but cannot send to it
 		begun := time.Now()
 		c.expectFlat("pubsub numpat\npubsub numpat", "-UNKNOWN the read timed out…", "-UNKNOWN…")
 		if took := time.Since(begun); took > 3*time.Second {

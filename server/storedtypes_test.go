@@ -50,7 +50,7 @@ func ignored[S, A any](name string) *statemachine.Command[*S, A, bool] {
 	return statemachine.Write(name, func(*S, statemachine.Meta, A) (bool, error) { return true, nil })
 }
 
-// racks makes a service whose state is new(S), with the write "put" of A, the write "touch", and more.
+// racks returns a service with state S, a write "put" that takes A, a write "touch", and the commands in more.
 func racks[S, A any](more ...statemachine.On[*S]) server.Service {
 	return server.Typed(func() *S { return new(S) }, append(more, ignored[S, A]("put"), ignored[S, bool]("touch"))...)
 }
@@ -72,7 +72,7 @@ func limitedRacks(limit int) server.Service {
 		ignored[rackLimited, bool]("touch"), setLimit, getLimit)
 }
 
-// directory is the data directory of a node, on which programs run one after the other.
+// directory is a node's data directory, on which successive versions of a service run.
 type directory struct {
 	*testing.T
 	cfg *config.Config
@@ -122,7 +122,7 @@ func hasLimit(want int) action {
 	}
 }
 
-// runs starts a program, takes some actions and stops it. It returns the warnings and errors of its log.
+// runs starts a service, performs the actions and stops it. It returns the logged warnings and errors.
 func (d directory) runs(service server.Service, actions ...action) string {
 	d.Helper()
 	var log bytes.Buffer
@@ -135,7 +135,7 @@ func (d directory) runs(service server.Service, actions ...action) string {
 	return log.String()
 }
 
-// refuses wants a program to be refused with some words, and the record to stay as it is.
+// refuses checks that a service fails to start with an error that contains all of words, and leaves the type record unchanged.
 func (d directory) refuses(service server.Service, words ...string) {
 	d.Helper()
 	before, _ := os.ReadFile(d.record())
@@ -143,7 +143,7 @@ func (d directory) refuses(service server.Service, words ...string) {
 	s, err := server.OpenWith(d.cfg, service, server.Options{Dialer: nettest.Dialer(d.T), PeerListener: nettest.ListenAt(d.T, self.Peer),
 		ClientListener: nettest.ListenAt(d.T, self.Client), AdminListener: nettest.ListenAt(d.T, self.Admin)})
 	if err == nil {
-		d.Fatal(errors.Join(errors.New("the program has started"), s.Close()))
+		d.Fatal(errors.Join(errors.New("OpenWith succeeded, want an error"), s.Close()))
 	}
 	for _, want := range append(words, "remove "+d.record()) {
 		if !strings.Contains(err.Error(), want) {
@@ -151,7 +151,7 @@ func (d directory) refuses(service server.Service, words ...string) {
 		}
 	}
 	if after, _ := os.ReadFile(d.record()); !bytes.Equal(before, after) {
-		d.Error("a refused program has changed the record")
+		d.Error("the rejected service modified the type record")
 	}
 }
 
@@ -175,7 +175,7 @@ func TestChangedArgumentsAreRefusedWhileTheLogHasThem(t *testing.T) {
 		d.runs(racks[rack, putLonger](), putOne)
 		d.runs(racks[rack, putRenamed]())
 		d.runs(racks[rack, putArgs](), snapshotted)
-		d.refuses(racks[rack, putSwapped]()) // the newest snapshot may turn out to be damaged
+		d.refuses(racks[rack, putSwapped]()) // the newest snapshot may turn out to be corrupt
 		d.runs(racks[rack, putArgs](), snapshotted)
 		d.runs(racks[rack, putSwapped](), putOne)
 		d.refuses(racks[rack, putArgs](), "Value was field 1 and is now field 2")
@@ -265,7 +265,7 @@ func TestStoredArgumentsOfAStateOnDisk(t *testing.T) {
 	})
 }
 
-func TestUnsetFieldLeavesTheWayBackOpen(t *testing.T) {
+func TestUnsetFieldAllowsRollback(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		old := racks[rack, putArgs]()
 		d.runs(old, snapshotted)
@@ -286,7 +286,7 @@ func TestUnsetFieldLeavesTheWayBackOpen(t *testing.T) {
 	})
 }
 
-// A member that has gone back gets a snapshot from one that has not.
+// A member that was rolled back receives a snapshot from one that was not.
 func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 	for _, limit := range []int{5, 0} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
@@ -294,7 +294,7 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
 				servers, configs := openThreeOf(t, func() server.Service { return limitedRacks(5) })
 				closeServer(t, servers[2])
-				time.Sleep(20 * time.Second) // of the virtual clock: the others stop keeping their logs for it
+				time.Sleep(20 * time.Second) // virtual time; the others stop keeping their logs for it
 				sent(setLimit, limit)(t, servers[0])
 				for _, s := range []int{0, 1, 0, 1} {
 					snapshotted(t, servers[s])
@@ -304,7 +304,7 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				if err := back.Node().Group(1).Ready(); limit == 0 {
 					if err == nil || !strings.Contains(err.Error(), "the data sets a field") {
-						t.Fatalf("the limit is set, and the old program: %v", err)
+						t.Fatalf("old version: Ready = %v, want an error about the set field", err)
 					}
 				} else {
 					awaitReady(t, back)
@@ -319,7 +319,7 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 	}
 }
 
-// The data directory of a release has no record, and neither has a restored one.
+// Directories of earlier releases and restored directories have no type record.
 func TestWrongProgramOnOlderDataDoesNotLockOutTheRightOne(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](), putOne)
@@ -332,7 +332,7 @@ func TestWrongProgramOnOlderDataDoesNotLockOutTheRightOne(t *testing.T) {
 	})
 }
 
-// A release does not know the record, and leaves it as it is.
+// An earlier release ignores the type record, and leaves it stale.
 func TestReleaseWithOtherTypesHasRunInBetween(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putNumbered]())
@@ -345,7 +345,7 @@ func TestReleaseWithOtherTypesHasRunInBetween(t *testing.T) {
 	})
 }
 
-func TestDamagedRecord(t *testing.T) {
+func TestCorruptTypeRecord(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(limitedRacks(5), sent(setLimit, 3))
 		record, err := os.ReadFile(d.record())
@@ -365,11 +365,11 @@ func TestRecordThatCannotBeWritten(t *testing.T) {
 		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "failed to record") {
 			d.Errorf("no warning in: %s", log)
 		}
-		d.runs(racks[rack, putArgs]()) // the old record must not be held against it
+		d.runs(racks[rack, putArgs]()) // the stale record must not cause a rejection
 	})
 }
 
-// Nodes tell each other their commands in a message of at most 256 KiB. The stored types must not be part of it.
+// Nodes announce their commands in a message of at most 256 KiB. The stored types must not be part of it.
 func TestLargeStoredTypesDoNotBlockWrites(t *testing.T) {
 	t.Parallel()
 	type wordy struct {
@@ -411,8 +411,8 @@ func TestUpgradeCheckDoesNotPassAStateThatIsOnlyInMemory(t *testing.T) {
 	})
 }
 
-// The snapshots are damaged while the node runs, so nothing has noticed it before the check.
-func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
+// The snapshots are corrupted while the node runs, so the upgrade check is the first to detect it.
+func TestUpgradeCheckFailsOnCorruptSnapshots(t *testing.T) {
 	for name, next := range map[string]server.Service{
 		"the same types": racks[rack, putArgs](stock),
 		"another state":  racks[rackSwapped, putArgs](ignored[rackSwapped, putArgs]("stock")),
@@ -421,7 +421,7 @@ func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
 			onDirectory(t, func(d directory) {
 				d.runs(racks[rack, putArgs](stock), sent(stock, putArgs{"color", "red"}), snapshotted, snapshotted,
 					func(t *testing.T, s *server.Server) {
-						// A whole log needs no snapshot, and it is truncated only after the second one has been written.
+						// A complete log needs no snapshot, and it is truncated only after the second one has been written.
 						await(t, "the log is truncated", func() bool { return s.Node().Group(1).Status().FirstIndex > 2 })
 						files, err := filepath.Glob(filepath.Join(d.cfg.Node.Data, "snap", "*.snap"))
 						d.must(err)
@@ -430,14 +430,14 @@ func TestUpgradeCheckDoesNotPassDamagedSnapshots(t *testing.T) {
 							d.must(err)
 							d.must(os.WriteFile(file, bytes.ReplaceAll(content, []byte("color"), []byte("colon")), 0o600))
 						}
-						for range 3 { // a snapshot that was found damaged is no longer listed
+						for range 3 { // a snapshot that was found corrupt is no longer listed
 							if refusals, err := s.Refusals(t.Context(), next); err == nil || !strings.Contains(err.Error(), "connect snapshot") {
-								t.Errorf("on damaged snapshots: %q, %v", refusals, err)
+								t.Errorf("on corrupt snapshots: %q, %v", refusals, err)
 							}
 						}
 						snapshotted(t, s)
 						if _, err := s.Refusals(t.Context(), next); err != nil {
-							t.Errorf("after the step that the error names: %v", err)
+							t.Errorf("after a new snapshot: %v", err)
 						}
 					})
 			})

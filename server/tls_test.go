@@ -25,10 +25,10 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// identities are configurations of clients by the certificate that they have.
+// identities maps a kind of client to its TLS config.
 type identities map[string]*tls.Config
 
-// writeCertificates makes those of node 1, and returns the settings of it and those who may connect to it.
+// writeCertificates creates a CA and certificates. It returns the TLS settings of node 1, and the configs of its clients.
 func writeCertificates(t *testing.T) (config.TLS, identities) {
 	t.Helper()
 	dir := t.TempDir()
@@ -66,8 +66,8 @@ func writeCertificates(t *testing.T) (config.TLS, identities) {
 	return config.TLS{Cert: dir + "/node.crt", Key: dir + "/node.key", CA: dir + "/ca.crt"}, known
 }
 
-// tryPort asks a port of a server something, with the certificate of who, and returns why not.
-func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error {
+// tryPort sends one request to a server's port, using TLS unless identity is nil.
+func tryPort(t *testing.T, s *server.Server, port string, identity *tls.Config) error {
 	switch port {
 	case "RESP":
 		conn, err := nettest.Dial(t, s.ClientAddr().String())
@@ -75,18 +75,18 @@ func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error
 			return err
 		}
 		defer conn.Close()
-		if who != nil {
-			who = who.Clone()
-			who.ServerName = "127.0.0.1"
-			conn = tls.Client(conn, who)
+		if identity != nil {
+			identity = identity.Clone()
+			identity.ServerName = "127.0.0.1"
+			conn = tls.Client(conn, identity)
 		}
-		answer, err := resptest.New(conn).Do("ping", waitMax)
-		if err == nil && answer != "+PONG" {
-			err = fmt.Errorf("answer %q", answer)
+		reply, err := resptest.New(conn).Do("ping", waitMax)
+		if err == nil && reply != "+PONG" {
+			err = fmt.Errorf("reply %q", reply)
 		}
 		return err
 	case "binary":
-		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: who, Timeout: refusalTime})
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: identity, Timeout: refusalTime})
 		_, err := seats.Holder.Call(t.Context(), c, "12A")
 		return err
 	}
@@ -95,10 +95,10 @@ func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error
 		address, path = s.AdminAddr(), "/status"
 	}
 	scheme := "http"
-	if who != nil {
+	if identity != nil {
 		scheme = "https"
 	}
-	response, err := webClient(t, who).Get(scheme + "://" + address.String() + path)
+	response, err := webClient(t, identity).Get(scheme + "://" + address.String() + path)
 	if err != nil {
 		return err
 	}
@@ -110,39 +110,39 @@ func tryPort(t *testing.T, s *server.Server, port string, who *tls.Config) error
 	return nil
 }
 
-// refusalTime bounds a call that no node takes: the client goes on looking for one that does.
+// refusalTime is the timeout for calls that no node accepts, which the client keeps retrying.
 const refusalTime = 200 * time.Millisecond
 
-// TestWhoMayConnect tries each port with everything that it may ask for, and every kind of caller.
-func TestWhoMayConnect(t *testing.T) {
+// The test covers every combination of port, TLS mode and client identity.
+func TestTLSModes(t *testing.T) {
 	t.Parallel()
 	callers := []string{"no TLS", "TLS", "client of another cluster", "client", "operator"}
 	for _, test := range []struct {
-		asks               string
-		atClients, atAdmin string // who is served: a y or n for each of callers
+		mode               string
+		atClients, atAdmin string // y or n for each of callers: whether it is served
 	}{
 		{"off", "ynnnn", "ynnnn"},
 		{"optional", "yyyyy", "yyyyy"},
 		{"tls", "nyyyy", "nyyyy"},
 		{"mutual", "nnnyy", "nnnny"},
 	} {
-		t.Run(test.asks, func(t *testing.T) {
+		t.Run(test.mode, func(t *testing.T) {
 			t.Parallel()
 			nettest.Virtual(t, func(t *testing.T) {
 				files, known := writeCertificates(t)
 				cfg := anyPort(t)
 				cfg.TLS = files
-				cfg.TLS.Clients, cfg.TLS.Operators = test.asks, test.asks
+				cfg.TLS.Clients, cfg.TLS.Operators = test.mode, test.mode
 				s := openWith(t, cfg, seatsService(), server.Options{})
 				for _, port := range []string{"RESP", "binary", "HTTP", "admin"} {
 					served := test.atClients
 					if port == "admin" {
 						served = test.atAdmin
 					}
-					for i, who := range callers {
-						err := tryPort(t, s, port, known[who])
+					for i, identity := range callers {
+						err := tryPort(t, s, port, known[identity])
 						if want := served[i] == 'y'; want != (err == nil) {
-							t.Errorf("%s, %s: %v; want it served: %v", port, who, err, want)
+							t.Errorf("%s, %s: %v; want it served: %v", port, identity, err, want)
 						}
 					}
 				}
@@ -151,8 +151,8 @@ func TestWhoMayConnect(t *testing.T) {
 	}
 }
 
-// TestPublicWithoutTLSIsToldOnce starts a server that can be reached from elsewhere.
-func TestPublicWithoutTLSIsToldOnce(t *testing.T) {
+// A server with a public listener and without TLS logs one warning.
+func TestPublicListenerWithoutTLSWarnsOnce(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		files, _ := writeCertificates(t)
@@ -161,9 +161,9 @@ func TestPublicWithoutTLSIsToldOnce(t *testing.T) {
 			tls   config.TLS
 			lines int
 		}{{"without TLS", config.TLS{}, 1}, {"with TLS", files, 0}} {
-			cfg := anyPort(t) // at loopback all the same
+			cfg := anyPort(t) // still listens on loopback
 			cfg.Listen.Public, cfg.TLS = true, test.tls
-			cfg.Limits.Connections = 100 // so many files may be open anywhere
+			cfg.Limits.Connections = 100 // below the file descriptor limit of any system
 			var log strings.Builder
 			closeServer(t, serveWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
 			n := strings.Count(log.String(), "level=WARN")
@@ -174,9 +174,8 @@ func TestPublicWithoutTLSIsToldOnce(t *testing.T) {
 	})
 }
 
-// TestTheGoClientSaysWhyItIsRefused has a client without a certificate write something, which surely was not done,
-// one that trusts another CA, and one without TLS.
-func TestTheGoClientSaysWhyItIsRefused(t *testing.T) {
+// The Go client reports the cause of each TLS failure, and that the write was definitely not applied.
+func TestGoClientReportsTLSErrors(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		files, known := writeCertificates(t)
@@ -185,27 +184,27 @@ func TestTheGoClientSaysWhyItIsRefused(t *testing.T) {
 		cfg.TLS.Clients = "mutual"
 		s := openWith(t, cfg, seatsService(), server.Options{})
 		for name, test := range map[string]struct {
-			who  *tls.Config
-			kind error
-			says string
+			identity *tls.Config
+			kind     error
+			wantText string
 		}{
 			"without a certificate":   {known["TLS"], client.ErrRefused, "certificate required"},
 			"of another cluster":      {known["client of another cluster"], client.ErrRefused, "bad certificate"},
 			"without a trusted CA":    {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
 			"that does not speak TLS": {nil, client.ErrUnavailable, "this port requires TLS"},
 		} {
-			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.who,
+			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.identity,
 				Timeout: 2 * time.Second, Dialer: stallingDialer{nettest.Dialer(t), time.Now().Add(time.Second)}})
 			_, err := seats.Reserve.Call(t.Context(), c, seats.ReserveArgs{Seat: "12A", Who: "ann", For: time.Minute})
-			if !errors.Is(err, test.kind) || errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), test.says) {
-				t.Errorf("a client %s: %v; want %v that says %q", name, err, test.kind, test.says)
+			if !errors.Is(err, test.kind) || errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), test.wantText) {
+				t.Errorf("a client %s: %v; want %v containing %q", name, err, test.kind, test.wantText)
 			}
 		}
 	})
 }
 
-// stallingDialer connects nothing from some time on. So the deadline of a client that tries again after random pauses never falls
-// into an attempt that has sent its write, whose outcome would rightly be unknown.
+// stallingDialer blocks all dials after the time from. The client's deadline therefore never expires during a retry that has sent its
+// write, whose outcome would be unknown.
 type stallingDialer struct {
 	client.Dialer
 	from time.Time
@@ -219,7 +218,7 @@ func (d stallingDialer) DialContext(ctx context.Context, network, address string
 	return nil, ctx.Err()
 }
 
-func TestTheEndOfEachCertificateIsAMetric(t *testing.T) {
+func TestCertificateExpiryMetrics(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg := anyPort(t)

@@ -18,14 +18,14 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The admin API, /metrics, the registry of the program and INFO report the same subscribers.
-func TestFiguresOfSubscribers(t *testing.T) {
+// The admin API, /metrics, Options.Registry and INFO report the same watch statistics.
+func TestWatchMetrics(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, cfg, registry := newBoardService(), threeConfigs(t)[0], prometheus.NewRegistry()
 		cfg.Members, cfg.Limits.Subscribers = cfg.Members[:1], 5
 		s := openWith(t, cfg, b.service(), server.Options{Registry: registry})
-		time.Sleep(time.Second) // of the virtual clock: the history has its first sample
+		time.Sleep(time.Second) // virtual time; the history has its first sample
 		var all []followed[string]
 		for _, key := range []string{"a", "a", "a", "b", "b"} {
 			f := startFollowing(t, b.note.Watch(t.Context(), s, key))
@@ -37,7 +37,7 @@ func TestFiguresOfSubscribers(t *testing.T) {
 		for _, f := range all[:3] {
 			f.expect("new", nil)
 		}
-		time.Sleep(11 * time.Second) // of the virtual clock: two periods of the history
+		time.Sleep(11 * time.Second) // virtual time; two periods of the history
 
 		var status admin.Status
 		if err := json.Unmarshal([]byte(metricsText(t, cfg, "/v1/status?recent=true")), &status); err != nil || status.Watchers == nil {
@@ -47,14 +47,14 @@ func TestFiguresOfSubscribers(t *testing.T) {
 		want := admin.Watchers{Count: 5, Limit: 5, Reads: 2, Bytes: got.Bytes, LimitBytes: 256 << 20, Runs: uint64(b.runs.Load()),
 			Updates: 8, Refused: 1}
 		if got != want || got.Bytes < 5*256 {
-			t.Errorf("the status has %+v, want %+v with at least 256 bytes a subscriber", got, want)
+			t.Errorf("Watchers = %+v, want %+v with at least 256 bytes per watcher", got, want)
 		}
-		answers := 0.0
+		updates := 0.0
 		for _, rate := range status.Recent.TimeSeries.Updates {
-			answers += rate * status.Recent.TimeSeries.PeriodSeconds
+			updates += rate * status.Recent.TimeSeries.PeriodSeconds
 		}
-		if answers < 7.9 || answers > 8.1 {
-			t.Errorf("the history has the rates %v, want 8 answers in all", status.Recent.TimeSeries.Updates)
+		if updates < 7.9 || updates > 8.1 {
+			t.Errorf("update rates = %v, want 8 updates in total", status.Recent.TimeSeries.Updates)
 		}
 
 		var cluster overview.Cluster
@@ -85,7 +85,7 @@ func TestFiguresOfSubscribers(t *testing.T) {
 			"subscribed_limit_bytes:268435456\r\nsubscribed_read_runs:%d\r\nsubscriber_answers:8\r\nsubscribers_refused:1\r\n",
 			want.Bytes, want.Runs)
 		if info, err := io.ReadAll(c.in); err != nil || !strings.Contains(string(info), section) {
-			t.Errorf("INFO answers %q, %v, want %q", info, err, section)
+			t.Errorf("INFO = %q, %v, want %q", info, err, section)
 		}
 
 		closeServer(t, s)

@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// All sleeps and times in these tests are those of the virtual clock.
+// These tests run in virtual time.
 
 const (
 	acceptEvents = "Accept: text/event-stream"
@@ -31,12 +31,12 @@ type webUser struct {
 	t       *testing.T
 	client  *http.Client
 	url     string
-	headers []string // of all requests
+	headers []string // sent with every request
 }
 
-func newWebUser(t *testing.T, s *server.Server, who *tls.Config, headers ...string) webUser {
-	u := webUser{t, webClient(t, who), "http://" + s.HTTPAddr().String(), headers}
-	if u.client.Timeout = time.Hour; who != nil {
+func newWebUser(t *testing.T, s *server.Server, tlsConfig *tls.Config, headers ...string) webUser {
+	u := webUser{t, webClient(t, tlsConfig), "http://" + s.HTTPAddr().String(), headers}
+	if u.client.Timeout = time.Hour; tlsConfig != nil {
 		u.url = "https://" + s.HTTPAddr().String()
 	}
 	return u
@@ -92,7 +92,7 @@ func (u webUser) get(headers ...string) webResponse {
 	return u.start("GET", "/note?key=a", "", headers...)()
 }
 
-// wait begins a long request for a change of the note "a", and lets it arrive.
+// wait starts a long poll for a change of the note "a", and waits until the server has received it.
 func (u webUser) wait() func() webResponse {
 	u.t.Helper()
 	response := u.start("GET", "/note?key=a", "", "Connect-After: "+u.get().id(), "Connect-Wait: 10m")
@@ -102,7 +102,7 @@ func (u webUser) wait() func() webResponse {
 
 func (r webResponse) id() string { return r.Header.Get("Connect-Id") }
 
-// expect checks the status, and that the body has a text.
+// expect checks the status, and that the body contains text.
 func (r webResponse) expect(status int, text string) webResponse {
 	r.t.Helper()
 	if body, err := io.ReadAll(r.lines); err != nil || r.StatusCode != status || !strings.Contains(string(body), text) {
@@ -139,7 +139,7 @@ func (r webResponse) expectAnswer(data string) (id string) {
 	id, hasID := strings.CutPrefix(text, "id: ")
 	id, hasData := strings.CutSuffix(id, "\ndata: "+data)
 	if !hasID || !hasData {
-		r.t.Fatalf("got the event %.200q, want the answer %.200q", text, data)
+		r.t.Fatalf("got the event %.200q, want the result %.200q", text, data)
 	}
 	return id
 }
@@ -165,7 +165,7 @@ func (r webResponse) expectComments(prefix string, during, gap time.Duration) {
 	}
 }
 
-func TestStreamOfEvents(t *testing.T) {
+func TestHTTPWatchEventStream(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, nil)
@@ -188,11 +188,11 @@ func TestStreamOfEvents(t *testing.T) {
 
 		u.get(acceptEvents, "Last-Event-ID: "+old).expectAnswer(`"two\r\nlines"`)
 		for _, other := range []string{id + "-20260102030405-00ff00ff00ff00ff", "999" + id} {
-			anew := u.get(acceptEvents, "Last-Event-ID: "+other)
-			if text := anew.event(); text != "event: anew\ndata: {\"generation\":\"\"}" {
+			reset := u.get(acceptEvents, "Last-Event-ID: "+other)
+			if text := reset.event(); text != "event: anew\ndata: {\"generation\":\"\"}" {
 				t.Errorf("after %s: %q", other, text)
 			}
-			anew.expectAnswer(`"two\r\nlines"`)
+			reset.expectAnswer(`"two\r\nlines"`)
 		}
 		resumed := u.get(acceptEvents, "Last-Event-ID: "+id)
 		b.set(t, s, "a", "next")
@@ -214,7 +214,7 @@ func TestStreamIsNotSilentWithALongElectionTimeout(t *testing.T) {
 	})
 }
 
-func TestLongRequest(t *testing.T) {
+func TestHTTPLongPoll(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, nil)
@@ -250,13 +250,13 @@ func TestLongRequest(t *testing.T) {
 	})
 }
 
-func TestBadRequestsToFollow(t *testing.T) {
+func TestInvalidHTTPWatchRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, s := openBoard(t, nil)
 		u := newWebUser(t, s, nil)
 		for _, header := range []string{acceptEvents, "Connect-Wait: 1s", "Connect-After: " + u.get().id()} {
-			if header == acceptEvents { // as in the releases
+			if header == acceptEvents { // earlier releases ignore this header on writes
 				u.start("POST", "/pin", `{"key":"other","text":"x"}`, header)().expect(200, "true")
 			} else {
 				u.start("POST", "/pin", `{"key":"a","text":"x"}`, header)().expect(400, "'pin' is a write")
@@ -270,8 +270,8 @@ func TestBadRequestsToFollow(t *testing.T) {
 	})
 }
 
-// An ID holds on every node, and a node without a majority does not say that nothing has happened.
-func TestFollowOverHTTPOnThreeNodes(t *testing.T) {
+// An ID is valid on every node. A node without a quorum returns an error instead of reporting no change.
+func TestHTTPWatchOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
@@ -296,7 +296,7 @@ func TestFollowOverHTTPOnThreeNodes(t *testing.T) {
 	})
 }
 
-func TestSubscriberOverHTTPLosesItsRights(t *testing.T) {
+func TestHTTPWatchEndsWhenUserIsRemoved(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "users.toml")
@@ -304,13 +304,13 @@ func TestSubscriberOverHTTPLosesItsRights(t *testing.T) {
 		b, s := openBoard(t, func(c *config.Config) { c.Access.Users = path })
 		newWebUser(t, s, nil).get(acceptEvents).expect(401, "NOAUTH")
 		reader := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("reader:pass of reader")))
-		loses, stays := reader.get(acceptEvents), newWebUser(t, s, nil, "Authorization: Bearer "+opsToken).get(acceptEvents)
-		loses.expectAnswer(blankJSON)
+		revoked, stays := reader.get(acceptEvents), newWebUser(t, s, nil, "Authorization: Bearer "+opsToken).get(acceptEvents)
+		revoked.expectAnswer(blankJSON)
 		stays.expectAnswer(blankJSON)
 		waits := reader.wait()
 		writeUsers(t, path, "ops")
 		begun := time.Now()
-		loses.expectEnd("NOAUTH")
+		revoked.expectEnd("NOAUTH")
 		if h := waits().expect(401, "NOAUTH").Header; h.Get("WWW-Authenticate") == "" || time.Since(begun) > usersTime+3*time.Second {
 			t.Errorf("after %v: %v", time.Since(begun), h)
 		}
@@ -319,7 +319,7 @@ func TestSubscriberOverHTTPLosesItsRights(t *testing.T) {
 	})
 }
 
-func TestLimitsOfSubscribersOverHTTP(t *testing.T) {
+func TestHTTPWatchLimits(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, func(c *config.Config) { c.Limits.Subscribers, c.Limits.SubscribedBytes = 1, 8<<10 })
@@ -330,7 +330,7 @@ func TestLimitsOfSubscribersOverHTTP(t *testing.T) {
 		u.get(acceptEvents).expect(503, "FOLLOWLIMIT")
 		_ = waits.conn.Close()
 		settle()
-		leaves := u.get(acceptEvents) // in the room of the client that has left
+		leaves := u.get(acceptEvents) // takes the slot of the disconnected client
 		leaves.expectAnswer(blankJSON)
 		_ = leaves.Body.Close()
 		settle()
@@ -341,7 +341,7 @@ func TestLimitsOfSubscribersOverHTTP(t *testing.T) {
 	})
 }
 
-func TestSubscribersLeaveConnectionsForWrites(t *testing.T) {
+func TestHTTPWatchersLeaveConnectionsForWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, s := openBoard(t, func(c *config.Config) { c.Limits.Connections = 3 })
@@ -366,17 +366,17 @@ var overflowing = strings.Repeat("\x01", memnet.BufferBytes/2)
 func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	for _, demand := range []string{"off", "optional", "tls"} {
-		t.Run(demand, func(t *testing.T) {
+	for _, mode := range []string{"off", "optional", "tls"} {
+		t.Run(mode, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
 				settings, known := writeCertificates(t)
-				settings.Peers, settings.Clients, settings.Operators = "mutual", demand, "off"
+				settings.Peers, settings.Clients, settings.Operators = "mutual", mode, "off"
 				b, s := openBoard(t, func(c *config.Config) { c.TLS, c.Limits.Subscribers = settings, 1 })
-				who, timeout := known["TLS"], config.Default().Limits.RequestTimeout
-				if demand == "off" {
-					who = nil
+				tlsConfig, timeout := known["TLS"], config.Default().Limits.RequestTimeout
+				if mode == "off" {
+					tlsConfig = nil
 				}
-				u := newWebUser(t, s, who)
+				u := newWebUser(t, s, tlsConfig)
 				b.set(t, s, "a", overflowing)
 				slow := u.get(acceptEvents)
 				for range 10 {
@@ -388,7 +388,7 @@ func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 				u.get(acceptEvents).expect(503, "FOLLOWLIMIT")
 				time.Sleep(2*timeout + time.Second)
 				if status := u.start("HEAD", "/note?key=b", "", acceptEvents)().StatusCode; status != 200 {
-					t.Errorf("status %d: the client that reads nothing is still a subscriber", status)
+					t.Errorf("status = %d, want 200: the stalled client still holds its slot", status)
 				}
 				if _, err := io.Copy(io.Discard, slow.lines); err == nil {
 					t.Error("the stream has ended as if it were complete")
@@ -398,7 +398,7 @@ func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 	}
 }
 
-func TestCloseDoesNotWaitForSubscribersOverHTTP(t *testing.T) {
+func TestCloseDoesNotWaitForHTTPWatchers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, nil)

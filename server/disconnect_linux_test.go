@@ -4,13 +4,13 @@ import (
 	"testing"
 )
 
-// TestWriteOfAClientThatHasLeftIsWithdrawn has a client send a write to a node without a leader, and close its connection. The
-// socket is real, because the kernel is asked whether the client is still there.
-func TestWriteOfAClientThatHasLeftIsWithdrawn(t *testing.T) {
+// A client sends a write to a node without a leader, and disconnects. The test uses a real socket, because the server queries the kernel
+// for the connection's state.
+func TestWriteOfDisconnectedClientIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	configs := threeConfigs(t)
 	cfg := configs[0]
-	cfg.Limits.RequestTimeout = 10 * waitMax // only the end of the connection ends the write
+	cfg.Limits.RequestTimeout = 10 * waitMax // only the disconnect can end the write
 	servers := serveAll(t, configs, counterService)
 	leaveAlone(t, servers, 0)
 	c := dial(t, cfg)

@@ -25,19 +25,19 @@ import (
 	"github.com/connectraft/connect/statemachine/bolt"
 )
 
-// mishap is where a service of these tests goes wrong.
-type mishap struct{ place atomic.Value }
+// faultSite records the source location at which a test service fails.
+type faultSite struct{ place atomic.Value }
 
-// here records the line of its caller, and returns nothing to choose from.
-func (m *mishap) here() []int {
+// here records its caller's line, and returns an empty slice for the caller to panic on.
+func (m *faultSite) here() []int {
 	_, file, line, _ := runtime.Caller(1)
 	m.place.Store(fmt.Sprintf("%s:%d", file, line))
 	return nil
 }
 
-// clumsy is a state, and a state machine of words, that goes wrong in many ways.
+// clumsy is both a typed state and a RESP state machine, and fails in various ways.
 type clumsy struct {
-	*mishap
+	*faultSite
 	wake time.Time
 }
 
@@ -62,20 +62,20 @@ func (c *clumsy) Wake(statemachine.Meta)   { _ = c.here()[0] }
 func (c *clumsy) Snapshot(io.Writer) error { return nil }
 func (c *clumsy) Restore(io.Reader) error  { panic(c.here()) }
 
-type deed struct{ What, Secret string }
+type tryArgs struct{ What, Secret string }
 
-func (m *mishap) typed() server.Service {
-	do := func(c *clumsy, meta statemachine.Meta, d deed) (int, error) { return c.do(meta, d.What) }
-	return server.Typed(func() *clumsy { return &clumsy{mishap: m} }, statemachine.Write("try", do), statemachine.Write("other", do))
+func (m *faultSite) typed() server.Service {
+	do := func(c *clumsy, meta statemachine.Meta, d tryArgs) (int, error) { return c.do(meta, d.What) }
+	return server.Typed(func() *clumsy { return &clumsy{faultSite: m} }, statemachine.Write("try", do), statemachine.Write("other", do))
 }
 
-func (m *mishap) words() server.Service {
-	return server.RESP(&clumsy{mishap: m}, server.Write("try", 3), server.Write("other", 3))
+func (m *faultSite) resp() server.Service {
+	return server.RESP(&clumsy{faultSite: m}, server.Write("try", 3), server.Write("other", 3))
 }
 
-func (m *mishap) onDisk() server.Service {
-	return server.OnDisk(bolt.Buckets("b"), statemachine.Write("try", func(_ *bbolt.Tx, meta statemachine.Meta, d deed) (int, error) {
-		return (&clumsy{mishap: m}).do(meta, d.What)
+func (m *faultSite) onDisk() server.Service {
+	return server.OnDisk(bolt.Buckets("b"), statemachine.Write("try", func(_ *bbolt.Tx, meta statemachine.Meta, d tryArgs) (int, error) {
+		return (&clumsy{faultSite: m}).do(meta, d.What)
 	}))
 }
 
@@ -89,35 +89,35 @@ func awaitStop(t *testing.T, cfg *config.Config) (text string) {
 	return text
 }
 
-func TestAServiceThatStopsSaysWhy(t *testing.T) {
+func TestStoppedServiceReportsCause(t *testing.T) {
 	t.Parallel()
 	const transaction = "multi\r\nother x y\r\ntry panic hunter2\r\nother x y\r\nexec"
 	panics := admin.Stop{Cause: "panic", Command: "try", Message: "slices.Max: empty list"}
 	fails := admin.Stop{Cause: "fatal error", Command: "try", Message: "no room  [2J"}
 	wakes := admin.Stop{Cause: "panic", Function: "server_test.(*clumsy).Wake", Message: "runtime error: index out of range [0] with length 0"}
 	for name, c := range map[string]struct {
-		service func(*mishap) server.Service
+		service func(*faultSite) server.Service
 		send    string
 		want    admin.Stop
 	}{
-		"typed":             {(*mishap).typed, "try panic hunter2", panics},
-		"typed fatal":       {(*mishap).typed, "try fatal hunter2", fails},
-		"typed transaction": {(*mishap).typed, transaction, panics},
-		"typed wake":        {(*mishap).typed, "try wake hunter2", wakes},
-		"words":             {(*mishap).words, "try panic hunter2", panics},
-		"words fatal":       {(*mishap).words, "try fatal hunter2", fails},
-		"words transaction": {(*mishap).words, transaction, panics},
-		"words wake":        {(*mishap).words, "try wake hunter2", wakes},
-		"on disk":           {(*mishap).onDisk, "try panic hunter2", panics},
+		"typed":             {(*faultSite).typed, "try panic hunter2", panics},
+		"typed fatal":       {(*faultSite).typed, "try fatal hunter2", fails},
+		"typed transaction": {(*faultSite).typed, transaction, panics},
+		"typed wake":        {(*faultSite).typed, "try wake hunter2", wakes},
+		"RESP":              {(*faultSite).resp, "try panic hunter2", panics},
+		"RESP fatal":        {(*faultSite).resp, "try fatal hunter2", fails},
+		"RESP transaction":  {(*faultSite).resp, transaction, panics},
+		"RESP wake":         {(*faultSite).resp, "try wake hunter2", wakes},
+		"on disk":           {(*faultSite).onDisk, "try panic hunter2", panics},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				var m mishap
+				var m faultSite
 				s, cfg := open(t, func() server.Service { return c.service(&m) }, "")
 				waitReady(t, cfg)
 				dial(t, cfg).send(c.send + "\r\n")
 				var ready string
-				await(t, "/readyz has the next step", func() bool {
+				await(t, "/readyz includes advice", func() bool {
 					ready = awaitStop(t, cfg)
 					return strings.Contains(ready, "[service-stopped]")
 				})
@@ -140,16 +140,16 @@ func TestAServiceThatStopsSaysWhy(t *testing.T) {
 					}
 				}
 				if all := ready + page; strings.Contains(all, "hunter2") || strings.Contains(all, "majority") || strings.Contains(all, "No quorum") {
-					t.Errorf("an argument, or a majority: %s", all)
+					t.Errorf("the output leaks an argument or reports a lost quorum: %s", all)
 				}
 			})
 		})
 	}
 }
 
-func TestARestoreThatPanicsSaysWhere(t *testing.T) {
+func TestRestorePanicReportsLocation(t *testing.T) {
 	t.Parallel()
-	var m mishap
+	var m faultSite
 	cfg := anyPort(t)
 	s := openWith(t, cfg, m.typed(), server.Options{})
 	if err := errors.Join(s.Snapshot(t.Context()), s.Close()); err != nil {
@@ -160,45 +160,45 @@ func TestARestoreThatPanicsSaysWhere(t *testing.T) {
 		err = errors.Join(s.WaitReady(t.Context()), s.Close())
 	}
 	if text := fmt.Sprint(err); !strings.Contains(text, "(*clumsy).Restore, index ") || !strings.Contains(text, fmt.Sprint(m.place.Load())) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want the location of the panic in Restore", err)
 	}
 }
 
-// forgetful cannot write its state.
+// forgetful panics in Snapshot.
 type forgetful struct{ clumsy }
 
 func (f *forgetful) Snapshot(io.Writer) error { panic(f.here()) }
 
-func TestASnapshotThatPanicsSaysWhere(t *testing.T) {
+func TestSnapshotPanicReportsLocation(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		var m mishap
-		s, cfg := open(t, func() server.Service { return server.RESP(&forgetful{clumsy{mishap: &m}}, server.Write("try", 2)) }, "")
+		var m faultSite
+		s, cfg := open(t, func() server.Service { return server.RESP(&forgetful{clumsy{faultSite: &m}}, server.Write("try", 2)) }, "")
 		waitReady(t, cfg)
 		text := fmt.Sprint(s.Snapshot(t.Context()))
 		if !strings.Contains(text, fmt.Sprint("(*forgetful).Snapshot, ", m.place.Load())) {
-			t.Errorf("got %s", text)
+			t.Errorf("got %s, want the location of the panic in Snapshot", text)
 		}
 		dial(t, cfg).expect("try again\r\n", ":0")
 	})
 }
 
-func TestAnUnknownCommandInTheLogKeepsItsArguments(t *testing.T) {
+func TestUnknownCommandInLogDoesNotLeakArguments(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, counterService, "")
 		waitReady(t, cfg)
 		if _, err := s.Node().Group(1).Propose(t.Context(), client.Command("login", "hunter2")); err == nil {
-			t.Fatal("it is answered")
+			t.Fatal("Propose succeeded, want an error")
 		}
 		if text := awaitStop(t, cfg); !strings.Contains(text, "login") || strings.Contains(text, "hunter2") {
-			t.Errorf("got %s", text)
+			t.Errorf("/readyz = %s, want the command's name without its arguments", text)
 		}
 	})
 }
 
 // Probes need no login, and a service may quote its data when it panics.
-func TestProbesDoNotShowThePanicOfAGuardedService(t *testing.T) {
+func TestProbesHidePanicMessageWhenAuthIsEnabled(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, _ := guarded(t, brittleService)

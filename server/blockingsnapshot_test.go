@@ -26,19 +26,18 @@ func (m *slow) Snapshot(w io.Writer) error {
 	return m.counter.Snapshot(w)
 }
 
-// While each member writes a snapshot, during which it applies nothing, the clients of all of them together go on to
-// get answers, and a majority is ready. With the shorter pause the next snapshot is due before one member has written its own, so
-// it would not be enough that the members write at different entries.
-func TestSnapshotsStopNoService(t *testing.T) {
+// While the members take blocking snapshots, the cluster keeps responding and a quorum stays ready. With the shorter pause, the next
+// snapshot is due before the previous member has finished, so staggering the snapshots by log index would not be enough.
+func TestBlockingSnapshotsKeepClusterAvailable(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{100 * time.Millisecond, 40 * time.Millisecond} {
-		t.Run(pause.String(), func(t *testing.T) { snapshotsStopNoService(t, pause) })
+		t.Run(pause.String(), func(t *testing.T) { testBlockingSnapshots(t, pause) })
 	}
 }
 
-// snapshotsStopNoService has each client pause between its commands.
-func snapshotsStopNoService(t *testing.T, pause time.Duration) {
+// testBlockingSnapshots runs the test with the given pause between each client's commands.
+func testBlockingSnapshots(t *testing.T, pause time.Duration) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const electionTimeout = time.Second // the default
 		configs := threeConfigs(t)
@@ -55,7 +54,7 @@ func snapshotsStopNoService(t *testing.T, pause time.Duration) {
 		var work sync.WaitGroup
 		defer work.Wait()
 		defer stop()
-		// repeat calls f until the work stops, so seldom that the log does not outgrow the snapshots.
+		// repeat calls f until the test stops, slowly enough that the snapshots keep up with the log.
 		repeat := func(f func()) {
 			work.Go(func() {
 				for ; ctx.Err() == nil && !t.Failed(); time.Sleep(pause) {
@@ -63,14 +62,14 @@ func snapshotsStopNoService(t *testing.T, pause time.Duration) {
 				}
 			})
 		}
-		answers := make(chan time.Time, 1<<16)
+		responses := make(chan time.Time, 1<<16)
 		for _, cfg := range configs {
 			c := dial(t, cfg)
 			repeat(func() {
 				if c.send("incr\r\n"); c.line()[0] != ':' {
-					t.Errorf("node %d does not count", cfg.Node.ID)
+					t.Errorf("node %d: incr failed", cfg.Node.ID)
 				}
-				answers <- time.Now()
+				responses <- time.Now()
 			})
 		}
 		group := openClient(t, addresses...).Group(1)
@@ -78,7 +77,7 @@ func snapshotsStopNoService(t *testing.T, pause time.Duration) {
 			begun := time.Now()
 			_, err := group.Read(t.Context(), client.Command("get"), client.Stale(0))
 			if err != nil || time.Since(begun) > slowSnapshot/2 {
-				t.Errorf("a read of any node: %v after %v, while snapshots took %v", err, time.Since(begun), slowSnapshot)
+				t.Errorf("stale read: %v after %v, while snapshots took %v", err, time.Since(begun), slowSnapshot)
 			}
 		})
 		repeat(func() {
@@ -92,29 +91,28 @@ func snapshotsStopNoService(t *testing.T, pause time.Duration) {
 		stop()
 		work.Wait()
 
-		close(answers)
-		longest, last := time.Duration(0), <-answers
-		for at := range answers {
+		close(responses)
+		longest, last := time.Duration(0), <-responses
+		for at := range responses {
 			longest, last = max(longest, at.Sub(last)), at
 		}
 		if longest > electionTimeout*3/2 {
-			t.Errorf("no client had an answer for %v, while snapshots took %v", longest, slowSnapshot)
+			t.Errorf("no client got a response for %v, while snapshots took %v", longest, slowSnapshot)
 		}
 	})
 }
 
-// unready asks all nodes whether they are ready, and returns the answers of those that are not. On the virtual clock the
-// questions arrive at the same moment.
+// unready returns the /readyz bodies of the nodes that are not ready. In virtual time, all probes arrive simultaneously.
 func unready(t *testing.T, configs []*config.Config) []string {
-	answers := make([]string, len(configs))
-	var asked sync.WaitGroup
+	responses := make([]string, len(configs))
+	var probes sync.WaitGroup
 	for i, cfg := range configs {
-		asked.Go(func() {
+		probes.Go(func() {
 			if code, body := get(t, cfg, "/readyz"); code != http.StatusOK {
-				answers[i] = body
+				responses[i] = body
 			}
 		})
 	}
-	asked.Wait()
-	return slices.DeleteFunc(answers, func(answer string) bool { return answer == "" })
+	probes.Wait()
+	return slices.DeleteFunc(responses, func(response string) bool { return response == "" })
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// clientAddresses returns the client addresses of the nodes, beginning with the one at an index.
+// clientAddresses returns the client addresses of the nodes, starting at index first.
 func clientAddresses(configs []*config.Config, first int) (addresses []string) {
 	for i := range configs {
 		addresses = append(addresses, configs[(first+i)%len(configs)].Self().Client)
@@ -29,13 +29,13 @@ func clientAddresses(configs []*config.Config, first int) (addresses []string) {
 	return addresses
 }
 
-// expectSubscribers waits until a server has so many subscribers.
+// expectSubscribers waits until a server has the given number of watchers.
 func expectSubscribers(t *testing.T, s *server.Server, want int) {
 	t.Helper()
-	await(t, fmt.Sprintf("the node has %d subscribers", want), func() bool { return s.Subscribers() == want })
+	await(t, fmt.Sprintf("the node has %d watchers", want), func() bool { return s.Subscribers() == want })
 }
 
-func TestClientFollowsReads(t *testing.T) {
+func TestClientWatchesReads(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -47,14 +47,14 @@ func TestClientFollowsReads(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f, ofSession := startFollowing(t, b.note.Watch(ctx, c, "a")), startFollowing(t, b.note.Watch(t.Context(), session, "a"))
+		f, inSession := startFollowing(t, b.note.Watch(ctx, c, "a")), startFollowing(t, b.note.Watch(t.Context(), session, "a"))
 		f.expect("", errBlank)
-		ofSession.expect("", errBlank)
-		time.Sleep(20 * time.Second) // of the virtual clock: neither Options.Timeout nor silence ends a subscriber
+		inSession.expect("", errBlank)
+		time.Sleep(20 * time.Second) // virtual time; neither Options.Timeout nor idleness ends a watch
 		for _, text := range []string{"one", strings.Repeat("large", 40<<10), ""} {
-			b.set(t, c, "a", text) // the window of one request is free
+			b.set(t, c, "a", text) // watches do not occupy the only in-flight slot
 			f.expect(text, nil)
-			ofSession.expect(text, nil)
+			inSession.expect(text, nil)
 		}
 		cancel()
 		f.expectLast(context.Canceled)
@@ -67,13 +67,13 @@ func TestClientFollowsReads(t *testing.T) {
 		if err := c.Close(); err != nil {
 			t.Fatal(err)
 		}
-		ofSession.expectLast(client.ErrClosed)
+		inSession.expectLast(client.ErrClosed)
 		expectSubscribers(t, s, 0)
 	})
 }
 
-// A loop that is busy delays no other one, and then gets the newest answer, although confirmations have come after it.
-func TestBusyLoopOfAClientGetsTheNewestAnswer(t *testing.T) {
+// A slow watcher does not delay others. It then receives the newest result, even if confirmations have arrived since.
+func TestSlowClientWatcherGetsNewestResult(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -87,7 +87,7 @@ func TestBusyLoopOfAClientGetsTheNewestAnswer(t *testing.T) {
 			b.set(t, c, "a", text)
 			quick.expect(text, nil)
 		}
-		time.Sleep(10 * time.Second) // of the virtual clock
+		time.Sleep(10 * time.Second) // virtual time
 		var index uint64
 		for _, want := range []statemachine.Update[string]{{Answer: "0", IsChanged: true}, {Answer: "3", IsChanged: true}, {Answer: "3"}} {
 			u, err := busy.next()
@@ -99,7 +99,7 @@ func TestBusyLoopOfAClientGetsTheNewestAnswer(t *testing.T) {
 	})
 }
 
-func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
+func TestClientWatchTerminalErrors(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -125,8 +125,8 @@ func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
 	})
 }
 
-// Words are answered in RESP, by a RESP service and by a typed one.
-func TestClientFollowsWords(t *testing.T) {
+// Both RESP services and typed services respond to a watched RESP command in RESP.
+func TestClientWatchesRESPCommands(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.StreamEvent] {
@@ -164,10 +164,10 @@ func TestClientFollowsWords(t *testing.T) {
 	})
 }
 
-// The node of a subscriber ends, or the leader does. The subscriber hears of that only if the election takes unusually long.
-func TestSubscriberOfAClientOutlivesANode(t *testing.T) {
+// The watcher's node or the leader is killed. The watcher sees an error only if the election takes unusually long.
+func TestClientWatchSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct{ talksTo, ends int }{ // counted from the leader
+	for name, test := range map[string]struct{ connectedTo, killed int }{ // offsets from the leader
 		"its node": {1, 1}, "the leader": {1, 0}, "its node, which leads": {0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -177,20 +177,20 @@ func TestSubscriberOfAClientOutlivesANode(t *testing.T) {
 				servers := serveAll(t, configs, b.service)
 				b.set(t, servers[0], "a", "one")
 				leader := int(servers[0].Node().Group(1).Leader()) - 1
-				c := openClient(t, clientAddresses(configs, leader+test.talksTo)...)
+				c := openClient(t, clientAddresses(configs, leader+test.connectedTo)...)
 				f := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
 				f.expect("one", nil)
-				expectSubscribers(t, servers[(leader+test.talksTo)%3], 1)
+				expectSubscribers(t, servers[(leader+test.connectedTo)%3], 1)
 				writer, err := openClient(t, configs[(leader+2)%3].Self().Client).OpenSession(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
 				begun, raft := time.Now(), configs[0].Raft
-				kill(t, servers[(leader+test.ends)%3])
+				kill(t, servers[(leader+test.killed)%3])
 				b.set(t, writer, "a", "two")
-				took := time.Since(begun) // by the virtual clock
+				took := time.Since(begun) // virtual time
 				got, err := f.next()
-				// After a split vote the nodes rightly say that they have no leader.
+				// After a split vote, the nodes correctly report that they have no leader.
 				if errors.Is(err, statemachine.ErrUnconfirmed) && took >= 2*time.Duration(raft.ElectionTicks)*raft.Tick {
 					t.Logf("the election took %v: %v", took, err)
 					if got, err = f.next(); got == "one" {
@@ -205,7 +205,7 @@ func TestSubscriberOfAClientOutlivesANode(t *testing.T) {
 	}
 }
 
-// mutingDialer counts dials, and loses what one node sends.
+// mutingDialer counts dials, and drops what one node sends.
 type mutingDialer struct {
 	network client.Dialer
 	dials   atomic.Int64
@@ -235,7 +235,7 @@ func (c mutedConn) Read(b []byte) (int, error) {
 	}
 }
 
-func TestSubscribersLeaveASilentNodeWithOneDialPerNode(t *testing.T) {
+func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
@@ -249,7 +249,7 @@ func TestSubscribersLeaveASilentNodeWithOneDialPerNode(t *testing.T) {
 		for _, f := range all {
 			f.expect("", errBlank)
 		}
-		time.Sleep(5 * time.Second) // of the virtual clock
+		time.Sleep(5 * time.Second) // virtual time
 		dialer.isMuted.Store(true)
 		begun := time.Now()
 		b.set(t, servers[1], "a", "one")
@@ -257,12 +257,12 @@ func TestSubscribersLeaveASilentNodeWithOneDialPerNode(t *testing.T) {
 			f.expect("one", nil)
 		}
 		if took, dials := time.Since(begun), dialer.dials.Load(); took > 2*time.Second || dials > 3 {
-			t.Errorf("moved after %v, with %d dials in all", took, dials)
+			t.Errorf("failover took %v and %d dials, want at most 2s and 3", took, dials)
 		}
 	})
 }
 
-func TestSubscriberOfAClientHearsOfEachOutageOnce(t *testing.T) {
+func TestClientWatchReportsEachOutageOnce(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
@@ -272,22 +272,22 @@ func TestSubscriberOfAClientHearsOfEachOutageOnce(t *testing.T) {
 		f.expect("one", nil)
 		raft := configs[0].Raft
 		for _, outage := range []struct {
-			ends        []int
-			least, most time.Duration // by the virtual clock
+			killed      []int
+			least, most time.Duration // virtual time
 		}{
-			{[]int{1, 2}, 0, 3*time.Duration(raft.ElectionTicks)*raft.Tick + 2*raft.Tick + 50*time.Millisecond}, // the node says so
+			{[]int{1, 2}, 0, 3*time.Duration(raft.ElectionTicks)*raft.Tick + 2*raft.Tick + 50*time.Millisecond}, // reported by the node
 			{[]int{0, 1, 2}, 3 * time.Second, 5 * time.Second},
 		} {
 			begun := time.Now()
-			for _, i := range outage.ends {
+			for _, i := range outage.killed {
 				kill(t, servers[i])
 			}
 			f.expect("", statemachine.ErrUnconfirmed)
 			if took := time.Since(begun); took < outage.least || took > outage.most {
-				t.Errorf("without the nodes %v: told after %v, want %v to %v", outage.ends, took, outage.least, outage.most)
+				t.Errorf("nodes %v down: reported after %v, want %v to %v", outage.killed, took, outage.least, outage.most)
 			}
 			time.Sleep(15 * time.Second)
-			for _, i := range outage.ends {
+			for _, i := range outage.killed {
 				servers[i] = serve(t, configs[i], b.service)
 			}
 			f.expect("one", nil)
@@ -298,7 +298,7 @@ func TestSubscriberOfAClientHearsOfEachOutageOnce(t *testing.T) {
 	})
 }
 
-func TestSubscribersOfAClientFillTheNodes(t *testing.T) {
+func TestClientTriesAllNodesBeforeWatchLimit(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
@@ -314,7 +314,7 @@ func TestSubscribersOfAClientFillTheNodes(t *testing.T) {
 	})
 }
 
-func TestRemovedUserLosesIdleSubscribers(t *testing.T) {
+func TestRemovedUserLosesIdleWatches(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
@@ -333,7 +333,7 @@ func TestRemovedUserLosesIdleSubscribers(t *testing.T) {
 		writeUsers(t, cfg.Access.Users, "reader", "ops")
 		begun := time.Now()
 		idle.expectLast(client.ErrRefused)
-		if took := time.Since(begun); took > usersTime+1100*time.Millisecond { // by the virtual clock
+		if took := time.Since(begun); took > usersTime+1100*time.Millisecond { // virtual time
 			t.Errorf("ended after %v", took)
 		}
 		b.set(t, s, "b", "one")
@@ -372,16 +372,16 @@ func mockNode(t *testing.T, answer func(wire.Frame) []byte) (address string) {
 	return listener.Addr().String()
 }
 
-func TestSubscribersSkipOldNodes(t *testing.T) {
+func TestWatchersSkipOldNodes(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		var asked atomic.Int64
+		var requests atomic.Int64
 		old := mockNode(t, func(request wire.Frame) []byte {
 			if request.Kind > wire.CloseSession {
 				t.Errorf("an old node got a request of kind %d", request.Kind)
 				return nil
 			}
-			asked.Add(1)
+			requests.Add(1)
 			return wire.AppendFrame(nil, wire.Frame{ID: request.ID, Kind: wire.Reply, Status: wire.NoGroup})
 		})
 		b := newBoardService()
@@ -389,8 +389,8 @@ func TestSubscribersSkipOldNodes(t *testing.T) {
 		for range 3 {
 			startFollowing(t, b.note.Watch(t.Context(), c.Group(1), "a")).expect("", errBlank)
 		}
-		if n := asked.Load(); n != 1 {
-			t.Errorf("the old node was asked %d times on one connection", n)
+		if n := requests.Load(); n != 1 {
+			t.Errorf("the old node got %d requests on one connection, want 1", n)
 		}
 		for _, addresses := range [][]string{{old}, {old, nettest.Address(t)}} {
 			_, err := startFollowing(t, b.note.Watch(t.Context(), openClient(t, addresses...), "a")).next()
@@ -402,7 +402,7 @@ func TestSubscribersSkipOldNodes(t *testing.T) {
 }
 
 // A node comes back with another generation, as after a restore.
-func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
+func TestClientWatchReportsHistoryReset(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
@@ -427,38 +427,38 @@ func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
 	})
 }
 
-// follow sends a request to follow a note.
+// follow sends a watch request for a note.
 func (b *boardService) follow(c *frameClient, id uint64, key string) {
 	request, _ := b.note.With(key)
 	c.send(wire.Frame{ID: id, Kind: wire.Watch, Payload: request.Command})
 }
 
-// expectNote receives the next frame, which has to be an answer of a followed note.
+// expectNote receives the next frame, which must be a result of the watch with the given ID.
 func (b *boardService) expectNote(c *frameClient, id uint64) string {
 	c.t.Helper()
 	reply := c.receive()
 	notice, ok := wire.ParseNotice(&reply)
 	text, err := b.note.DecodeResponse(notice.Answer)
 	if reply.ID != id || reply.Status != wire.OK || !ok || err != nil {
-		c.t.Fatalf("request %d: %v, %.100q, %v; want an answer to request %d", reply.ID, reply.Status, reply.Payload, err, id)
+		c.t.Fatalf("request %d: %v, %.100q, %v; want a response to request %d", reply.ID, reply.Status, reply.Payload, err, id)
 	}
 	return text
 }
 
-func TestFramesOfSubscribers(t *testing.T) {
+func TestWatchFrames(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "one")
 		c := frames(t, s.ClientAddr().String())
-		c.send(wire.Frame{ID: 99, Kind: wire.CancelWatch}) // of nothing
+		c.send(wire.Frame{ID: 99, Kind: wire.CancelWatch}) // an unknown watch
 		if reply := c.do(wire.CanWatch(0)); reply.Status != wire.OK {
-			t.Fatalf("asked whether it can follow: %v", reply.Status)
+			t.Fatalf("CanWatch status = %v, want OK", reply.Status)
 		}
 		write, _ := b.pin.With(pin{"a", "never"})
 		if reply := c.do(wire.Frame{Kind: wire.Watch, Payload: write.Command}); reply.Status != wire.Refused {
-			t.Fatalf("a write: %v", reply.Status)
+			t.Fatalf("watching a write: status = %v, want Refused", reply.Status)
 		}
 		for _, id := range []uint64{100, 101, 101} { // the last replaces the one before it
 			b.follow(c, id, "a")
@@ -468,49 +468,49 @@ func TestFramesOfSubscribers(t *testing.T) {
 		expectSubscribers(t, s, 1)
 		b.set(t, s, "a", "two")
 		if text := b.expectNote(c, 101); text != "two" {
-			t.Errorf("got %q", text)
+			t.Errorf("note = %q, want two", text)
 		}
 		closeServer(t, s)
 		if reply := c.receive(); reply.ID != 101 || reply.Status != wire.Closed {
-			t.Errorf("of a server that stops: request %d, %v", reply.ID, reply.Status)
+			t.Errorf("after Close: request %d, status %v; want 101, Closed", reply.ID, reply.Status)
 		}
 	})
 }
 
-// A client that reads late skips answers. One that never reads loses its connection.
-func TestSubscribersThatDoNotRead(t *testing.T) {
+// A client that reads late skips results. One that never reads loses its connection.
+func TestWatchersThatDoNotRead(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
 		cfg.Limits.RequestTimeout = 5 * time.Second
 		s := openWith(t, cfg, b.service(), server.Options{})
-		const changes, subscribers = 20, 16 // the answers of one change fill the network's buffer
+		const changes, watchers = 20, 16 // the results of one change fill the network's buffer
 		note := func(i int) string { return fmt.Sprint(i, strings.Repeat(".", 100<<10)) }
 		b.set(t, s, "a", note(0))
 		late, never := frames(t, cfg.Self().Client), frames(t, cfg.Self().Client)
-		for id := range uint64(subscribers) {
+		for id := range uint64(watchers) {
 			b.follow(late, id, "a")
 			b.follow(never, id, "a")
 		}
-		expectSubscribers(t, s, 2*subscribers)
+		expectSubscribers(t, s, 2*watchers)
 		for i := range changes {
 			b.set(t, s, "a", note(i+1))
 			settle() // the read runs again
 		}
 		received := 0
-		for current := 0; current < subscribers; received++ {
+		for current := 0; current < watchers; received++ {
 			if reply := late.receive(); strings.HasSuffix(string(reply.Payload), note(changes)) {
 				current++
 			}
 		}
-		if received > 2*subscribers {
-			t.Errorf("%d subscribers got %d answers", subscribers, received)
+		if received > 2*watchers {
+			t.Errorf("%d watchers got %d results, want at most 2 each", watchers, received)
 		}
-		expectSubscribers(t, s, subscribers)
+		expectSubscribers(t, s, watchers)
 	})
 }
 
-func TestFollowThroughAProxy(t *testing.T) {
+func TestWatchThroughProxy(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		servers, configs := loseLog(t, -1)
@@ -523,10 +523,10 @@ func TestFollowThroughAProxy(t *testing.T) {
 	})
 }
 
-// BenchmarkMemoryOfSubscribers reports what 10,000 subscribers of 1,000 answers hold on one connection: on the node, and then on the
-// node and in a client, with the stacks of its loops.
+// BenchmarkMemoryOfSubscribers measures the memory of 10,000 watchers of 1,000 distinct reads on one connection: first on the node alone,
+// then including a client and its goroutine stacks.
 func BenchmarkMemoryOfSubscribers(b *testing.B) {
-	const subscribers, answers = 10_000, 1000
+	const watchers, results = 10_000, 1000
 	inUse := func() int64 {
 		heap := heapInUse()
 		var m runtime.MemStats
@@ -538,25 +538,25 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		cfg := config.Default()
 		cfg.Cluster.ID, cfg.Node = "test", config.Node{ID: 1, Data: b.TempDir()}
 		cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
-		cfg.Limits.Subscribers = 2 * subscribers
+		cfg.Limits.Subscribers = 2 * watchers
 		s := serveWith(b, cfg, board.service(), server.Options{})
 		await(b, "the node leads", s.IsLeader)
 
 		before, raw := inUse(), dialAt(b, s.ClientAddr().String())
 		_, err := raw.conn.Write(wire.AppendPreamble(nil))
-		for i := 0; i < subscribers && err == nil; i++ {
-			request, _ := board.note.With(fmt.Sprint(i % answers))
+		for i := 0; i < watchers && err == nil; i++ {
+			request, _ := board.note.With(fmt.Sprint(i % results))
 			_, err = raw.conn.Write(wire.AppendFrame(nil, wire.Frame{ID: uint64(i), Kind: wire.Watch, Payload: request.Command}))
 		}
-		for i := 0; i < subscribers && err == nil; i++ {
+		for i := 0; i < watchers && err == nil; i++ {
 			_, err = wire.ReadFrame(raw.in, 1<<10)
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(float64(inUse()-before)/subscribers, "node-B/subscriber")
+		b.ReportMetric(float64(inUse()-before)/watchers, "node-B/subscriber")
 		raw.conn.Close()
-		await(b, "the subscribers have ended", func() bool { return s.Subscribers() == 0 })
+		await(b, "the watches have ended", func() bool { return s.Subscribers() == 0 })
 
 		c, err := client.Open(client.Options{Addresses: []string{s.ClientAddr().String()}})
 		if err != nil {
@@ -564,11 +564,11 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		}
 		before = inUse()
 		var served, ended sync.WaitGroup
-		served.Add(subscribers)
-		for i := range subscribers {
+		served.Add(watchers)
+		for i := range watchers {
 			ended.Go(func() {
 				isServed := false
-				for range board.note.Watch(b.Context(), c, fmt.Sprint(i%answers)) {
+				for range board.note.Watch(b.Context(), c, fmt.Sprint(i%results)) {
 					if !isServed {
 						isServed = true
 						served.Done()
@@ -577,15 +577,15 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 			})
 		}
 		served.Wait()
-		b.ReportMetric(float64(inUse()-before)/subscribers, "both-B/subscriber")
+		b.ReportMetric(float64(inUse()-before)/watchers, "both-B/subscriber")
 		c.Close()
 		ended.Wait()
 		closeServer(b, s)
 	}
 }
 
-// A node opens its port before it has started its further groups.
-func TestSubscriberWaitsForItsGroupToStart(t *testing.T) {
+// A node opens its port before it has started its other groups.
+func TestWatchWaitsForItsGroupToStart(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, groupsService, "")
@@ -600,7 +600,7 @@ func TestSubscriberWaitsForItsGroupToStart(t *testing.T) {
 		serve(t, cfg, func() server.Service {
 			return server.RESPGroups(func(id uint64) (statemachine.StateMachine[server.Command, any], error) {
 				if id == 2 {
-					time.Sleep(10 * time.Second) // of the virtual clock
+					time.Sleep(10 * time.Second) // virtual time
 				}
 				return new(counter), nil
 			}, server.Write("incr", 1), server.Read("get", 1))
@@ -611,7 +611,7 @@ func TestSubscriberWaitsForItsGroupToStart(t *testing.T) {
 	})
 }
 
-func TestSubscribersDoNotStormANodeThatEndsConnections(t *testing.T) {
+func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		dialer := &mutingDialer{network: nettest.Dialer(t)}
@@ -655,8 +655,8 @@ func (c delayedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// The probes for a subscriber may have been unanswered for a while when a write is sent.
-func TestIdleSubscriberCostsAWriteNoTime(t *testing.T) {
+// An idle watch's liveness probes may already be overdue when a write is sent. That must not shorten the write's timeout.
+func TestIdleWatchDoesNotShortenWriteTimeout(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -665,7 +665,7 @@ func TestIdleSubscriberCostsAWriteNoTime(t *testing.T) {
 		startFollowing(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		for phase := range time.Duration(10) {
 			b.set(t, c, "b", "before")
-			time.Sleep(phase * 100 * time.Millisecond) // of the virtual clock
+			time.Sleep(phase * 100 * time.Millisecond) // virtual time
 			dialer.until.Store(new(time.Now().Add(1100 * time.Millisecond)))
 			time.Sleep(700 * time.Millisecond)
 			b.set(t, c, "b", "in the stall")

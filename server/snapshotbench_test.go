@@ -22,8 +22,8 @@ type histories struct {
 	Items statemachine.Map[int, versioned]
 }
 
-// BenchmarkWritesDuringSnapshot has one node write b.N snapshots of a Map with a list in each element, while 32 callers change
-// random elements in place. It reports the median over the snapshots of the longest write. "without" waits in place of a snapshot.
+// BenchmarkWritesDuringSnapshot takes b.N snapshots of a Map of slices on one node, while 32 callers modify random elements in place. It
+// reports the median of each snapshot's slowest write. "without" sleeps instead of taking a snapshot.
 func BenchmarkWritesDuringSnapshot(b *testing.B) {
 	fill := statemachine.Write("fill", func(s *histories, _ statemachine.Meta, count int) (bool, error) {
 		for key := range count {

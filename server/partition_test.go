@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// blockingDialer is the dialer of one node, which can be kept from one address.
+// blockingDialer is a node's dialer that can block one address.
 type blockingDialer struct {
 	network server.Dialer
 
@@ -43,7 +43,7 @@ func (d *blockingDialer) DialContext(ctx context.Context, network, address strin
 	return conn, nil
 }
 
-// block closes the connections to an address and refuses new ones; "" ends that.
+// block closes the connections to an address and refuses new ones; "" unblocks it.
 func (d *blockingDialer) block(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -53,8 +53,8 @@ func (d *blockingDialer) block(address string) {
 	}
 }
 
-// partialPartition is a cluster of three in which one follower and the leader do not reach each other. Both reach the third node,
-// so the leader stays.
+// partialPartition is a three-node cluster in which one follower and the leader cannot reach each other. Both reach the third node, so
+// the leader does not change.
 type partialPartition struct {
 	leader, apart, third *config.Config
 	heal                 func()
@@ -91,8 +91,8 @@ func newPartialPartition(t *testing.T) partialPartition {
 	}}
 }
 
-// A balancer must learn that a node cannot reach the leader, and only of that node.
-func TestNodeApartFromTheLeaderIsNotReady(t *testing.T) {
+// Only the node that cannot reach the leader fails its readiness probe.
+func TestPartitionedFollowerIsNotReady(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
@@ -112,8 +112,8 @@ func TestNodeApartFromTheLeaderIsNotReady(t *testing.T) {
 	})
 }
 
-// The Go client leaves a node that cannot reach the leader at once, also with a write that it may not send twice.
-func TestClientLeavesANodeApartFromTheLeader(t *testing.T) {
+// The Go client immediately fails over from a node that cannot reach the leader, even for a write that must not be applied twice.
+func TestClientFailsOverFromPartitionedFollower(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
@@ -132,25 +132,25 @@ func TestClientLeavesANodeApartFromTheLeader(t *testing.T) {
 	})
 }
 
-// A client that knows only such a node can read that node's own state. It learns that its writes are not applied.
-func TestOnlyAddressIsApartFromTheLeader(t *testing.T) {
+// A client whose only address is a partitioned follower can still do stale reads. Its writes fail as not applied.
+func TestClientWithOnlyAPartitionedFollower(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
 		c := openClient(t, p.apart.Self().Client)
 		if _, err := c.Group(1).Read(t.Context(), client.Command("get"), client.Stale(0)); err != nil {
-			t.Errorf("a read of the node's own state: %v", err)
+			t.Errorf("stale read: %v", err)
 		}
 		if _, err := c.Write(t.Context(), client.Command("incr")); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
-			t.Errorf("write: %v, want it to be surely not applied", err)
+			t.Errorf("Write = %v, want ErrUnavailable with a known outcome", err)
 		}
 		redis := dial(t, p.apart)
 		if redis.send("incr\r\n"); !strings.HasPrefix(redis.line(), "-CLUSTERDOWN") {
-			t.Error("a Redis client is not told that there is no leader")
+			t.Error("the Redis client did not get CLUSTERDOWN")
 		}
 		p.heal()
 		if r, err := c.Write(t.Context(), client.Command("incr")); err != nil || string(r.Answer) != ":1\r\n" {
-			t.Errorf("write with the leader again: %q, %v", r.Answer, err)
+			t.Errorf("write after healing: %q, %v", r.Answer, err)
 		}
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// These tests run on a virtual clock, so a sleep is the time within which the product promises to find a difference.
+// These tests run in virtual time. Each sleep is the time within which a divergence must be detected.
 
 type bookings struct {
 	Sold    int
@@ -27,7 +27,7 @@ type bookings struct {
 	Waiting []string
 }
 
-// flaw says what a node does wrong when it books the seat "13".
+// flaw selects whether a node's response or state diverges when it books seat "13".
 type flaw struct{ answer, state bool }
 
 func (f flaw) book() *statemachine.Command[*bookings, string, string] {
@@ -82,9 +82,9 @@ func (c *trio) book(from, to int, pause time.Duration) {
 	}
 }
 
-// expectOdd checks that node 3 and the others report each other, with a text that has these parts. Without parts, no node may
-// report anything.
-func (c *trio) expectOdd(parts ...string) {
+// expectDiverged checks that node 3 and the others report each other as diverged, with a description that contains all parts. Without
+// parts, it checks that no node reports a divergence.
+func (c *trio) expectDiverged(parts ...string) {
 	c.Helper()
 	for i, s := range c.servers {
 		var members []uint64
@@ -101,12 +101,12 @@ func (c *trio) expectOdd(parts ...string) {
 			want = []string{"[3]", "[3]", "[1 2]"}[i]
 		}
 		if fmt.Sprint(members) != want {
-			c.Errorf("node %d differs from %v, want %s: %s", i+1, members, want, s.Node().Group(1).Status().Differs)
+			c.Errorf("node %d: diverged members = %v, want %s: %s", i+1, members, want, s.Node().Group(1).Status().Differs)
 		}
 	}
 }
 
-func TestDifferenceIsFound(t *testing.T) {
+func TestDivergenceIsDetected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for want, f := range map[string]flaw{`the response to "book" at index`: {answer: true}, "the state (holders) at index": {state: true}} {
@@ -121,15 +121,15 @@ func TestDifferenceIsFound(t *testing.T) {
 					if pause == 0 {
 						time.Sleep(10 * time.Second)
 					}
-					c.expectOdd(want)
-					told := 0
+					c.expectDiverged(want)
+					reported := 0
 					for len(events.C) > 0 {
 						if e := <-events.C; e.Kind == node.ReplicasDiverged && e.Peer == 3 && strings.Contains(e.Detail, want) {
-							told++
+							reported++
 						}
 					}
-					if told != 1 {
-						t.Errorf("%d events, want 1", told)
+					if reported != 1 {
+						t.Errorf("%d events, want 1", reported)
 					}
 				})
 			})
@@ -150,28 +150,28 @@ func TestStatesOnDiskAreCompared(t *testing.T) {
 			awaitReady(t, c.servers[0])
 			c.book(1, 12, time.Second)
 			time.Sleep(10 * time.Second)
-			c.expectOdd()
+			c.expectDiverged()
 			c.book(13, 40, time.Second)
-			c.expectOdd("the state (holders)")
+			c.expectDiverged("the state (holders)")
 			c.restart(0, flaw{}.service)
 			time.Sleep(10 * time.Second)
-			c.expectOdd("the state (holders)")
+			c.expectDiverged("the state (holders)")
 		})
 	}
 }
 
-// A replay that ends in another state is found at once, and the alarm ends when the member is replaced.
-func TestReplayThatDiffers(t *testing.T) {
+// A replay that produces a different state is detected immediately. The alarm clears when the member is replaced.
+func TestDivergentReplayIsDetected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := newTrio(t, flaw{}.service)
 		c.book(10, 15, 0)
 		time.Sleep(time.Minute)
-		c.expectOdd()
+		c.expectDiverged()
 		c.restart(2, flaw{answer: true, state: true}.service)
 		time.Sleep(100 * time.Millisecond)
-		c.expectOdd(`the response to "book" at index`, "the state (holders)")
+		c.expectDiverged(`the response to "book" at index`, "the state (holders)")
 
 		closeServer(t, c.servers[2])
 		if err := os.RemoveAll(c.configs[2].Node.Data); err != nil {
@@ -179,9 +179,9 @@ func TestReplayThatDiffers(t *testing.T) {
 		}
 		c.servers[2] = serve(t, c.configs[2], flaw{}.service)
 		awaitReady(t, c.servers[2])
-		c.expectOdd()
+		c.expectDiverged()
 		time.Sleep(20 * time.Second)
-		c.expectOdd()
+		c.expectDiverged()
 	})
 }
 
@@ -199,15 +199,15 @@ func TestRestoredMemberIsCompared(t *testing.T) {
 			c.restart(2, flaw{}.service)
 			time.Sleep(10 * time.Second)
 			if f.state {
-				c.expectOdd("the state (holders)")
+				c.expectDiverged("the state (holders)")
 			} else {
-				c.expectOdd()
+				c.expectDiverged()
 			}
 		})
 	}
 }
 
-// Upgrades that leave the states equal raise no alarm, though a replay answers differently than the old program did.
+// Upgrades that leave the states equal raise no alarm, even if replay produces different responses than the old version.
 func TestUpgradesRaiseNoAlarm(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -246,7 +246,7 @@ func TestUpgradesRaiseNoAlarm(t *testing.T) {
 				for i := range c.servers {
 					c.restart(i, services[1])
 					c.book(20, 22, 4*time.Second)
-					c.expectOdd()
+					c.expectDiverged()
 				}
 			})
 		})
@@ -288,7 +288,7 @@ func TestOwnSnapshotsAreNotCompared(t *testing.T) {
 		c.restart(2, service)
 		write()
 		time.Sleep(20 * time.Second)
-		c.expectOdd()
+		c.expectDiverged()
 	})
 }
 
@@ -317,8 +317,7 @@ func (h *hashed) Hash() uint64 {
 	return h.Sum
 }
 
-// A state's own Hash is compared. After that an idle cluster neither hashes, nor writes its log, nor wakes, nor sends more than it
-// did before it had anything to compare.
+// A custom Hash is compared once. After that, an idle cluster does not hash, append to its log, wake up or send additional frames.
 func TestIdleClusterIsComparedOnce(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -336,19 +335,19 @@ func TestIdleClusterIsComparedOnce(t *testing.T) {
 			}
 			return frames
 		}
-		beats := idle()
+		heartbeats := idle()
 		c.book(1, 1, 0)
 		last := c.servers[0].Node().Group(1).Status().LastIndex
 		frames := idle()
-		c.expectOdd("the state at index")
-		if s := c.servers[0].Node().Group(1).Status(); frames > beats || calls.Load() != 3 || !s.Resting || s.LastIndex != last {
-			t.Errorf("%d frames for %d before, %d calls of Hash, last index %d before: %+v", frames, beats, calls.Load(), last, s)
+		c.expectDiverged("the state at index")
+		if s := c.servers[0].Node().Group(1).Status(); frames > heartbeats || calls.Load() != 3 || !s.Resting || s.LastIndex != last {
+			t.Errorf("%d frames (previously %d), %d Hash calls, previous last index %d, status %+v", frames, heartbeats, calls.Load(), last, s)
 		}
 	})
 }
 
 // All members call Hash for the same state, so a panic in it would stop the group on all of them.
-func TestPanicInHashStopsNothing(t *testing.T) {
+func TestPanicInHashDoesNotStopGroup(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var calls atomic.Int64
@@ -359,7 +358,7 @@ func TestPanicInHashStopsNothing(t *testing.T) {
 				t.Fatalf("node %d after %d calls of Hash: %q", i+1, calls.Load(), failed)
 			}
 		}
-		c.expectOdd()
+		c.expectDiverged()
 	})
 }
 
@@ -373,12 +372,12 @@ func TestSlowHashIsCalledRarely(t *testing.T) {
 		if calls.Load() > 3*9 {
 			t.Errorf("%d calls of Hash on three nodes in 90 s", calls.Load())
 		}
-		c.expectOdd("the state at index")
+		c.expectDiverged("the state at index")
 	})
 }
 
-// If the checksums of the states cannot show a difference, the answers of a replay do.
-func TestReplayOfAStateThatIsNotReadWhole(t *testing.T) {
+// If state checksums cannot reveal a divergence, the responses during replay do.
+func TestReplayDetectsDivergenceWithoutFullChecksum(t *testing.T) {
 	t.Parallel()
 	type large struct{ Seats map[int]string }
 	for name, service := range map[string]func(holder string) server.Service{
@@ -406,7 +405,7 @@ func TestReplayOfAStateThatIsNotReadWhole(t *testing.T) {
 				c.book(1, 1, 10*time.Second)
 				c.restart(2, func() server.Service { return service("bob") })
 				time.Sleep(10 * time.Second)
-				c.expectOdd(`the response to "book" at index`)
+				c.expectDiverged(`the response to "book" at index`)
 			})
 		})
 	}

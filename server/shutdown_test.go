@@ -28,15 +28,15 @@ func (c *begunCounter) Apply(m statemachine.Meta, command server.Command) (any, 
 	return c.slowCounter.Apply(m, command)
 }
 
-// TestStopLosesNoAnswer stops a server while a client is owed answers, reads slowly, and has sent more.
+// The server stops while a client has pending responses, reads slowly, and has sent further requests.
 func TestStopLosesNoAnswer(t *testing.T) {
 	t.Parallel()
 	begun, release := make(chan struct{}), make(chan struct{})
-	let := sync.OnceFunc(func() { close(release) })
+	unblock := sync.OnceFunc(func() { close(release) })
 	s, cfg := open(t, func() server.Service {
 		return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
 	}, "")
-	t.Cleanup(let)
+	t.Cleanup(unblock)
 	c := dial(t, cfg)
 	if err := c.conn.(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
 		t.Fatal(err)
@@ -46,13 +46,13 @@ func TestStopLosesNoAnswer(t *testing.T) {
 	<-begun
 	c.send("ping\r\n") // the server no longer reads this
 	closed := stop(t, s)
-	let()
+	unblock()
 	c.expect("", "$61440", text, ":1")
 	_ = c.conn.Close()
 	<-closed
 }
 
-// stop begins to close a server, and returns once the server is stopping. closed is closed when it has stopped.
+// stop closes a server in the background, and returns once shutdown has started. The channel is closed when it completes.
 func stop(t *testing.T, s *server.Server) (closed <-chan struct{}) {
 	t.Helper()
 	ended := make(chan struct{})
@@ -64,17 +64,16 @@ func stop(t *testing.T, s *server.Server) (closed <-chan struct{}) {
 	return ended
 }
 
-// TestStopRefusesWhatComes sends small and large writes to a stopping server. The client must learn which of its writes were
-// applied.
-func TestStopRefusesWhatComes(t *testing.T) {
+// A stopping server rejects both small and large writes explicitly, so the client can determine which writes were applied.
+func TestShutdownRejectsNewRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		begun, release := make(chan struct{}), make(chan struct{})
-		let := sync.OnceFunc(func() { close(release) })
+		unblock := sync.OnceFunc(func() { close(release) })
 		s, cfg := open(t, func() server.Service {
 			return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
 		}, "")
-		t.Cleanup(let)
+		t.Cleanup(unblock)
 		c := frames(t, cfg.Self().Client)
 		c.next = 1
 		c.send(wire.Frame{ID: c.next, Kind: wire.Write, Payload: client.Command("incr")})
@@ -85,46 +84,46 @@ func TestStopRefusesWhatComes(t *testing.T) {
 				t.Errorf("%d bytes: got %v: %s", len(write), reply.Status, reply.Payload)
 			}
 		}
-		let()
+		unblock()
 		if reply := c.receive(); reply.Status != wire.OK {
-			t.Errorf("what was begun before: %v: %s", reply.Status, reply.Payload)
+			t.Errorf("in-flight write: got %v: %s, want OK", reply.Status, reply.Payload)
 		}
 		_ = c.conn.Close()
 		<-closed
 	})
 }
 
-// TestStopRefusesWhatComesLate sends writes to a stopping server for as long as it owes an answer.
-func TestStopRefusesWhatComesLate(t *testing.T) {
+// A stopping server keeps rejecting new writes for as long as a response is pending.
+func TestShutdownRejectsLateRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		begun, release := make(chan struct{}), make(chan struct{})
-		let := sync.OnceFunc(func() { close(release) })
+		unblock := sync.OnceFunc(func() { close(release) })
 		s, cfg := open(t, func() server.Service {
 			return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
 		}, "")
-		t.Cleanup(let)
+		t.Cleanup(unblock)
 		c := frames(t, cfg.Self().Client)
 		c.next = 1
 		c.send(wire.Frame{ID: c.next, Kind: wire.Write, Payload: client.Command("incr")})
 		<-begun
 		closed := stop(t, s)
-		for range 500 { // round trips, which take longer than a server reads on when it owes nothing
+		for range 500 { // longer than a stopping server reads from a connection without pending responses
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: client.Command("incr")}); reply.Status != wire.Closed {
 				t.Fatalf("got %v: %s", reply.Status, reply.Payload)
 			}
 		}
-		let()
+		unblock()
 		if reply := c.receive(); reply.Status != wire.OK {
-			t.Errorf("what was begun before: %v: %s", reply.Status, reply.Payload)
+			t.Errorf("in-flight write: got %v: %s, want OK", reply.Status, reply.Payload)
 		}
 		<-closed
 	})
 }
 
-// TestStopRefusesTheFirstRequest stops a server before the first request of two clients arrives: one has only connected, and the
+// TestShutdownRejectsFirstRequest stops a server before the first request of two clients arrives: one has only connected, and the
 // other has probed the node.
-func TestStopRefusesTheFirstRequest(t *testing.T) {
+func TestShutdownRejectsFirstRequest(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, counterService, "")
@@ -143,8 +142,8 @@ func TestStopRefusesTheFirstRequest(t *testing.T) {
 	})
 }
 
-// TestStopRefusesWhatComesOverTLS sends requests over TLS to a stopping server.
-func TestStopRefusesWhatComesOverTLS(t *testing.T) {
+// TestShutdownRejectsNewRequestsOverTLS sends requests over TLS to a stopping server.
+func TestShutdownRejectsNewRequestsOverTLS(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		files, known := writeCertificates(t)
@@ -155,9 +154,9 @@ func TestStopRefusesWhatComesOverTLS(t *testing.T) {
 		cfg.TLS = files
 		cfg.TLS.Clients = "mutual"
 		s := serve(t, cfg, counterService)
-		who := known["client"].Clone()
-		who.ServerName = "127.0.0.1"
-		conn := tls.Client(watchedConn{dial(t, cfg).conn}, who)
+		tlsConfig := known["client"].Clone()
+		tlsConfig.ServerName = "127.0.0.1"
+		conn := tls.Client(watchedConn{dial(t, cfg).conn}, tlsConfig)
 		c := &frameClient{t: t, conn: conn, in: bufio.NewReader(conn)}
 		if _, err := conn.Write(wire.AppendPreamble(nil)); err != nil {
 			t.Fatal(err)
@@ -174,13 +173,12 @@ func TestStopRefusesWhatComesOverTLS(t *testing.T) {
 	})
 }
 
-// TestUnusedHTTPConnectionCostsNoAnswer stops a server to which a client of HTTP has connected and sent nothing. Another
-// client is owed an answer.
-func TestUnusedHTTPConnectionCostsNoAnswer(t *testing.T) {
+// The server stops while an HTTP client is connected but has sent nothing. Another client still gets its pending response.
+func TestUnusedHTTPConnectionDoesNotDropResponses(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		begun, release := make(chan struct{}), make(chan struct{})
-		let := sync.OnceFunc(func() { close(release) })
+		unblock := sync.OnceFunc(func() { close(release) })
 		type state struct{ Total int }
 		add := statemachine.Write("add", func(s *state, _ statemachine.Meta, n int) (int, error) {
 			close(begun)
@@ -189,13 +187,13 @@ func TestUnusedHTTPConnectionCostsNoAnswer(t *testing.T) {
 			return s.Total, nil
 		})
 		s := openTyped(t, server.Typed(func() *state { return new(state) }, add), server.Options{})
-		t.Cleanup(let)
+		t.Cleanup(unblock)
 		unused := dialAt(t, s.HTTPAddr().String())
 		c := dialAt(t, s.ClientAddr().String())
 		c.send("add 1\r\n")
 		<-begun
 		closed := stop(t, s)
-		let()
+		unblock()
 		c.expect("", ":1")
 		_ = c.conn.Close()
 		_ = unused.conn.Close()
@@ -203,8 +201,8 @@ func TestUnusedHTTPConnectionCostsNoAnswer(t *testing.T) {
 	})
 }
 
-// TestUnusedHTTPConnectionHoldsUpNoStop stops a server that has nothing to wait for.
-func TestUnusedHTTPConnectionHoldsUpNoStop(t *testing.T) {
+// TestUnusedHTTPConnectionDoesNotDelayShutdown stops a server that has nothing to wait for.
+func TestUnusedHTTPConnectionDoesNotDelayShutdown(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, seatsService(), server.Options{})

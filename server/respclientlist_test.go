@@ -43,7 +43,7 @@ func (c *rawClient) expectClients(t *testing.T, filter string, want ...string) {
 	}
 }
 
-func TestClientsSeeAndEndEachOther(t *testing.T) {
+func TestClientListUnblockAndKill(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)

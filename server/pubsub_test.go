@@ -16,11 +16,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// radio is a service that announces messages and changes:
+// radio is a RESP service that publishes messages and key invalidations:
 //
 //	publish channel message, spublish channel message
 //	set key value...   sets pairs
-//	claim key value    sets a key that has no value, and answers with whether it did
+//	claim key value    sets a key that has no value, and returns whether it did
 //	get key...         a read
 //	await key          waits until the key has a value
 //	fade key duration  removes the key after a time
@@ -39,7 +39,7 @@ func (r *radio) SetChannels(c server.Channels) { r.channels = c }
 func (r *radio) SetTracking(t server.Tracking) { r.tracking = t }
 
 func (r *radio) Apply(meta statemachine.Meta, c server.Command) (any, error) {
-	time.Sleep(time.Duration(r.lag.Load())) // of the virtual clock
+	time.Sleep(time.Duration(r.lag.Load())) // virtual time
 	switch c.Name() {
 	case "publish":
 		r.channels.Publish(c.Bytes(0), c.Bytes(1))
@@ -117,7 +117,7 @@ type radioNode struct {
 	dialer *blockingDialer
 }
 
-// onThreeRadios runs a test on three nodes, on the virtual clock. change, unless nil, changes their configurations.
+// onThreeRadios runs a test on three nodes, on the virtual clock. change, if set, modifies their configurations.
 func onThreeRadios(t *testing.T, change func(*config.Config), test func(t *testing.T, leader, follower, third *radioNode)) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -245,7 +245,7 @@ func TestMessagesArriveOnceAndInOrderWhileLeadersChange(t *testing.T) {
 			return now != 0 && now != leader.cfg.Node.ID && now == third.Node().Group(1).Leader()
 		})
 		publish()
-		time.Sleep(time.Minute) // of the virtual clock
+		time.Sleep(time.Minute) // virtual time
 		for _, c := range subscribers {
 			for i := range count {
 				c.expectFlat("", fmt.Sprint("*3|message|a|", i))
@@ -273,7 +273,7 @@ func TestLaggingNodeDeliversNoOldMessage(t *testing.T) {
 	})
 }
 
-func TestNodeApartFromTheLeaderLeavesNoClientStale(t *testing.T) {
+func TestPartitionInvalidatesSubscribersAndCaches(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, _ *radioNode) {
 		sub, all, cache := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, "bcast"), tracker(t, follower.cfg, "")
 		cache.expectFlat("get k", "+")
@@ -283,7 +283,7 @@ func TestNodeApartFromTheLeaderLeavesNoClientStale(t *testing.T) {
 		dial(t, leader.cfg).expectFlat("publish a meanwhile", ":0")
 		heal()
 		sub.expectFlat("", "*3|message|a|meanwhile") // a subscriber is given more time, and misses nothing
-		time.Sleep(time.Minute)                      // of the virtual clock
+		time.Sleep(time.Minute)                      // virtual time
 		sub.expectFlat("ping", "*2|pong|")
 
 		part(leader, follower)
@@ -300,8 +300,8 @@ func TestNodeApartFromTheLeaderLeavesNoClientStale(t *testing.T) {
 	})
 }
 
-// The patience of the follower's clients is three election timeouts, so only the snapshot can end them here.
-func TestNodeRestoredFromASnapshotLeavesNoClientStale(t *testing.T) {
+// The follower's clients time out after three election timeouts. Those are long here, so only the snapshot can invalidate them.
+func TestSnapshotRestoreInvalidatesSubscribersAndCaches(t *testing.T) {
 	fulltest.Only(t)
 	onThreeRadios(t, func(cfg *config.Config) { cfg.Raft.ElectionTicks *= 30 }, func(t *testing.T, leader, follower, _ *radioNode) {
 		sub, cache, p := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, ""), dial(t, leader.cfg)
@@ -325,7 +325,7 @@ func TestNodeRestoredFromASnapshotLeavesNoClientStale(t *testing.T) {
 	})
 }
 
-func TestSlowSubscriberIsDisconnectedAlone(t *testing.T) {
+func TestOnlySlowSubscriberIsDisconnected(t *testing.T) {
 	onRadio(t, 4<<20, func(t *testing.T, cfg *config.Config, _ *server.Server) {
 		slow, quick, p := subscriber(t, cfg, "a"), subscriber(t, cfg, "a"), dial(t, cfg)
 		const count = 100
@@ -372,7 +372,7 @@ func TestPatternsAreBounded(t *testing.T) {
 	})
 }
 
-func TestListenerLosesItsRight(t *testing.T) {
+func TestRevokedSubscriberIsDisconnected(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, path := guarded(t, radioService)

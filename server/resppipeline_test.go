@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// TestReadsAndWritesInTurn sends commands of both kinds without waiting, and expects what they answer one after the other.
-func TestReadsAndWritesInTurn(t *testing.T) {
+// Pipelined reads and writes return the same replies as if they had run sequentially.
+func TestInterleavedReadsAndWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, namedCounters, "")
@@ -27,7 +27,7 @@ func TestReadsAndWritesInTurn(t *testing.T) {
 				for range 40 {
 					var sent strings.Builder
 					var want []string
-					share := r.IntN(11) // of writes, in tenths
+					share := r.IntN(11) // the share of writes, in tenths
 					for range 1 + r.IntN(300) {
 						name := fmt.Sprintf("c%d-%d", seed, r.IntN(3))
 						switch n := r.IntN(100); {
@@ -64,14 +64,13 @@ func TestReadsAndWritesInTurn(t *testing.T) {
 		}
 		dial(t, cfg).expect(strings.Repeat("incr n\r\nget n\r\n", pairs), want...)
 		if entries := s.Node().Group(1).Status().Applied - before; entries > pairs/2 {
-			t.Errorf("%d pairs of a write and a read took %d entries of the log, so each read waited for the write before it",
+			t.Errorf("%d write-read pairs took %d log entries, want them batched",
 				pairs, entries)
 		}
 	})
 }
 
-// TestReadsBetweenRefusedWrites has a server refuse some of the writes, for want of room. Each read must see the writes before it
-// that were applied, and none after it.
+// An overloaded server rejects some of the writes. Each read must see all earlier writes that were applied, and no later ones.
 func TestReadsBetweenRefusedWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -110,7 +109,7 @@ func TestReadsBetweenRefusedWrites(t *testing.T) {
 	})
 }
 
-// shelf is a counter with a read that takes long, and one with a large answer.
+// shelf is a counter with a slow read, and a read with a large response.
 type shelf struct{ counter }
 
 var largeAnswer = strings.Repeat("x", 1<<20)
@@ -130,7 +129,7 @@ func shelfService() server.Service {
 		server.Read("large", 1))
 }
 
-// TestSlowReadsBetweenWrites sends slow reads only between writes. In the log they would hold up all members.
+// Slow reads between pipelined writes must stay out of the log, where they would delay all members.
 func TestSlowReadsBetweenWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -145,15 +144,14 @@ func TestSlowReadsBetweenWrites(t *testing.T) {
 	})
 }
 
-// TestLargeReadsBetweenWrites reads much between writes after it has read little. The answers to one block have less
-// room than all of them need.
+// After many small reads, the client pipelines large reads between writes. Their responses exceed the size limit of one transaction.
 func TestLargeReadsBetweenWrites(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, shelfService, "")
 		c := dial(t, cfg)
-		c.expect("get\r\n", ":0") // a moment after the start
+		c.expect("get\r\n", ":0") // waits until the node serves
 		c.expect("large\r\n", "$1048576")
 		c.line()
 		c.expect(strings.Repeat("get\r\n", 500), slices.Repeat([]string{":0"}, 500)...)
@@ -168,7 +166,7 @@ func TestLargeReadsBetweenWrites(t *testing.T) {
 	})
 }
 
-// BenchmarkReadsAndWrites sends 1,000 reads and 1,000 writes at once: all of one kind first, or in turn.
+// BenchmarkReadsAndWrites pipelines 1,000 reads and 1,000 writes, either grouped or interleaved.
 func BenchmarkReadsAndWrites(b *testing.B) {
 	const pairs = 1000
 	for name, send := range map[string]string{
