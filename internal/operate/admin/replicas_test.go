@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-func TestStatusOfAnOlderNodeNamesMembers(t *testing.T) {
+func TestStatusOfOlderNodeIsTranslatedToMemberIDs(t *testing.T) {
 	one, two := replicaid.New(1, 1<<40), replicaid.New(2, 1<<41)
 	s := admin.Status{Groups: []admin.Group{{Leader: one, Transfers: []admin.SnapshotTransfer{{Peer: two}},
 		Membership: admin.Membership{Voters: []admin.Member{{ID: 2, Incarnation: 20}, {ID: 3}, {ID: one}},
@@ -21,6 +21,6 @@ func TestStatusOfAnOlderNodeNamesMembers(t *testing.T) {
 		t.Errorf("got %+v\nwant %+v", s.Groups[0], want)
 	}
 	if want.Membership.ToMembers() {
-		t.Error("a membership without rejoined replicas is translated")
+		t.Error("a membership without rejoined replicas was translated, want it unchanged")
 	}
 }

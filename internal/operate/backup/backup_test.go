@@ -20,7 +20,7 @@ var (
 	log   = backup.Group{ID: 1, After: backup.Position{Index: 90, Term: 3}, Position: backup.Position{Index: 93, Term: 4}}
 )
 
-// write makes a backup of a state and three entries after it.
+// write returns a backup with a state and the three entries that follow it.
 func write(t *testing.T, content []byte) []byte {
 	t.Helper()
 	var file bytes.Buffer
@@ -30,7 +30,7 @@ func write(t *testing.T, content []byte) []byte {
 	}
 	_, written := w.Write(nil)
 	err = errors.Join(written, w.KeepAlive(), w.Begin(state))
-	for rest := content; len(rest) > 0 && err == nil; { // in pieces of any size
+	for rest := content; len(rest) > 0 && err == nil; { // in chunks of varying size
 		n := min(len(rest), 100_001)
 		_, err = w.Write(rest[:n])
 		rest = rest[n:]
@@ -60,7 +60,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatalf("first group %+v, %v, want %+v", g, err, state)
 	}
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, content) {
-		t.Fatalf("%d bytes, %v, want the %d that were written", len(got), err, len(content))
+		t.Fatalf("read %d bytes, %v, want the %d bytes that were written", len(got), err, len(content))
 	}
 	if g, err = r.Next(); err != nil || *g != log || !g.IsLog() {
 		t.Fatalf("second group %+v, %v, want %+v", g, err, log)
@@ -74,14 +74,14 @@ func TestRoundTrip(t *testing.T) {
 		}
 	}
 	if _, _, err := r.Entry(); err != io.EOF {
-		t.Errorf("after the last entry: %v", err)
+		t.Errorf("Entry after the last entry = %v, want io.EOF", err)
 	}
 	if _, err := r.Next(); err != io.EOF {
-		t.Errorf("after the last group: %v", err)
+		t.Errorf("Next after the last group = %v, want io.EOF", err)
 	}
 }
 
-// A reader that is not interested in a group goes on with the next one.
+// Next skips the unread data of the current group.
 func TestNextSkips(t *testing.T) {
 	r, err := backup.NewReader(bytes.NewReader(write(t, make([]byte, 600_000))))
 	if err != nil {
@@ -92,7 +92,7 @@ func TestNextSkips(t *testing.T) {
 		_, err = r.Next()
 	}
 	if err != io.EOF || groups != 3 {
-		t.Errorf("%d groups, then %v", groups-1, err)
+		t.Errorf("read %d groups, then %v, want 2 groups, then io.EOF", groups-1, err)
 	}
 }
 
@@ -100,48 +100,48 @@ func TestVerifyFindsEveryFlippedBit(t *testing.T) {
 	file := write(t, []byte("a state of a few words"))
 	s, err := backup.Verify(bytes.NewReader(file), nil)
 	if err != nil || len(s.Groups) != 2 || s.Bytes != int64(len(file)) {
-		t.Fatalf("whole: %+v, %v", s, err)
+		t.Fatalf("Verify of an intact backup = %+v, %v, want 2 groups and the file's size", s, err)
 	}
 	for at := range file {
 		for bit := range 8 {
 			file[at] ^= 1 << bit
 			if _, err := backup.Verify(bytes.NewReader(file), nil); err == nil {
-				t.Errorf("bit %d of byte %d is not missed", bit, at)
+				t.Errorf("flipping bit %d of byte %d was not detected", bit, at)
 			}
 			file[at] ^= 1 << bit
 		}
 	}
 }
 
-func TestVerifyFindsEveryMissingEnd(t *testing.T) {
+func TestVerifyDetectsTruncation(t *testing.T) {
 	file := write(t, []byte("a state of a few words"))
 	for size := range file {
 		if _, err := backup.Verify(bytes.NewReader(file[:size]), nil); err == nil {
-			t.Errorf("%d of %d bytes are taken for a whole backup", size, len(file))
+			t.Errorf("Verify accepted a backup truncated to %d of %d bytes", size, len(file))
 		}
 	}
 	if _, err := backup.Verify(bytes.NewReader(append(file, 0)), nil); err == nil {
-		t.Error("a byte after the end is not found")
+		t.Error("Verify accepted a trailing byte")
 	}
 }
 
-// Frames that are whole in themselves do not make a whole backup when one is gone, or two have changed places.
-func TestVerifyFindsFramesOutOfPlace(t *testing.T) {
+// A backup is invalid if a frame is missing or duplicated, even though each frame is intact.
+func TestVerifyDetectsMissingAndDuplicateFrames(t *testing.T) {
 	const frame = 5 + 256<<10 + 4
 	content := make([]byte, 4*256<<10)
 	file := write(t, content)
 	begin := bytes.Index(file, make([]byte, 1000)) - 5
 	without := append(bytes.Clone(file[:begin+frame]), file[begin+2*frame:]...)
 	if _, err := backup.Verify(bytes.NewReader(without), nil); err == nil {
-		t.Error("a missing frame is not found")
+		t.Error("Verify accepted a backup with a missing frame")
 	}
 	twice := append(bytes.Clone(file[:begin+frame]), file[begin:]...)
 	if _, err := backup.Verify(bytes.NewReader(twice), nil); err == nil {
-		t.Error("a frame that is there twice is not found")
+		t.Error("Verify accepted a backup with a duplicate frame")
 	}
 }
 
-func TestFailureIsTold(t *testing.T) {
+func TestWriterFailureIsReported(t *testing.T) {
 	var file bytes.Buffer
 	w, err := backup.NewWriter(&file, header)
 	if err == nil {
@@ -152,14 +152,14 @@ func TestFailureIsTold(t *testing.T) {
 	}
 	_, err = backup.Verify(&file, nil)
 	if !errors.Is(err, backup.ErrAborted) || !strings.Contains(err.Error(), "the disk is full") {
-		t.Errorf("the sender gave up: %v", err)
+		t.Errorf("got error %v, want ErrAborted with the cause", err)
 	}
 }
 
-func TestForeignFiles(t *testing.T) {
+func TestVerifyRejectsUnknownFormats(t *testing.T) {
 	for _, file := range []string{"", "x", "[cluster]\nid = \"shop\"\n", "CNCTBKUP\x00\x00\x00\x02"} {
 		if _, err := backup.Verify(strings.NewReader(file), nil); !errors.Is(err, backup.ErrUnknownFormat) {
-			t.Errorf("%q: %v", file, err)
+			t.Errorf("Verify(%q) = %v, want ErrUnknownFormat", file, err)
 		}
 	}
 }

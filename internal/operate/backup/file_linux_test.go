@@ -14,7 +14,7 @@ func TestCreateFileCanBeRepeatedAfterAKill(t *testing.T) {
 	header := backup.Header{Cluster: "test"}
 	err := backup.CreateFile(filepath.Join(dir, "out"), header, func(_ *backup.Writer, scratch string) error {
 		if err := backup.CreateFile(filepath.Join(dir, "out"), header, nil); err == nil || !strings.Contains(err.Error(), "in use") {
-			t.Errorf("a concurrent call: %v", err)
+			t.Errorf("concurrent CreateFile = %v, want an error that the file is in use", err)
 		}
 		if err := os.Mkdir(filepath.Join(scratch, "state"), 0o700); err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-// Commit 8c8170e7 has written the golden file. Never regenerate it.
+// Commit 8c8170e7 wrote the golden file. Never regenerate it.
 func TestRelease06CheckedCountsLogs(t *testing.T) {
 	h, err := backup.ReadChecked(backup.Local{}, "testdata/release-0.6")
 	if err != nil || h == nil {

@@ -11,11 +11,11 @@ import (
 func TestBuckets(t *testing.T) {
 	for i := range buckets - 1 {
 		if at := upperBound(i); bucketOf(at) != i || bucketOf(at+1) != i+1 {
-			t.Fatalf("bucket %d ends at %d, which is in %d, and the next one in %d", i, at, bucketOf(at), bucketOf(at+1))
+			t.Fatalf("upperBound(%d) = %d maps to bucket %d and the next value to %d, want this bucket and the next", i, at, bucketOf(at), bucketOf(at+1))
 		}
 	}
 	if last := bucketOf(time.Hour); last != buckets-1 {
-		t.Errorf("an hour is in bucket %d", last)
+		t.Errorf("bucketOf(time.Hour) = %d, want the last bucket", last)
 	}
 }
 
@@ -36,8 +36,8 @@ func TestQuantiles(t *testing.T) {
 	}
 }
 
-// With few latencies a quantile is one of them, and only the last one is the longest.
-func TestQuantilesOfFew(t *testing.T) {
+// With few samples, each quantile equals a sample, and only the highest quantile is the maximum.
+func TestQuantilesOfFewSamples(t *testing.T) {
 	var h histogram
 	for latency := range time.Duration(10) {
 		h.add(1 + latency)

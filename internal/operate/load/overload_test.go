@@ -12,21 +12,21 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// small is a system that answers after latency and has room for a few requests at a time.
-type small struct {
-	latency time.Duration
-	room    int
-	broken  error // the answer to every request that it takes, if it is not nil
-	mu      sync.Mutex
-	ends    []time.Time // of the requests that it has taken, in order
+// limitedSystem is a fake server with a fixed latency and a limit on concurrent requests.
+type limitedSystem struct {
+	latency  time.Duration
+	capacity int
+	broken   error // if set, returned for every accepted request
+	mu       sync.Mutex
+	ends     []time.Time // completion times of accepted requests, in order
 }
 
-type smallConn struct {
-	system *small
-	ends   []time.Time // of the requests without an answer; zero = refused
+type limitedConn struct {
+	system *limitedSystem
+	ends   []time.Time // completion times of pending requests; zero if rejected
 }
 
-func (c *smallConn) Send(context.Context, load.Request) error {
+func (c *limitedConn) Send(context.Context, load.Request) error {
 	s, now := c.system, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,7 @@ func (c *smallConn) Send(context.Context, load.Request) error {
 		s.ends = s.ends[1:]
 	}
 	end := time.Time{}
-	if len(s.ends) < s.room {
+	if len(s.ends) < s.capacity {
 		end = now.Add(s.latency)
 		s.ends = append(s.ends, end)
 	}
@@ -42,7 +42,7 @@ func (c *smallConn) Send(context.Context, load.Request) error {
 	return nil
 }
 
-func (c *smallConn) Receive(context.Context) error {
+func (c *limitedConn) Receive(context.Context) error {
 	end := c.ends[0]
 	c.ends = c.ends[1:]
 	if end.IsZero() {
@@ -52,15 +52,17 @@ func (c *smallConn) Receive(context.Context) error {
 	return c.system.broken
 }
 
-func (c *smallConn) Close() error { return nil }
+func (c *limitedConn) Close() error { return nil }
 
-func (s *small) dial(context.Context, int) (load.Conn, error) { return &smallConn{system: s}, nil }
+func (s *limitedSystem) dial(context.Context, int) (load.Conn, error) {
+	return &limitedConn{system: s}, nil
+}
 
-// What is refused neither slows the load down nor counts as a failure.
+// Rejected requests neither slow the load down nor count as failures.
 func TestOffer(t *testing.T) {
 	plan := load.Plan{Clients: 1000, Depth: 10, Rate: 30_000, WarmUp: time.Second, Duration: 2 * time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
-		s := &small{latency: 10 * time.Millisecond, room: 100}
+		s := &limitedSystem{latency: 10 * time.Millisecond, capacity: 100}
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		if !near(r.PerSecond, 10_000) || !near(r.RejectedPerSecond, 20_000) || !near(r.Writes.P99, 10) ||
 			r.Rejections.Longest > 1 || r.Missed > 100 || len(r.Failures) > 0 {
@@ -69,11 +71,11 @@ func TestOffer(t *testing.T) {
 	})
 }
 
-// A load that cannot offer what it should tells so: here every client waits for answers.
+// The result reports a missed target rate. Here every client is blocked waiting for responses.
 func TestOfferMissed(t *testing.T) {
 	plan := load.Plan{Clients: 10, Depth: 10, Rate: 30_000, Duration: time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
-		s := &small{latency: 10 * time.Millisecond, room: 1000}
+		s := &limitedSystem{latency: 10 * time.Millisecond, capacity: 1000}
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		if !near(r.PerSecond, 10_000) || !near(float64(r.Missed), 20_000) {
 			t.Errorf("%+v", r)
@@ -84,7 +86,7 @@ func TestOfferMissed(t *testing.T) {
 func TestOfferFailures(t *testing.T) {
 	plan := load.Plan{Clients: 10, Depth: 10, Rate: 1000, Duration: time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
-		s := &small{room: 1000, broken: &load.Failure{Kind: "broken", Err: errors.New("no disk")}}
+		s := &limitedSystem{capacity: 1000, broken: &load.Failure{Kind: "broken", Err: errors.New("no disk")}}
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		want := []load.FailureCount{{Kind: "broken", Count: 1000, First: "no disk"}}
 		if !slices.Equal(r.Failures, want) || r.PerSecond != 0 {

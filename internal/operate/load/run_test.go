@@ -12,20 +12,20 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// system answers every request after latency, but none while it stalls.
+// system is a fake server that responds after a fixed latency, except during a stall.
 type system struct {
 	latency            time.Duration
 	stallFrom, stallTo time.Time
 	fail               func() error
 	mu                 sync.Mutex
-	keys               map[int]int // how often each one was written; nil = that does not matter
+	keys               map[int]int // write count by key; nil disables counting
 }
 
 func (s *system) dial(context.Context, int) (load.Conn, error) { return &conn{system: s}, nil }
 
 type conn struct {
 	system *system
-	due    []time.Time // when the answers come
+	due    []time.Time // arrival times of the responses
 }
 
 func (c *conn) Send(_ context.Context, r load.Request) error {
@@ -55,7 +55,7 @@ func (c *conn) Close() error { return nil }
 
 func near(got, want float64) bool { return got > 0.97*want && got < 1.03*want }
 
-// In both loops one stall of a second lies within ten. Only the open loop shows how many users met it.
+// Both runs last ten seconds and include a one-second stall. Only the open loop shows how many requests it affected.
 func TestStall(t *testing.T) {
 	plan := load.Plan{Clients: 100, Depth: 1, WarmUp: time.Second, Duration: 10 * time.Second, Keys: 10}
 	measure := func(rate float64) (result *load.Result, seconds int) {
@@ -78,7 +78,7 @@ func TestStall(t *testing.T) {
 	}
 }
 
-// A system that is too slow for the rate is not called fast because requests were never sent.
+// Requests that were never sent count as missed, so that an overloaded system does not appear fast.
 func TestMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &system{latency: 100 * time.Millisecond}
@@ -112,7 +112,7 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
-// What was under way in the warm-up says nothing of the time after it.
+// Requests that started during the warm-up are excluded from the result.
 func TestInterruptedWarmUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &system{latency: 10 * time.Millisecond}
@@ -148,17 +148,17 @@ func TestFailures(t *testing.T) {
 	})
 }
 
-// Reads find every key, and a request that the system does not know ends a run before it begins.
+// Prepare writes every key so that reads find it, and fails early if the system does not support a request.
 func TestPrepare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &system{latency: time.Millisecond, keys: make(map[int]int)}
 		plan := load.Plan{Clients: 7, Depth: 3, Keys: 1000, Reads: 10}
 		if err := load.Prepare(t.Context(), plan, s.dial); err != nil || len(s.keys) != 1000 || s.keys[999] != 1 {
-			t.Errorf("%v, and %d keys were written", err, len(s.keys))
+			t.Errorf("Prepare = %v with %d keys written, want nil and 1000", err, len(s.keys))
 		}
 		s.fail = func() error { return &load.Failure{Kind: "refused", Err: errors.New("no such command")} }
 		if err := load.Prepare(t.Context(), plan, s.dial); err == nil || err.Error() != "refused: no such command" {
-			t.Errorf("the error is %v", err)
+			t.Errorf("Prepare = %v, want the server's rejection", err)
 		}
 	})
 }

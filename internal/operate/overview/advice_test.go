@@ -11,108 +11,108 @@ import (
 	"github.com/connectraft/connect/internal/system/errcode"
 )
 
-// three are the answers of a cluster of three members that serve; member 1 leads.
+// three returns the responses of a healthy three-member cluster led by member 1.
 func three() []overview.Response {
 	m := admin.Membership{Group: 1, Version: 1}
 	for id := range uint64(3) {
 		m.Voters = append(m.Voters, admin.Member{ID: id + 1, Admin: fmt.Sprintf("127.0.0.1:%d", 7201+id)})
 	}
-	answers := make([]overview.Response, 3)
-	for i := range answers {
+	responses := make([]overview.Response, 3)
+	for i := range responses {
 		role := "follower"
 		if i == 0 {
 			role = "leader"
 		}
-		answers[i] = overview.Response{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
+		responses[i] = overview.Response{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
 			Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Commit: 9, Applied: 9, Membership: m}}}}
 	}
-	return answers
+	return responses
 }
 
 var errSilent = errors.New("connection refused")
 
-func silence(answers []overview.Response, ids ...int) {
+func silence(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
-		answers[id-1].Status, answers[id-1].Err = nil, errSilent
+		responses[id-1].Status, responses[id-1].Err = nil, errSilent
 	}
 }
 
-// start has members answer as they do while they read their data.
-func start(answers []overview.Response, ids ...int) {
+// start makes members respond as if they were still loading their data.
+func start(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
-		answers[id-1].Status = nil
-		answers[id-1].Err = &admin.Error{Kind: admin.KindOverloaded, Message: "starting: group 1: restoring the snapshot"}
+		responses[id-1].Status = nil
+		responses[id-1].Err = &admin.Error{Kind: admin.KindOverloaded, Message: "starting: group 1: restoring the snapshot"}
 	}
 }
 
-func expire(answers []overview.Response, ids ...int) {
+func expire(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
-		answers[id-1].Status = nil
-		answers[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errcode.CertExpired.Errorf("the certificate expired")})
+		responses[id-1].Status = nil
+		responses[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errcode.CertExpired.Errorf("the certificate expired")})
 	}
 }
 
-func leaderless(answers []overview.Response) {
-	for i := range answers {
-		if s := answers[i].Status; s != nil {
+func leaderless(responses []overview.Response) {
+	for i := range responses {
+		if s := responses[i].Status; s != nil {
 			s.Groups[0].Leader, s.Groups[0].Role = 0, "candidate"
 		}
 	}
 }
 
-// restored has members answer with the data of a generation.
-func restored(answers []overview.Response, generation string) {
-	for i := range answers {
-		answers[i].Status.Generation = generation
+// restored makes members report the given generation.
+func restored(responses []overview.Response, generation string) {
+	for i := range responses {
+		responses[i].Status.Generation = generation
 	}
 }
 
-// stray makes members answer as if no other member had data of their generation.
-func stray(answers []overview.Response) {
-	leaderless(answers)
-	for i := range answers {
-		answers[i].Status.State, answers[i].Status.NotReady = admin.StateNotReady, "no leader"
+// stray makes members respond as if no other member had data of their generation.
+func stray(responses []overview.Response) {
+	leaderless(responses)
+	for i := range responses {
+		responses[i].Status.State, responses[i].Status.NotReady = admin.StateNotReady, "no leader"
 	}
 }
 
-// loseLog has members answer as they do before a group has admitted their new log.
-func loseLog(answers []overview.Response, ids ...int) {
+// loseLog makes members respond as if they had a new log that no group has admitted yet.
+func loseLog(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
-		s := answers[id-1].Status
+		s := responses[id-1].Status
 		s.State, s.NotReady, s.NewDisk = admin.StateRefused, "node: new disk", true
 		s.Groups[0] = admin.Group{Group: 1, Role: "absent", NotReady: s.NotReady, NewDisk: true}
 	}
 }
 
-// move has node 3 wait at another peer address than its member has.
-func move(answers []overview.Response) {
-	answers[0].Status.Groups[0].Membership.Voters[2].Peer = "old:7103"
-	answers[2].Status.State, answers[2].Status.Self.Peer = admin.StateWaiting, "new:7103"
+// move gives node 3 a peer address that differs from its registered one.
+func move(responses []overview.Response) {
+	responses[0].Status.Groups[0].Membership.Voters[2].Peer = "old:7103"
+	responses[2].Status.State, responses[2].Status.Self.Peer = admin.StateWaiting, "new:7103"
 }
 
 func TestRowOfANewDisk(t *testing.T) {
 	t.Parallel()
-	answers := three()
+	responses := three()
 	expect := func(want string) {
 		t.Helper()
-		for _, r := range overview.Of(answers, nil, "").Members {
+		for _, r := range overview.Of(responses, nil, "").Members {
 			if r.ID == 2 && r.NewDisk != want || r.ID != 2 && r.NewDisk != "" {
-				t.Errorf("member %d: %q; want %q of member 2 alone", r.ID, r.NewDisk, want)
+				t.Errorf("member %d: NewDisk = %q, want %q for member 2 only", r.ID, r.NewDisk, want)
 			}
 		}
 	}
 	expect("")
-	loseLog(answers, 2)
+	loseLog(responses, 2)
 	expect("new disk, not admitted yet")
-	answers[0].Status.Groups[0].Membership.NewDisks = []uint64{2}
-	s := answers[1].Status
+	responses[0].Status.Groups[0].Membership.NewDisks = []uint64{2}
+	s := responses[1].Status
 	s.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Done: 340<<20 + 5, Bytes: 1 << 30}}
 	expect("new disk, catching up: 340 of 1024 MiB")
 	s.State, s.Groups[0].Transfers, s.Groups[0].Applied = admin.StateNotReady, nil, 2
 	expect("new disk, catching up: 7 entries remaining")
 	s.Summary = admin.Summary{Groups: 5, NotReady: 3}
 	expect("new disk, catching up: 3 of 5 groups remaining")
-	silence(answers, 2)
+	silence(responses, 2)
 	expect("new disk, unreachable")
 }
 
@@ -120,10 +120,10 @@ func TestNext(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name   string
-		change func(answers []overview.Response)
-		want   []string // each a part of an advice and of its command
+		change func(responses []overview.Response)
+		want   []string // pairs of substrings: the advice and its command
 	}{
-		{"all is well", func([]overview.Response) {}, nil},
+		{"healthy cluster", func([]overview.Response) {}, nil},
 		{"a member is dead", func(a []overview.Response) { silence(a, 3) },
 			[]string{"start it with its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a member is frozen", func(a []overview.Response) { a[2].Status, a[2].Err = nil, overview.ErrTimeout },
@@ -142,7 +142,7 @@ func TestNext(t *testing.T) {
 			[]string{"Member 3 is running, but its certificate has expired", "connect cert --renew"}},
 		{"the certificates of two of three members have expired", func(a []overview.Response) { expire(a, 2, 3); leaderless(a) },
 			[]string{"Member 2 is running, but its", "connect cert --renew", "Member 3 is running, but its", "connect cert --renew"}},
-		{"this node has not heard of the leader", func(a []overview.Response) { a[0].Status, a[0].Err = nil, overview.ErrNotQueried },
+		{"the leader is not in this node's membership", func(a []overview.Response) { a[0].Status, a[0].Err = nil, overview.ErrNotQueried },
 			[]string{"Member 1 is not yet in this node's membership", "connect status --wait"}},
 		{"a new disk at another address", func(a []overview.Response) { loseLog(a, 3); move(a) },
 			[]string{"is not at the registered address of member 3", "connect member replace 3=127.0.0.1:7203"}},
@@ -151,7 +151,7 @@ func TestNext(t *testing.T) {
 			move(a)
 			a[0].Status.Peers, a[2].Status.Self.Incarnation = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}, 8
 		}, []string{"still connected to another node with the same ID", "connect status --wait"}},
-		{"an address that a shell would read", func(a []overview.Response) {
+		{"an address that needs shell quoting", func(a []overview.Response) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[2].Member.Admin = true, "[::1]:7203"
 		}, []string{"previous disk", "connect member replace 3='[::1]:7203' --admin"}},
@@ -160,15 +160,15 @@ func TestNext(t *testing.T) {
 		{"two of three members are starting", func(a []overview.Response) { start(a, 1, 2); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait",
 				"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
-		{"no majority", func(a []overview.Response) { silence(a, 1, 2); leaderless(a) },
+		{"no quorum", func(a []overview.Response) { silence(a, 1, 2); leaderless(a) },
 			[]string{"at least 2 of the voters (1 2 3) must be available", ""}},
-		{"nobody answers", func(a []overview.Response) { silence(a, 1, 2, 3) },
+		{"no member responds", func(a []overview.Response) { silence(a, 1, 2, 3) },
 			[]string{"No member is reachable: start the missing members", ""}},
 		{"the group does not exist, and a member is dead", func(a []overview.Response) {
 			silence(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
 		}, []string{"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
-		{"the members want a token, and one is dead", func(a []overview.Response) {
+		{"the members require a token, and one is dead", func(a []overview.Response) {
 			silence(a, 3)
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
@@ -207,14 +207,14 @@ func TestNext(t *testing.T) {
 			loseLog(a, 3)
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
 		}, []string{"check the addresses in the node's cluster file", "connect status --wait"}},
-		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Response) {
+		{"a new disk, and a voter needed for the quorum is dead", func(a []overview.Response) {
 			silence(a, 2)
 			leaderless(a)
 			loseLog(a, 3)
 		}, []string{"start the missing members", ""}},
 		{"two of three logs are lost", func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },
 			[]string{"2 of the 3 voters have lost all or part of their log (2 3)", "connect recover"}},
-		{"all logs are damaged", func(a []overview.Response) { loseLog(a, 1, 2, 3) },
+		{"all logs are corrupted", func(a []overview.Response) { loseLog(a, 1, 2, 3) },
 			[]string{"3 of the 3 voters have lost", "connect recover"}},
 		{"one was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
@@ -237,13 +237,13 @@ func TestNext(t *testing.T) {
 			restored(a[2:], "20261222063106-0123456789abcdef")
 			stray(a)
 		}, []string{"restore all of them from the newest backup", ""}},
-		{"the leader is out of reach, and one was not restored with the others", func(a []overview.Response) {
+		{"the leader is unreachable, and one was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 			silence(a, 1)
 		}, []string{"Member 1 is unreachable", "connect status --wait",
 			"Member 3 has data from an earlier generation", ""}},
-		{"one is cut off, and remembers that it has refused a node", func(a []overview.Response) {
+		{"one is partitioned, and reports an earlier rejection of a node", func(a []overview.Response) {
 			stray(a[2:])
 			a[2].Status.NotReady += "; this node refuses others (2)"
 		}, []string{"Member 3 is running but receives no messages from the leader", "connect status --wait"}},
@@ -253,12 +253,12 @@ func TestNext(t *testing.T) {
 		}, []string{"Member 3 is unreachable", "connect status --wait",
 			"Member 2 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 	} {
-		answers := three()
-		test.change(answers)
-		rows := overview.Rows(answers, 1)
-		next := overview.Next(answers, rows, 1)
+		responses := three()
+		test.change(responses)
+		rows := overview.Rows(responses, 1)
+		next := overview.Next(responses, rows, 1)
 		if healthy := overview.Verdict(rows) == nil; healthy != (len(next) == 0) {
-			t.Errorf("%s: healthy is %v, and the advice is %+v", test.name, healthy, next)
+			t.Errorf("%s: healthy = %v, advice = %+v, want advice only if unhealthy", test.name, healthy, next)
 		}
 		if len(next) != len(test.want)/2 {
 			t.Errorf("%s: got %+v, want %q", test.name, next, test.want)
@@ -273,11 +273,11 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// A node of the old cluster was added after the backup, so it knows a later membership than the restored one, and a longer log.
-func TestOldNodeDoesNotTellTheMembers(t *testing.T) {
+// A node that joined the old cluster after the backup has a newer membership and a longer log than the restored cluster.
+func TestMembershipOfEarlierGenerationIsIgnored(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	restored(answers, "20261222063105-0123456789abcdef")
+	responses := three()
+	restored(responses, "20261222063105-0123456789abcdef")
 	old := three()[2]
 	old.Member.ID, old.Status.Self.ID = 4, 4
 	g := &old.Status.Groups[0]
@@ -285,35 +285,35 @@ func TestOldNodeDoesNotTellTheMembers(t *testing.T) {
 	g.Membership.Voters = []admin.Member{{ID: 2}, {ID: 3}, {ID: 4}}
 	before := []overview.Response{old}
 	stray(before)
-	answers = append(before, answers...)
-	rows := overview.Rows(answers, 1)
-	if m := overview.Newest(answers, 1); m.Version != 1 || overview.Verdict(rows) != nil || rows[0].Lag != 0 {
-		t.Errorf("the membership is %+v, the verdict %v, and member 1 lags by %d", m, overview.Verdict(rows), rows[0].Lag)
+	responses = append(before, responses...)
+	rows := overview.Rows(responses, 1)
+	if m := overview.Newest(responses, 1); m.Version != 1 || overview.Verdict(rows) != nil || rows[0].Lag != 0 {
+		t.Errorf("membership = %+v, verdict = %v, lag of member 1 = %d, want version 1, nil and 0", m, overview.Verdict(rows), rows[0].Lag)
 	}
 }
 
-// A removed node that was started on an empty directory says "removed" until it has begun a new log.
-func TestNextOfRemovedNode(t *testing.T) {
+// A removed node that starts on an empty directory reports "removed" until it has created a new log.
+func TestAdviceForRemovedNode(t *testing.T) {
 	t.Parallel()
 	for last, want := range map[uint64]overview.Situation{0: overview.NotAdded, 66: overview.Removed} {
 		self := admin.Member{ID: 4, Admin: "127.0.0.1:7204"}
-		answers := append(three(), overview.Response{Member: self, Status: &admin.Status{Self: self, State: admin.StateRemoved,
+		responses := append(three(), overview.Response{Member: self, Status: &admin.Status{Self: self, State: admin.StateRemoved,
 			NotReady: "removed", Groups: []admin.Group{{Group: 1, Role: "absent", LastIndex: last}}}})
-		if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != want {
+		if next := overview.Next(responses, overview.Rows(responses, 1), 1); len(next) != 1 || next[0].Situation != want {
 			t.Errorf("with %d entries: got %+v, want %s", last, next, want)
 		}
 	}
 }
 
-// A node that waits is none of the members, so the cluster is healthy without it.
-func TestNextOfNodeThatWaits(t *testing.T) {
+// A node that is waiting to be added is not a member, so it does not affect the cluster's health.
+func TestAdviceForWaitingNode(t *testing.T) {
 	t.Parallel()
-	answers := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+	responses := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
-	rows := overview.Rows(answers, 1)
-	next := overview.Next(answers, rows, 1)
+	rows := overview.Rows(responses, 1)
+	next := overview.Next(responses, rows, 1)
 	if overview.Verdict(rows) != nil || len(next) != 1 ||
 		next[0].Command != "connect member add 127.0.0.1:7204 --admin 127.0.0.1:7201" {
-		t.Errorf("got %+v", next)
+		t.Errorf("advice = %+v, want connect member add", next)
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// remembering gives each node that answers so many groups, and returns what the last one remembers.
-func remembering(answers []overview.Response, groups uint64) *admin.Recent {
+// addRecent adds recent statistics for the given number of groups to each responding node, and returns those of the last.
+func addRecent(responses []overview.Response, groups uint64) *admin.Recent {
 	var recent *admin.Recent
-	for i := range answers {
-		if answers[i].Status == nil {
+	for i := range responses {
+		if responses[i].Status == nil {
 			continue
 		}
 		recent = &admin.Recent{}
@@ -24,20 +24,20 @@ func remembering(answers []overview.Response, groups uint64) *admin.Recent {
 			}
 			recent.Groups = append(recent.Groups, g)
 		}
-		answers[i].Status.Recent = recent
+		responses[i].Status.Recent = recent
 	}
 	return recent
 }
 
-func TestGroupsInTroubleComeFirst(t *testing.T) {
+func TestUnhealthyGroupsAreListedFirst(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	recent := remembering(answers, 1000)
+	responses := three()
+	recent := addRecent(responses, 1000)
 	recent.Groups[899].Problem = "group 900: catching up"
 	recent.Groups[799].Applied = 100
-	g := overview.Of(answers, nil, "").Groups
+	g := overview.Of(responses, nil, "").Groups
 	if g.All != 1000 || g.Found != 1000 || g.Unhealthy != 2 || len(g.Shown) != 50 {
-		t.Errorf("got %d of %d groups, %d in trouble, %d shown", g.Found, g.All, g.Unhealthy, len(g.Shown))
+		t.Errorf("got %d of %d groups, %d unhealthy, %d shown, want 1000 of 1000, 2 and 50", g.Found, g.All, g.Unhealthy, len(g.Shown))
 	}
 	for i, want := range []overview.Group{
 		{Group: 800, Problem: "member 3 is 4900 entries behind"}, {Group: 900, Problem: "member 3: catching up"}, {Group: 1},
@@ -46,65 +46,65 @@ func TestGroupsInTroubleComeFirst(t *testing.T) {
 			t.Errorf("group %d of the list is %+v, want %+v", i, got, want)
 		}
 	}
-	if g := overview.Of(answers, nil, "90").Groups; g.Found != 11 || g.Shown[0].Group != 900 || g.Shown[1].Group != 90 {
-		t.Errorf("looking for 90 finds %d groups: %+v", g.Found, g.Shown)
+	if g := overview.Of(responses, nil, "90").Groups; g.Found != 11 || g.Shown[0].Group != 900 || g.Shown[1].Group != 90 {
+		t.Errorf("search for 90 found %d groups: %+v, want 11, starting with 900 and 90", g.Found, g.Shown)
 	}
-	c := overview.Of(answers, nil, "")
+	c := overview.Of(responses, nil, "")
 	if m := c.Members[2]; m.MaxLag != 4900 || m.LagGroup != 800 {
-		t.Errorf("member 3 lacks %d entries of group %d", m.MaxLag, m.LagGroup)
+		t.Errorf("member 3 lags by %d entries in group %d, want 4900 in group 800", m.MaxLag, m.LagGroup)
 	}
 }
 
-func TestSpareVoters(t *testing.T) {
+func TestFailureTolerance(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		silent []int
 		serves bool
 		spare  int
 	}{{nil, true, 1}, {[]int{3}, true, 0}, {[]int{1, 3}, false, 0}} {
-		answers := three()
-		silence(answers, test.silent...)
-		c := overview.Of(answers, map[uint64]time.Duration{3: 12 * time.Second}, "")
+		responses := three()
+		silence(responses, test.silent...)
+		c := overview.Of(responses, map[uint64]time.Duration{3: 12 * time.Second}, "")
 		if c.Serving != test.serves || c.FailureTolerance != test.spare {
-			t.Errorf("without %v: serves is %v and %d may fail", test.silent, c.Serving, c.FailureTolerance)
+			t.Errorf("members %v down: unexpected Serving = %v, FailureTolerance = %d", test.silent, c.Serving, c.FailureTolerance)
 		}
 		if len(test.silent) > 0 && c.Members[2].Silent != 12 {
-			t.Errorf("member 3 is silent for %v s", c.Members[2].Silent)
+			t.Errorf("member 3: Silent = %v s, want 12", c.Members[2].Silent)
 		}
 	}
 }
 
-// A snapshot on its way is told once, by its sender, whichever group it is of.
-func TestSnapshotsUnderWay(t *testing.T) {
+// A snapshot transfer in any group is reported once, by its sender.
+func TestSnapshotTransfersInProgress(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	remembering(answers, 3)
+	responses := three()
+	addRecent(responses, 3)
 	for i, sending := range []bool{true, false} {
-		answers[i].Status.Recent.Groups[2].Transfers = []admin.SnapshotTransfer{
+		responses[i].Status.Recent.Groups[2].Transfers = []admin.SnapshotTransfer{
 			{Peer: uint64(2 - i), Index: 7, Sending: sending, Done: 1 << 20, Bytes: 4 << 20}}
 	}
-	changes := overview.Of(answers, nil, "").Changes
+	changes := overview.Of(responses, nil, "").Changes
 	if len(changes) != 1 || changes[0].Group != 3 || changes[0].Part != 0.25 ||
 		changes[0].Text != "node 1 is sending node 2 the snapshot at index 7: 1.0 MiB of 4.0 MiB (25 %)" {
 		t.Errorf("got %+v", changes)
 	}
 }
 
-// What all members tell at the same time is one event, and the newest comes first.
+// Events that several members report at the same time are merged. The newest event is listed first.
 func TestEventsOfSeveralNodes(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	remembering(answers, 1)
+	responses := three()
+	addRecent(responses, 1)
 	at := time.Date(2026, 12, 22, 3, 0, 0, 0, time.UTC)
-	for i := range answers {
-		answers[i].Status.Recent.Events = []admin.RecentEvent{
+	for i := range responses {
+		responses[i].Status.Recent.Events = []admin.RecentEvent{
 			{Event: admin.Event{Node: uint64(i + 1), Time: at.Add(time.Duration(i) * 10 * time.Millisecond),
 				Kind:  "leader_changed",
 				Group: 1, Peer: 1, Term: 2}, More: i},
 			{Event: admin.Event{Node: uint64(i + 1), Time: at.Add(time.Duration(i+1) * time.Minute), Kind: "disk_full"}},
 		}
 	}
-	events := overview.Of(answers, nil, "").Events
+	events := overview.Of(responses, nil, "").Events
 	if len(events) != 4 || events[0].Nodes[0] != 3 || !events[0].Bad {
 		t.Fatalf("got %+v", events)
 	}
@@ -115,9 +115,9 @@ func TestEventsOfSeveralNodes(t *testing.T) {
 }
 
 func BenchmarkOf(b *testing.B) {
-	answers := three()
-	remembering(answers, 1000)
+	responses := three()
+	addRecent(responses, 1000)
 	for b.Loop() {
-		overview.Of(answers, nil, "")
+		overview.Of(responses, nil, "")
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/clusterid"
 )
 
-// bootstrapped puts nodes into a cluster that was bootstrapped in some year.
-func bootstrapped(answers []overview.Response, uuid string, year int) {
-	for _, a := range answers {
+// bootstrapped assigns nodes to a cluster that was bootstrapped in the given year.
+func bootstrapped(responses []overview.Response, uuid string, year int) {
+	for _, a := range responses {
 		a.Status.UUID, a.Status.Created = uuid, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
 }
@@ -20,8 +20,8 @@ func bootstrapped(answers []overview.Response, uuid string, year int) {
 func TestConflicts(t *testing.T) {
 	t.Parallel()
 	const restoredIn2021 = "20210101000000-0123456789abcdef"
-	reject := func(answers []overview.Response) {
-		for _, a := range answers {
+	reject := func(responses []overview.Response) {
+		for _, a := range responses {
 			a.Status.State, a.Status.NotReady, a.Status.Conflict = admin.StateRefused, "conflict", "conflict"
 		}
 	}
@@ -29,16 +29,16 @@ func TestConflicts(t *testing.T) {
 		name      string
 		change    func(a []overview.Response)
 		situation overview.Situation
-		says      string
+		wantText  string
 	}{
-		{"one real disk returns", func(a []overview.Response) {
+		{"one original disk returns", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			bootstrapped(a[2:], "old", 2020)
 			stray(a[2:])
 		}, overview.TwoClusters, "connect recover on the directories of the older cluster"},
-		{"it is of an earlier release", func(a []overview.Response) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
+		{"the original disk is from an earlier release", func(a []overview.Response) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
 			overview.TwoClusters, "Cluster new (members 1 2) is newer"},
-		{"it was restored before the bootstrap", func(a []overview.Response) {
+		{"the original disk was restored before the bootstrap", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			restored(a[2:], restoredIn2021)
 			stray(a[2:])
@@ -61,30 +61,30 @@ func TestConflicts(t *testing.T) {
 			overview.TwoClusters, "Node 3"},
 		{"an earlier release reports a conflict", func(a []overview.Response) { stray(a[2:]); a[2].Status.Namesake = true },
 			overview.TwoClusters, "Node 3"},
-		{"an earlier release only refuses the directory", func(a []overview.Response) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
+		{"an earlier release only rejects the directory", func(a []overview.Response) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
 			overview.NeedsNewID, "keep its data directory"},
 	} {
-		answers := three()
-		test.change(answers)
-		rows := overview.Rows(answers, 1)
-		list := overview.Next(answers, rows, 1)
-		if len(list) != 1 || list[0].Situation != test.situation || !strings.Contains(list[0].Text, test.says) {
-			t.Errorf("%s: the advice is %+v", test.name, list)
+		responses := three()
+		test.change(responses)
+		rows := overview.Rows(responses, 1)
+		list := overview.Next(responses, rows, 1)
+		if len(list) != 1 || list[0].Situation != test.situation || !strings.Contains(list[0].Text, test.wantText) {
+			t.Errorf("%s: unexpected advice %+v", test.name, list)
 		} else if test.situation == overview.TwoClusters && list[0].Command != "" {
-			t.Errorf("%s: the advice has the command %q", test.name, list[0].Command)
+			t.Errorf("%s: command = %q, want none", test.name, list[0].Command)
 		}
 		if overview.Verdict(rows) == nil {
-			t.Errorf("%s: the cluster counts as healthy", test.name)
+			t.Errorf("%s: Verdict = nil, want an error", test.name)
 		}
 	}
 }
 
-func TestUpgradeIsNoConflict(t *testing.T) {
+func TestUpgradeIsNotAConflict(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	answers[0].Status.UUID = clusterid.Derive(answers[0].Status.Cluster, "").UUID
-	rows := overview.Rows(answers, 1)
-	if list, err := overview.Next(answers, rows, 1), overview.Verdict(rows); len(list) > 0 || err != nil {
-		t.Errorf("the advice is %+v, the verdict %v", list, err)
+	responses := three()
+	responses[0].Status.UUID = clusterid.Derive(responses[0].Status.Cluster, "").UUID
+	rows := overview.Rows(responses, 1)
+	if list, err := overview.Next(responses, rows, 1), overview.Verdict(rows); len(list) > 0 || err != nil {
+		t.Errorf("advice = %+v, verdict = %v, want neither", list, err)
 	}
 }

@@ -44,9 +44,9 @@ func TestAdviceForCorruptedMembers(t *testing.T) {
 		"the others are a quorum": {func(a []overview.Response) { stray(a); corrupt(&a[2], hole) }, overview.NoLeader},
 		"the others serve":        {func(a []overview.Response) { corrupt(&a[2], hole) }, overview.NotReady},
 	} {
-		answers := three()
-		test.change(answers)
-		if got := overview.Next(answers, overview.Rows(answers, 1), 1); len(got) == 0 || got[0].Situation != test.want {
+		responses := three()
+		test.change(responses)
+		if got := overview.Next(responses, overview.Rows(responses, 1), 1); len(got) == 0 || got[0].Situation != test.want {
 			t.Errorf("%s: got %+v, want %s first", name, got, test.want)
 		}
 	}

@@ -12,20 +12,20 @@ import (
 func TestNoInodes(t *testing.T) {
 	self := admin.Member{ID: 1, Admin: "127.0.0.1:7201"}
 	group := admin.Group{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: admin.Membership{Group: 1, Voters: []admin.Member{self}}}
-	answers := []overview.Response{{Member: self, Status: &admin.Status{Self: self, State: admin.StateServing,
+	responses := []overview.Response{{Member: self, Status: &admin.Status{Self: self, State: admin.StateServing,
 		Groups: []admin.Group{group}, Log: admin.Log{Full: true}, Files: admin.Files{NoInodes: true}}}}
-	if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != overview.NoInodes {
-		t.Errorf("the advice is %+v", next)
+	if next := overview.Next(responses, overview.Rows(responses, 1), 1); len(next) != 1 || next[0].Situation != overview.NoInodes {
+		t.Errorf("advice = %+v, want only NoInodes", next)
 	}
 }
 
-// The backup writes snapshots into the deleted directories, and a restore refuses a directory that has any.
+// The backup writes snapshots into the deleted directories, and a restore rejects a directory that has any.
 func TestLastCopiesAreRestoredIntoEmptyDirectories(t *testing.T) {
-	answers := three()
-	for i := range answers {
-		answers[i].Status.Files.LogDeleted = true
+	responses := three()
+	for i := range responses {
+		responses[i].Status.Files.LogDeleted = true
 	}
-	if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || !strings.Contains(next[0].Text, "directories aside") {
-		t.Errorf("the advice is %+v", next)
+	if next := overview.Next(responses, overview.Rows(responses, 1), 1); len(next) != 1 || !strings.Contains(next[0].Text, "directories aside") {
+		t.Errorf("advice = %+v, want advice to move the directories aside", next)
 	}
 }

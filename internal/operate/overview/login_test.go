@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/system/errcode"
 )
 
-func TestWordsAboutAccess(t *testing.T) {
+func TestAdviceForAccessErrors(t *testing.T) {
 	t.Parallel()
 	const otherCA = "the certificate is not signed by a CA that is trusted here"
 	fail := func(a []overview.Response, err error, ids ...int) {
@@ -22,16 +22,16 @@ func TestWordsAboutAccess(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func([]overview.Response)
-		want   []string // parts of the verdict and the advice
+		want   []string // substrings of the verdict and the advice
 		not    string
 	}{
 		{"all have expired or are down", func(a []overview.Response) { expire(a, 1, 3); silence(a, 2) },
 			[]string{"availability is unknown: 2 of 3", "If the CA key is lost", "Member 2 is unreachable"}, "recover"},
 		{"the leader has expired", func(a []overview.Response) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
-		{"a majority knows no leader", func(a []overview.Response) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
-		{"none answers", func(a []overview.Response) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
+		{"a majority has no leader", func(a []overview.Response) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
+		{"no member responds", func(a []overview.Response) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
 		{"one is down, and may have an old file", func(a []overview.Response) { silence(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
-		{"the token is refused, and one is down", func(a []overview.Response) {
+		{"the token is rejected, and one is down", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
 			silence(a, 3)
 		}, []string{"availability is unknown", "Locked out"}, "recover"},
@@ -51,31 +51,31 @@ func TestWordsAboutAccess(t *testing.T) {
 			fail(a, &overview.TLSError{Err: errcode.CAExpired.Errorf("a CA of the certificate has expired")}, 3)
 		}, []string{"Replace the CA"}, "--renew"},
 	} {
-		answers := three()
-		test.change(answers)
-		if said := saidAbout(answers); strings.Contains(said, test.not) ||
-			slices.ContainsFunc(test.want, func(part string) bool { return !strings.Contains(said, part) }) {
-			t.Errorf("%s: want %q without %q, got\n%s", test.name, test.want, test.not, said)
+		responses := three()
+		test.change(responses)
+		if output := verdictAndAdvice(responses); strings.Contains(output, test.not) ||
+			slices.ContainsFunc(test.want, func(part string) bool { return !strings.Contains(output, part) }) {
+			t.Errorf("%s: want %q without %q, got\n%s", test.name, test.want, test.not, output)
 		}
 	}
 }
 
-// saidAbout returns the verdict and the advice.
-func saidAbout(answers []overview.Response) string {
-	rows := overview.Rows(answers, 1)
-	said := fmt.Sprint(overview.Verdict(rows))
-	for _, a := range overview.Next(answers, rows, 1) {
-		said += "\n" + a.Lines("")
+// verdictAndAdvice returns the verdict and the advice.
+func verdictAndAdvice(responses []overview.Response) string {
+	rows := overview.Rows(responses, 1)
+	output := fmt.Sprint(overview.Verdict(rows))
+	for _, a := range overview.Next(responses, rows, 1) {
+		output += "\n" + a.Lines("")
 	}
-	return said
+	return output
 }
 
 func TestNodeWaitsWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
-	answers := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+	responses := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
-	silence(answers, 3)
-	if said := saidAbout(answers); !strings.Contains(said, "connect member replace 3=127.0.0.1:7204 --admin 127.0.0.1:7201") {
-		t.Error(said)
+	silence(responses, 3)
+	if output := verdictAndAdvice(responses); !strings.Contains(output, "connect member replace 3=127.0.0.1:7204 --admin 127.0.0.1:7201") {
+		t.Error(output)
 	}
 }

@@ -19,10 +19,10 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 		{"down", false, errSilent, "start it with its data directory"},
 		{"frozen", true, overview.ErrTimeout, "kill it first"},
 	} {
-		answers := three()
-		answers[0].Status.Peers = []admin.Peer{{ID: 2, Connected: true}, {ID: 3, Connected: test.connected}}
-		answers[2].Status, answers[2].Err = nil, test.err
-		advice := overview.Next(answers, overview.Rows(answers, 1), 1)
+		responses := three()
+		responses[0].Status.Peers = []admin.Peer{{ID: 2, Connected: true}, {ID: 3, Connected: test.connected}}
+		responses[2].Status, responses[2].Err = nil, test.err
+		advice := overview.Next(responses, overview.Rows(responses, 1), 1)
 		if len(advice) != 1 || !strings.Contains(advice[0].Text, test.want) {
 			t.Errorf("%s: got %+v, want %q", test.name, advice, test.want)
 		}
@@ -30,13 +30,13 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 }
 
 func TestCommandsNameAMemberWhenAllWithDataAreSlow(t *testing.T) {
-	answers := three()
-	loseLog(answers, 3)
+	responses := three()
+	loseLog(responses, 3)
 	for i := range 2 {
-		answers[i].Status, answers[i].Err = nil, overview.ErrTimeout
+		responses[i].Status, responses[i].Err = nil, overview.ErrTimeout
 	}
 	commands := 0
-	for _, advice := range overview.Next(answers, overview.Rows(answers, 1), 1) {
+	for _, advice := range overview.Next(responses, overview.Rows(responses, 1), 1) {
 		if advice.Command == "" {
 			continue
 		}

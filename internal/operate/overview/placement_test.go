@@ -8,7 +8,7 @@ import (
 )
 
 // shardedAnswers returns a healthy cluster with one shard on members 1 to 3. The last member leads group 1.
-func shardedAnswers(size uint64) (answers []Response) {
+func shardedAnswers(size uint64) (responses []Response) {
 	m := admin.Membership{Group: 1, Version: 1}
 	var nodes []admin.ShardNode
 	for i := range size {
@@ -20,11 +20,11 @@ func shardedAnswers(size uint64) (answers []Response) {
 		if member.ID <= 3 {
 			view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
 		}
-		answers = append(answers, Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
+		responses = append(responses, Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
 			Groups: []admin.Group{{Group: 1, Role: "follower", Leader: size, Term: 2, Membership: m}}}})
 	}
-	answers[size-1].Group(1).Role = "leader"
-	return answers
+	responses[size-1].Group(1).Role = "leader"
+	return responses
 }
 
 // Five healthy members have one shard on members 1 to 3. Each case changes one thing.
@@ -48,11 +48,11 @@ func TestShardStates(t *testing.T) {
 			}
 		}, ShardUnknown, "the cluster is available, but 3 of 5 members are not healthy", false},
 	} {
-		answers := shardedAnswers(5)
-		for i := range answers {
-			test.edit(&answers[i])
+		responses := shardedAnswers(5)
+		for i := range responses {
+			test.edit(&responses[i])
 		}
-		p, verdict := PlacementOf(answers), fmt.Sprint(Verdict(Rows(answers, 1)))
+		p, verdict := PlacementOf(responses), fmt.Sprint(Verdict(Rows(responses, 1)))
 		if p.Shards[0].State != test.state || verdict != test.verdict || p.Settled != test.settled {
 			t.Errorf("%s: state %q, verdict %q, settled %v", test.name, p.Shards[0].State, verdict, p.Settled)
 		}

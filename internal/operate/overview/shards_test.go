@@ -11,8 +11,8 @@ import (
 )
 
 // loseReplicas makes members rejoin group 1 with new disks, while the shard still lists their old replicas.
-func loseReplicas(answers []Response, members ...uint64) {
-	for _, a := range answers {
+func loseReplicas(responses []Response, members ...uint64) {
+	for _, a := range responses {
 		a.Status.Sharding.Shards[0].Lost = members
 		if slices.Contains(members, a.Member.ID) {
 			a.Status.Sharding.Stored = nil
@@ -24,62 +24,62 @@ func stopMember(a *Response) { a.Status, a.Err = nil, errors.New("connection ref
 
 // Each case changes a healthy cluster of seven members with one shard on members 1 to 3.
 func TestAdviceInShardedClusters(t *testing.T) {
-	loseQuorum := func(answers []Response) { answers[2].Status.Sharding.Stored[0].Ready = false }
+	loseQuorum := func(responses []Response) { responses[2].Status.Sharding.Stored[0].Ready = false }
 	for _, test := range []struct {
 		name         string
-		edit         func(answers []Response)
+		edit         func(responses []Response)
 		want, reject []string
 	}{
-		{"one lost replica", func(answers []Response) { loseReplicas(answers, 1) },
+		{"one lost replica", func(responses []Response) { loseReplicas(responses, 1) },
 			[]string{"await replacement", "not ready yet"}, []string{"connect recover"}},
-		{"two lost replicas", func(answers []Response) {
-			loseReplicas(answers, 1, 2)
-			loseQuorum(answers)
+		{"two lost replicas", func(responses []Response) {
+			loseReplicas(responses, 1, 2)
+			loseQuorum(responses)
 		}, []string{"on members 1 2 are lost", "connect recover DIR"}, []string{"await replacement", "--wait", "start the missing"}},
-		{"two new disks", func(answers []Response) {
-			for _, a := range answers[:2] {
+		{"two new disks", func(responses []Response) {
+			for _, a := range responses[:2] {
 				a.Status.Sharding, a.Status.NewDisk, a.Status.State = nil, true, admin.StateRefused
 				a.Status.Groups = []admin.Group{{Group: 1, NewDisk: true}}
 			}
-			loseQuorum(answers)
+			loseQuorum(responses)
 		}, []string{"on members 1 2 are lost"}, []string{"automatically", "member replace", "--wait"}},
-		{"two members down", func(answers []Response) {
-			stopMember(&answers[0])
-			stopMember(&answers[1])
-			loseQuorum(answers)
+		{"two members down", func(responses []Response) {
+			stopMember(&responses[0])
+			stopMember(&responses[1])
+			loseQuorum(responses)
 		}, []string{"start the missing members"}, []string{"empty directory", "Replace a machine", "are lost"}},
-		{"deleted log while a replica is lost", func(answers []Response) {
-			loseReplicas(answers, 1)
-			answers[1].Status.Files.LogDeleted = true
+		{"deleted log while a replica is lost", func(responses []Response) {
+			loseReplicas(responses, 1)
+			responses[1].Status.Files.LogDeleted = true
 		}, []string{"repair member 1 first"}, []string{"restart the member now"}},
-		{"deleted log while a learner is down", func(answers []Response) {
-			for _, a := range answers {
+		{"deleted log while a learner is down", func(responses []Response) {
+			for _, a := range responses {
 				m := &a.Group(1).Membership
 				m.Learners, m.Voters = m.Voters[5:6], append(slices.Clone(m.Voters[:5]), m.Voters[6])
 			}
-			stopMember(&answers[5])
-			answers[1].Status.Files.LogDeleted = true
+			stopMember(&responses[5])
+			responses[1].Status.Files.LogDeleted = true
 		}, []string{"restart the member now"}, []string{"repair member 6"}},
-		{"panic on all replicas", func(answers []Response) {
-			for _, a := range answers[:3] {
+		{"panic on all replicas", func(responses []Response) {
+			for _, a := range responses[:3] {
 				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine"}
 			}
 		}, []string{"would replay the log and panic again"}, []string{"Restart the node"}},
-		{"all replicas short of space", func(answers []Response) {
-			for _, a := range answers[:3] {
+		{"all replicas short of space", func(responses []Response) {
+			for _, a := range responses[:3] {
 				a.Status.Disk.Shortage = admin.ShortageNoCommands
 			}
-			answers[0].Status.Summary.Leading = 1
+			responses[0].Status.Summary.Leading = 1
 		}, []string{"writes are rejected. "}, []string{"another member is the leader"}},
 	} {
-		answers := shardedAnswers(7)
-		test.edit(answers)
-		rows := Rows(answers, 1)
+		responses := shardedAnswers(7)
+		test.edit(responses)
+		rows := Rows(responses, 1)
 		text := ""
 		for _, r := range rows {
 			text += r.Error + "\n"
 		}
-		for _, a := range Next(answers, rows, 1) {
+		for _, a := range Next(responses, rows, 1) {
 			text += a.Lines("") + "\n"
 		}
 		for _, phrase := range slices.Concat(test.want, test.reject) {
@@ -100,10 +100,10 @@ func TestFaultToleranceOfShards(t *testing.T) {
 		{"down", stopMember, "degraded, spare 0, needed [1 3]"},
 		{"failed replica", func(a *Response) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
 	} {
-		answers := shardedAnswers(7)
-		test.edit(&answers[1])
-		needed := slices.DeleteFunc([]uint64{1, 2, 3, 4}, func(id uint64) bool { return !IsNeededForQuorum(answers, id) })
-		c := Of(answers, nil, "")
+		responses := shardedAnswers(7)
+		test.edit(&responses[1])
+		needed := slices.DeleteFunc([]uint64{1, 2, 3, 4}, func(id uint64) bool { return !IsNeededForQuorum(responses, id) })
+		c := Of(responses, nil, "")
 		if got := fmt.Sprintf("%s, spare %d, needed %v", c.Placement.Shards[0].State, c.FailureTolerance, needed); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
 		}
@@ -111,18 +111,18 @@ func TestFaultToleranceOfShards(t *testing.T) {
 }
 
 func TestMemberWithFullMemoryStillVotes(t *testing.T) {
-	answers := shardedAnswers(3)
-	answers[1].Status.Memory.Full = true
-	if spare := Of(answers, nil, "").FailureTolerance; spare != 1 {
+	responses := shardedAnswers(3)
+	responses[1].Status.Memory.Full = true
+	if spare := Of(responses, nil, "").FailureTolerance; spare != 1 {
 		t.Errorf("%d voters can fail, want 1", spare)
 	}
 }
 
 func TestShardWithoutLeaderReportsItsEffects(t *testing.T) {
-	answers := shardedAnswers(5)
-	stopMember(&answers[0])
-	answers[1].Status.Sharding.Stored[0].Effects = []admin.Effect{{Name: "charge", Pending: 3}}
-	if effects := PlacementOf(answers).Shards[0].Effects; len(effects) != 1 || effects[0].Pending != 3 {
+	responses := shardedAnswers(5)
+	stopMember(&responses[0])
+	responses[1].Status.Sharding.Stored[0].Effects = []admin.Effect{{Name: "charge", Pending: 3}}
+	if effects := PlacementOf(responses).Shards[0].Effects; len(effects) != 1 || effects[0].Pending != 3 {
 		t.Errorf("got %+v, want the follower's outbox", effects)
 	}
 }

@@ -20,21 +20,21 @@ func TestSlowMembers(t *testing.T) {
 		"a leader that stays": {admin.Slow{Cause: "disk", Seconds: 1, OthersSeconds: 0.001, Leads: true, Stays: true},
 			"slow: WAL fsync takes 1s, compared with 1ms on other members", "undersized for the load", "connect drain 1 --admin "},
 	} {
-		answers := three()
-		answers[0].Status.Slow = &test.slow
-		c := overview.Of(answers, nil, "")
+		responses := three()
+		responses[0].Status.Slow = &test.slow
+		c := overview.Of(responses, nil, "")
 		if m := c.Members[0]; m.Error != test.health || m.Healthy != (test.health == "") || m.Healthy != (c.Verdict == "") {
-			t.Errorf("%s: its health is %q, and the verdict %q", name, m.Error, c.Verdict)
+			t.Errorf("%s: unexpected member error %q or verdict %q", name, m.Error, c.Verdict)
 		}
 		if !c.Serving || c.FailureTolerance != 1 {
-			t.Errorf("%s: the cluster serves: %v, and can lose %d voters", name, c.Serving, c.FailureTolerance)
+			t.Errorf("%s: Serving = %v, FailureTolerance = %d, want true and 1", name, c.Serving, c.FailureTolerance)
 		}
 		if len(c.Advice) != 1 {
-			t.Fatalf("%s: the advice is %+v", name, c.Advice)
+			t.Fatalf("%s: advice = %+v, want one item", name, c.Advice)
 		}
 		if a := c.Advice[0]; !strings.Contains(a.Text, test.advice) || !strings.HasPrefix(a.Command, test.command) ||
 			(a.Command == "") != (test.command == "") {
-			t.Errorf("%s: the advice is %+v", name, a)
+			t.Errorf("%s: unexpected advice %+v", name, a)
 		}
 	}
 }

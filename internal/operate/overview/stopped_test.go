@@ -11,10 +11,10 @@ import (
 
 const popPanics = `panic in the state machine: command "pop", index 9, main.go:11: no jobs`
 
-// halt has members report that a group has stopped, as an older release does.
-func halt(answers []overview.Response, group uint64, reason string, ids ...int) {
+// halt makes members report that a group has stopped, as an older release does.
+func halt(responses []overview.Response, group uint64, reason string, ids ...int) {
 	for _, id := range ids {
-		s := answers[id-1].Status
+		s := responses[id-1].Status
 		s.State, s.NotReady = admin.StateNotReady, "node: group failed: "+reason
 		s.Summary.Failed, s.Summary.NotReady = 1, 1
 		if g := &s.Groups[0]; group == g.Group {
@@ -23,18 +23,18 @@ func halt(answers []overview.Response, group uint64, reason string, ids ...int) 
 	}
 }
 
-func TestAStoppedService(t *testing.T) {
+func TestStoppedService(t *testing.T) {
 	t.Parallel()
 	const replays, restart = "A restart would replay the log and panic again: fix the program", "Restart the node."
 	for _, c := range []struct {
 		name    string
 		change  func([]overview.Response)
 		verdict string
-		advice  [][]string // the parts of each advice
+		advice  [][]string // substrings of each item of advice
 	}{
 		{"on all", func(a []overview.Response) { halt(a, 1, popPanics, 1, 2, 3) },
 			"the service has stopped on 3 of 3 members", [][]string{{"members 1 2 3: " + popPanics, replays}}},
-		{"the last member does not learn of the command", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1, 2) },
+		{"the last member does not receive the command", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1, 2) },
 			"the service has stopped on 2 of 3 members", [][]string{{"members 1 2: " + popPanics, replays}}},
 		{"on a follower", func(a []overview.Response) { halt(a, 1, popPanics, 2) },
 			"the cluster is available", [][]string{{"member 2: " + popPanics, restart}}},
@@ -50,12 +50,12 @@ func TestAStoppedService(t *testing.T) {
 		}, "the cluster is available", [][]string{{"group 7 has stopped on members 1 2 3", replays}}},
 		{"in another group of an older release", func(a []overview.Response) { halt(a, 7, popPanics, 1, 2, 3) },
 			"the cluster is available", [][]string{{"members 1 2 3", popPanics, replays}}},
-		{"for a fatal error", func(a []overview.Response) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
+		{"fatal error", func(a []overview.Response) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
 			"the service has stopped", [][]string{{"no room", "external to the program"}}},
-		{"for an old program", func(a []overview.Response) {
+		{"outdated binary", func(a []overview.Response) {
 			halt(a, 1, `statemachine: this program does not know the command "pop" at index 9`, 3)
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
-		{"by its code, whatever the message", func(a []overview.Response) {
+		{"error code takes precedence over the message", func(a []overview.Response) {
 			halt(a, 1, "replica: the leader lacks entries", 3)
 			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: a[2].Status.Groups[0].Failed, Code: errcode.IncompatibleBinary}
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
@@ -63,12 +63,12 @@ func TestAStoppedService(t *testing.T) {
 			halt(a, 1, "no room", 1, 2, 3)
 			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: "no room", Code: errcode.Other}
 		}, "the service has stopped", [][]string{{"members 1 2 3: no room"}}},
-		{"with a text for terminals", func(a []overview.Response) { halt(a, 1, "a\n\x1b[2J", 3) },
+		{"terminal escape sequences", func(a []overview.Response) { halt(a, 1, "a\n\x1b[2J", 3) },
 			"the cluster is available", [][]string{{`a\n\x1b[2J`}}},
 	} {
-		answers := three()
-		c.change(answers)
-		got := overview.Of(answers, nil, "")
+		responses := three()
+		c.change(responses)
+		got := overview.Of(responses, nil, "")
 		if !strings.HasPrefix(got.Verdict, c.verdict) || len(got.Advice) != len(c.advice) {
 			t.Errorf("%s: %s: %+v", c.name, got.Verdict, got.Advice)
 			continue
@@ -76,7 +76,7 @@ func TestAStoppedService(t *testing.T) {
 		for i, a := range got.Advice {
 			for _, want := range c.advice[i] {
 				if !strings.Contains(a.Text, want) {
-					t.Errorf("%s: %q lacks %q", c.name, a.Text, want)
+					t.Errorf("%s: %q does not contain %q", c.name, a.Text, want)
 				}
 			}
 			if strings.Contains(a.Text, "quorum") || strings.Contains(a.Text, "majority") || strings.Contains(a.Text, "election") {
@@ -86,18 +86,18 @@ func TestAStoppedService(t *testing.T) {
 	}
 }
 
-// A command that changes the cluster says what it waits for.
-func TestMajorityOfStoppedMembers(t *testing.T) {
+// CheckQuorum distinguishes stopped services from a lost quorum, so that a command can report why it is waiting.
+func TestCheckQuorumWithStoppedServices(t *testing.T) {
 	t.Parallel()
-	answers := three()
-	m := overview.Newest(answers, 1)
-	halt(answers, 1, popPanics, 1, 2, 3)
-	if err := overview.CheckQuorum(m, answers); err == nil || !strings.Contains(err.Error(), popPanics) ||
+	responses := three()
+	m := overview.Newest(responses, 1)
+	halt(responses, 1, popPanics, 1, 2, 3)
+	if err := overview.CheckQuorum(m, responses); err == nil || !strings.Contains(err.Error(), popPanics) ||
 		strings.Contains(err.Error(), "quorum") {
-		t.Errorf("all have stopped: %v", err)
+		t.Errorf("all stopped: unexpected error %v", err)
 	}
-	silence(answers, 2, 3)
-	if err := overview.CheckQuorum(m, answers); err == nil || !strings.Contains(err.Error(), "A lost majority") {
-		t.Errorf("one has stopped, and two are dead: %v", err)
+	silence(responses, 2, 3)
+	if err := overview.CheckQuorum(m, responses); err == nil || !strings.Contains(err.Error(), "A lost majority") {
+		t.Errorf("one stopped and two down: CheckQuorum = %v, want a lost quorum", err)
 	}
 }

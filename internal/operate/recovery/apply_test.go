@@ -33,7 +33,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// tape is a state machine that keeps all commands.
+// tape is a state machine that records all commands.
 type tape struct{ all []byte }
 
 func (m *tape) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
@@ -50,7 +50,7 @@ func (m *tape) Restore(r io.Reader) (err error) {
 	return err
 }
 
-// disk is the data directory of a member, written by hand.
+// disk is a member's data directory, which the test writes directly.
 type disk struct {
 	t      *testing.T
 	dir    string
@@ -58,14 +58,14 @@ type disk struct {
 	groups map[uint64]*history
 }
 
-// history is the log of a group: a command in each entry from 2 on, or another entry.
+// history describes a group's log. Entries start at index 2, and each holds a command by default.
 type history struct {
-	terms  []uint64 // of the entries from 2 on
-	other  map[uint64]*pb.Entry
-	commit uint64
-	voters []uint64
-	snap   uint64 // the log begins after this snapshot; 0 = with the first entry
-	whole  bool   // it has the entries before the snapshot all the same
+	terms       []uint64 // terms of the entries, starting at index 2
+	other       map[uint64]*pb.Entry
+	commit      uint64
+	voters      []uint64
+	snap        uint64 // index of the snapshot that precedes the log, or 0
+	keepsPrefix bool   // the log also keeps the entries before the snapshot
 }
 
 func command(group, term, index uint64) string { return fmt.Sprintf("%d.%d.%d ", group, term, index) }
@@ -85,7 +85,7 @@ func (d *disk) write() *disk {
 	for group, h := range d.groups {
 		members := &pb.ConfState{Voters: h.voters}
 		mark := &wal.Mark{Index: 1, Term: 1, ConfState: members}
-		end := mark // of the snapshot
+		end := mark // the snapshot's position
 		machine := &tape{}
 		for i, term := range h.terms {
 			index := uint64(i + 2)
@@ -102,7 +102,7 @@ func (d *disk) write() *disk {
 			_, err = w.Commit()
 			d.must(err)
 		}
-		if !h.whole {
+		if !h.keepsPrefix {
 			mark = end
 		}
 		state := &wal.State{Term: h.terms[len(h.terms)-1], Commit: max(h.commit, mark.Index)}
@@ -149,7 +149,7 @@ func read(t *testing.T, disks ...*disk) *recovery.Verdict {
 	return v
 }
 
-// content is everything in a directory.
+// content returns the contents of all files in the directory.
 func content(t *testing.T, dir string) string {
 	t.Helper()
 	var all strings.Builder
@@ -168,7 +168,7 @@ func content(t *testing.T, dir string) string {
 	return all.String()
 }
 
-// open starts a node on a directory, as one of the first members 1 to 5.
+// open starts a node on the directory, as one of the initial members 1 to 5.
 func (d *disk) open() (*node.Node, error) {
 	o := node.Options{ClusterID: "test", ID: replicaid.Member(d.id), Dir: d.dir, Tick: 10 * time.Millisecond, SyncTimeout: time.Minute,
 		SegmentBytes: 64 << 10}
@@ -178,8 +178,8 @@ func (d *disk) open() (*node.Node, error) {
 	return node.Open(o)
 }
 
-// serves starts a node on a directory and compares what its groups have.
-func (d *disk) serves(want map[uint64]string) {
+// checkServes starts a node on the directory and checks the state of each group.
+func (d *disk) checkServes(want map[uint64]string) {
 	d.t.Helper()
 	n, err := d.open()
 	d.must(err)
@@ -193,10 +193,10 @@ func (d *disk) serves(want map[uint64]string) {
 		}
 		got, err := g.Read(d.t.Context(), nil, node.Linearizable)
 		if err != nil || string(got.Answer) != text+"new" {
-			d.t.Errorf("group %d has %q, %v; want %q", id, got.Answer, err, text+"new")
+			d.t.Errorf("state of group %d = %q, %v, want %q", id, got.Answer, err, text+"new")
 		}
 		if m := g.Membership(); len(m.Voters) != 1 || m.Joint || len(m.Learners) > 0 {
-			d.t.Errorf("group %d has the members %s", id, &m)
+			d.t.Errorf("membership of group %d = %s, want a single voter", id, &m)
 		}
 	}
 }
@@ -210,8 +210,8 @@ func entries(group uint64, terms ...uint64) (text string) {
 
 var five = []uint64{1, 2, 3, 4, 5}
 
-// Each survivor knows most about one group. The one that goes on takes over the others, with their snapshots.
-func TestGroupsThatDiffer(t *testing.T) {
+// Each survivor has the newest log of one group. The target copies the other groups, including their snapshots.
+func TestNewestLogsOnDifferentSurvivors(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1, 2, 2}, commit: 4, voters: five},
@@ -226,32 +226,32 @@ func TestGroupsThatDiffer(t *testing.T) {
 	before := content(t, one.dir) + content(t, two.dir)
 	v := read(t, one, two)
 	if content(t, one.dir)+content(t, two.dir) != before {
-		t.Error("to look at the directories has changed them")
+		t.Error("reading the directories modified them")
 	}
 	result, err := v.Apply()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if aside := result.Archived[two.dir]; !recovery.IsArchived(aside) {
-		t.Errorf("renamed: %v", result.Archived)
+		t.Errorf("Archived = %v, want the directory of member 2", result.Archived)
 	}
-	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 3, 3, 3), 3: entries(3, 1, 1)})
+	one.checkServes(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 3, 3, 3), 3: entries(3, 1, 1)})
 	if g, err := generation.Read(one.dir); err != nil || g != result.Generation {
 		t.Errorf("generation %q, %v, want %s", g, err, result.Generation)
 	}
-	// The same command again leaves the survivor alone.
+	// Repeating the recovery does not modify the target.
 	two.dir = result.Archived[two.dir]
 	again := read(t, one, two)
 	if !again.Done || len(again.Objections) > 0 || len(again.Behind) != 1 {
-		t.Errorf("after the recovery: %+v", again)
+		t.Errorf("verdict after the recovery = %+v, want Done without objections", again)
 	}
 	if r, err := again.Apply(); err != nil || len(r.Archived) > 0 {
-		t.Errorf("directories are renamed twice: %+v, %v", r, err)
+		t.Errorf("second Apply = %+v, %v, want nothing archived", r, err)
 	}
 }
 
-// The longer log is of another cluster, whose entries have the same terms. It must not replace the shorter one.
-func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
+// The longer log belongs to another cluster, whose entries have the same terms. It must not replace the shorter one.
+func TestLogsOfDifferentClustersAreRejected(t *testing.T) {
 	t.Parallel()
 	var survivors []*recovery.Survivor
 	for i, origin := range []string{"", "three", "alone"} {
@@ -267,11 +267,11 @@ func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
 		t.Errorf("a log without an origin: %v", err)
 	}
 	if _, err := recovery.Assess(survivors); !strings.Contains(fmt.Sprint(err), "belong to two clusters") {
-		t.Errorf("two origins: %v", err)
+		t.Errorf("Assess with two origins = %v, want a cluster conflict", err)
 	}
 }
 
-func TestRecoveryChecksAndVoidsTheUUID(t *testing.T) {
+func TestRecoveryChecksAndInvalidatesUUID(t *testing.T) {
 	t.Parallel()
 	withUUID := func(id uint64, uuid string) *disk {
 		d := (&disk{t: t, dir: t.TempDir(), id: id, groups: map[uint64]*history{
@@ -302,8 +302,8 @@ func TestRecoveryChecksAndVoidsTheUUID(t *testing.T) {
 	}
 }
 
-// A rejoined replica goes on alone, whether it had its member's vote already or not. What earlier replicas have left does not count.
-func TestRejoinedReplicaGoesOn(t *testing.T) {
+// A rejoined replica can be the target, whether or not it was already a voter. Data of earlier replicas is ignored.
+func TestRecoveryFromRejoinedReplica(t *testing.T) {
 	t.Parallel()
 	two, three := replicaid.New(2, 1<<40), replicaid.New(3, 1<<41)
 	for _, voters := range [][]uint64{{1, two, three}, {1, 2, three}} {
@@ -314,19 +314,19 @@ func TestRejoinedReplicaGoesOn(t *testing.T) {
 		}
 		v := read(t, d)
 		if v.Target.ID != 2 || fmt.Sprint(v.Groups[0].Voters) != "[1 2 3]" || v.Done {
-			t.Errorf("member %d goes on, of the voters %d; done: %t", v.Target.ID, v.Groups[0].Voters, v.Done)
+			t.Errorf("target = %d, voters = %d, Done = %t, want 2, [1 2 3] and false", v.Target.ID, v.Groups[0].Voters, v.Done)
 		}
 		_, err := v.Apply()
 		d.must(err)
-		d.serves(map[uint64]string{1: entries(1, 1, 2, 2)})
+		d.checkServes(map[uint64]string{1: entries(1, 1, 2, 2)})
 		if !read(t, d).Done {
 			t.Error("the recovery would be repeated")
 		}
 	}
 }
 
-// Session 1 was opened in entries that only the lost members had, so the next one gets its id. A client still writes to it.
-func TestSessionAmongTheMissingWrites(t *testing.T) {
+// Session 1 was opened in entries that only the lost members had, so a new session reuses its ID. The old client still writes.
+func TestLostSessionIsRejectedAfterRecovery(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
@@ -340,28 +340,28 @@ func TestSessionAmongTheMissingWrites(t *testing.T) {
 	s, err := g.OpenSession(t.Context())
 	one.must(err)
 	if s.ID() != 1 {
-		t.Fatalf("the new session is %d", s.ID())
+		t.Fatalf("new session ID = %d, want 1", s.ID())
 	}
-	forgotten := func(sequence uint64, command string) error {
+	writeInLostSession := func(sequence uint64, command string) error {
 		_, err := private.Of(g).GoSession("", 1, sequence, sequence-1, []byte(command)).Wait(t.Context())
 		return err
 	}
-	one.must(forgotten(1, "a"))
+	one.must(writeInLostSession(1, "a"))
 	for _, command := range []string{"b", "c"} {
 		_, err := s.Propose(t.Context(), []byte(command))
 		one.must(err)
 	}
-	if err := forgotten(2, "d"); !errors.Is(err, node.ErrSequenceTooOld) {
-		t.Errorf("the forgotten session goes on: %v", err)
+	if err := writeInLostSession(2, "d"); !errors.Is(err, node.ErrSequenceTooOld) {
+		t.Errorf("write in the lost session = %v, want ErrSequenceTooOld", err)
 	}
 	got, err := g.Read(t.Context(), nil, node.Linearizable)
 	if want := entries(1, 1, 1) + "abc"; err != nil || string(got.Answer) != want {
-		t.Errorf("the group has %q, %v; want %q", got.Answer, err, want)
+		t.Errorf("state = %q, %v, want %q", got.Answer, err, want)
 	}
 }
 
-// The log of a group that is copied begins before that of the target did.
-func TestLogThatBeginsEarlier(t *testing.T) {
+// A copied log starts at a lower index than the target's own log of that group.
+func TestCopiedLogStartsEarlier(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1, 2, 2}, commit: 4, voters: five},
@@ -376,11 +376,11 @@ func TestLogThatBeginsEarlier(t *testing.T) {
 	if _, err := read(t, one, two).Apply(); err != nil {
 		t.Fatal(err)
 	}
-	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1, 1, 1, 1), 3: entries(3, 1, 1)})
+	one.checkServes(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1, 1, 1, 1), 3: entries(3, 1, 1)})
 }
 
-// A log without its beginning is of no use beside a state on disk that cannot be read.
-func TestDamagedStateOnDisk(t *testing.T) {
+// A compacted log is unusable if the on-disk state is unreadable.
+func TestCorruptedOnDiskState(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1, 1, 1}, commit: 4, voters: five, snap: 3}}}).write()
@@ -388,7 +388,7 @@ func TestDamagedStateOnDisk(t *testing.T) {
 	one.must(errors.Join(os.RemoveAll(filepath.Join(one.dir, "snap")), os.MkdirAll(state, 0o700),
 		os.WriteFile(filepath.Join(state, "state.db"), []byte("damaged"), 0o600)))
 	if v := read(t, one); len(v.Groups) > 0 || len(v.Unrecoverable) != 1 {
-		t.Errorf("it can go on: %+v", v)
+		t.Errorf("verdict = %+v, want one unrecoverable group", v)
 	}
 }
 
@@ -398,7 +398,7 @@ func TestStateWithoutATime(t *testing.T) {
 	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1}, commit: 3, voters: five, snap: 3}}}).write()
 	if until := read(t, one).Groups[0].Best.Groups[1].Until; !until.IsZero() {
-		t.Errorf("known up to %v, want no time", until)
+		t.Errorf("time of the last write = %v, want zero", until)
 	}
 }
 
@@ -409,7 +409,7 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 		1: {terms: []uint64{1, 1, 1, 1, 1, 1, 1}, commit: 8, voters: five}}}).write()
 	two := (&disk{t: t, dir: t.TempDir(), id: 2, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1, 1, 1}, commit: 5, voters: five}}}).write()
-	one.damage()
+	one.corrupt()
 	var survivors []*recovery.Survivor
 	for _, d := range []*disk{one, two} {
 		s, err := recovery.Read(d.dir)
@@ -417,12 +417,12 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 		survivors = append(survivors, s)
 	}
 	if _, err := recovery.Assess(survivors); err == nil || !strings.Contains(err.Error(), "member 1 has committed entry 8") {
-		t.Errorf("the error is %v", err)
+		t.Errorf("Assess = %v, want an error about committed entry 8", err)
 	}
 }
 
-// A change of the members was under way: to the voters 1, 6 and 7.
-func TestMembersThatWereChanging(t *testing.T) {
+// A membership change to the voters 1, 6 and 7 was in progress.
+func TestRecoveryDuringMembershipChange(t *testing.T) {
 	t.Parallel()
 	change := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointImplicit.Enum()}
 	gone, voter, learner := pb.ConfChangeRemoveNode.Enum(), pb.ConfChangeAddNode.Enum(), pb.ConfChangeAddLearnerNode.Enum()
@@ -437,16 +437,16 @@ func TestMembersThatWereChanging(t *testing.T) {
 		voters: []uint64{1, 2, 3}, other: map[uint64]*pb.Entry{3: {Type: pb.EntryConfChangeV2.Enum(), Data: data}}}}}).write()
 	v := read(t, one)
 	if got := fmt.Sprint(v.Groups[0].Voters); got != "[1 2 3 6 7]" {
-		t.Errorf("the voters are %s", got)
+		t.Errorf("voters = %s, want [1 2 3 6 7]", got)
 	}
 	if _, err := v.Apply(); err != nil {
 		t.Fatal(err)
 	}
-	one.serves(map[uint64]string{1: command(1, 1, 2) + command(1, 1, 4)})
+	one.checkServes(map[uint64]string{1: command(1, 1, 2) + command(1, 1, 4)})
 }
 
-// damage makes entry 4 of the first group unreadable.
-func (d *disk) damage() {
+// corrupt makes entry 4 of the first group unreadable.
+func (d *disk) corrupt() {
 	d.t.Helper()
 	files, err := filepath.Glob(filepath.Join(d.dir, "wal", "*.wal"))
 	d.must(err)
@@ -457,25 +457,25 @@ func (d *disk) damage() {
 	}
 }
 
-// What stands after a hole in the only log that is left is given up, unless a snapshot covers the hole.
+// Entries after a hole in the only surviving log are discarded, unless a snapshot covers the hole.
 func TestSurvivorWithAHole(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ snapshot, last uint64 }{{0, 3}, {5, 6}} {
 		one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
-			1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 5, voters: five, snap: c.snapshot, whole: true}}}).write()
-		one.damage()
+			1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 5, voters: five, snap: c.snapshot, keepsPrefix: true}}}).write()
+		one.corrupt()
 		v := read(t, one)
 		if g := v.Groups[0].Best.Groups[1]; (g.Corruption != "") != (c.snapshot == 0) || g.Last.Index != c.last {
-			t.Errorf("with a snapshot at %d it is read as %+v", c.snapshot, g)
+			t.Errorf("snapshot at index %d: unexpected group %+v", c.snapshot, g)
 		}
 		if _, err := v.Apply(); err != nil {
 			t.Fatal(err)
 		}
-		one.serves(map[uint64]string{1: entries(1, []uint64{1, 1, 1, 1, 1}[:c.last-1]...)})
+		one.checkServes(map[uint64]string{1: entries(1, []uint64{1, 1, 1, 1, 1}[:c.last-1]...)})
 	}
 }
 
-// A recovery that was cut off begins again, with what it had done. No node starts on the directory meanwhile.
+// An interrupted recovery resumes and keeps its progress. Until then, no node can start on the directory.
 func TestInterruptedRecovery(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
@@ -491,21 +491,21 @@ func TestInterruptedRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := v.Apply(); err == nil || !strings.Contains(err.Error(), "until the recovery is run again") {
-		t.Fatalf("applied: %v", err)
+		t.Fatalf("Apply = %v, want an error that asks to rerun the recovery", err)
 	}
 	if n, err := one.open(); !errors.Is(err, generation.ErrUnfinished) {
-		t.Fatalf("a node starts on half a recovery: %v, %v", n, err)
+		t.Fatalf("open after a partial recovery = %v, %v, want ErrUnfinished", n, err)
 	}
 	if err := os.Rename(hidden, filepath.Join(two.dir, "wal")); err != nil {
 		t.Fatal(err)
 	}
 	if v = read(t, two, one); v.Target.ID != 1 || !v.Target.Interrupted || len(v.Objections) > 0 {
-		t.Errorf("the recovery does not go on: %+v", v)
+		t.Errorf("verdict = %+v, want the recovery to resume on member 1", v)
 	}
 	if _, err := v.Apply(); err != nil {
 		t.Fatal(err)
 	}
-	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1)})
+	one.checkServes(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1)})
 }
 
 // Members 1 and 4 survive a swap of member 3 for member 4. Until the swap is committed, members 2 and 3 can elect a leader.

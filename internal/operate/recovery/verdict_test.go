@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// survivor is a stopped member with groups 1, 2, … that end at these positions.
+// survivor returns a stopped member whose logs of groups 1, 2, … end at the given positions.
 func survivor(id uint64, voters []uint64, ends ...recovery.Position) *recovery.Survivor {
 	s := &recovery.Survivor{ID: replicaid.Member(id), ReplicaID: id, Cluster: "test", Dir: fmt.Sprint("data/", id),
 		Groups: map[uint64]*recovery.Group{}}
@@ -36,7 +36,7 @@ func running(leader uint64) func(*recovery.Survivor) {
 	}
 }
 
-func TestWhoKnowsMost(t *testing.T) {
+func TestAssessSelectsNewestLog(t *testing.T) {
 	five, three, later := []uint64{1, 2, 3, 4, 5}, []uint64{1, 2, 3}, generation.New("")
 	newTwo := replicaid.New(2, 1<<40)
 	rejoined := []uint64{1, newTwo, 3}
@@ -45,28 +45,28 @@ func TestWhoKnowsMost(t *testing.T) {
 		survivors []*recovery.Survivor
 		best      []uint64 // by group
 		target    uint64   // 0 = none
-		living    string   // part of the reasons to give nothing up
+		objection string   // a substring of the expected objections
 	}{
 		{"the longer log of the same term", []*recovery.Survivor{survivor(1, five, at(2, 9)), survivor(2, five, at(2, 10))},
 			[]uint64{2}, 2, ""},
-		{"a later term before a longer log", []*recovery.Survivor{survivor(1, five, at(3, 9)), survivor(2, five, at(2, 10))},
+		{"a later term beats a longer log", []*recovery.Survivor{survivor(1, five, at(3, 9)), survivor(2, five, at(2, 10))},
 			[]uint64{1}, 1, ""},
-		{"groups that differ", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9), at(2, 9)),
+		{"newest logs on different survivors", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9), at(2, 9)),
 			survivor(2, five, at(2, 8), at(2, 10), at(2, 10))}, []uint64{1, 2, 2}, 2, ""},
-		{"one has all that the other has", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9)),
+		{"one survivor has all the newest logs", []*recovery.Survivor{survivor(1, five, at(2, 9), at(2, 9)),
 			survivor(2, five, at(2, 10), at(2, 9))}, []uint64{2, 2}, 2, ""},
-		{"an interrupted recovery goes on where it was", []*recovery.Survivor{survivor(1, five, at(2, 10)),
+		{"an interrupted recovery keeps its target", []*recovery.Survivor{survivor(1, five, at(2, 10)),
 			with(survivor(2, five, at(2, 9)), func(s *recovery.Survivor) { s.Interrupted = true })}, []uint64{1}, 2, ""},
-		{"a majority of directories", []*recovery.Survivor{survivor(1, three, at(2, 9)), survivor(2, three, at(2, 10))},
+		{"a quorum of directories", []*recovery.Survivor{survivor(1, three, at(2, 9)), survivor(2, three, at(2, 10))},
 			[]uint64{2}, 2, "a quorum has survived: start members 1 2"},
-		{"a majority that has lost something", []*recovery.Survivor{survivor(1, three, at(2, 9)),
+		{"a quorum with a corrupted log", []*recovery.Survivor{survivor(1, three, at(2, 9)),
 			with(survivor(2, three, at(2, 10)), func(s *recovery.Survivor) { s.Groups[1].Corruption = "lost its end" })},
 			[]uint64{2}, 2, ""},
-		{"a majority of one of two groups", []*recovery.Survivor{survivor(1, []uint64{1}, at(2, 9)),
+		{"a quorum in one of two groups", []*recovery.Survivor{survivor(1, []uint64{1}, at(2, 9)),
 			survivor(2, three, at(2, 9), at(2, 9))}, []uint64{2, 2}, 2, ""},
-		{"a majority with a rejoined replica", []*recovery.Survivor{survivor(1, rejoined, at(2, 9)), survivor(newTwo, rejoined, at(2, 10))},
+		{"a quorum with a rejoined replica", []*recovery.Survivor{survivor(1, rejoined, at(2, 9)), survivor(newTwo, rejoined, at(2, 10))},
 			[]uint64{2}, 2, "a quorum has survived: start members 1 2 with"},
-		{"a majority with a rejoined replica that runs", []*recovery.Survivor{survivor(1, rejoined, at(2, 10)),
+		{"a quorum with a running rejoined replica", []*recovery.Survivor{survivor(1, rejoined, at(2, 10)),
 			with(survivor(2, three, at(2, 9)), running(0))}, []uint64{1}, 1, "a quorum has survived"},
 		{"a rejoined replica that has no vote yet", []*recovery.Survivor{survivor(1, three, at(2, 10)), survivor(newTwo, three, at(2, 9))},
 			[]uint64{1}, 1, ""},
@@ -74,13 +74,13 @@ func TestWhoKnowsMost(t *testing.T) {
 			[]uint64{1}, 1, ""},
 		{"a leader", []*recovery.Survivor{survivor(1, three, at(2, 9)), with(survivor(2, three, at(2, 10)), running(3))},
 			[]uint64{2}, 1, "group 1 has a leader, member 3"},
-		{"a running member that knows more", []*recovery.Survivor{survivor(1, five, at(2, 9)),
+		{"a running member with a newer log", []*recovery.Survivor{survivor(1, five, at(2, 9)),
 			with(survivor(2, five, at(2, 10)), running(0))}, []uint64{2}, 1, "member 2, running at 127.0.0.1:1, has the newest log"},
-		{"a running member that knows less", []*recovery.Survivor{survivor(1, five, at(2, 10)),
+		{"a running member with an older log", []*recovery.Survivor{survivor(1, five, at(2, 10)),
 			with(survivor(2, five, at(2, 9)), running(0))}, []uint64{1}, 1, ""},
-		{"nothing but a running member", []*recovery.Survivor{with(survivor(2, three, at(2, 9)), running(0))},
+		{"only a running member", []*recovery.Survivor{with(survivor(2, three, at(2, 9)), running(0))},
 			[]uint64{2}, 0, "stop it and pass its data directory"},
-		{"a log that no snapshot reaches", []*recovery.Survivor{survivor(1, five, at(2, 8)),
+		{"a compacted log without a snapshot", []*recovery.Survivor{survivor(1, five, at(2, 8)),
 			with(survivor(2, five, at(2, 9)), func(s *recovery.Survivor) { s.Groups[1].Unusable = "no snapshot" })},
 			[]uint64{1}, 1, ""},
 		{"an earlier generation", []*recovery.Survivor{survivor(1, three, at(9, 99)),
@@ -101,9 +101,9 @@ func TestWhoKnowsMost(t *testing.T) {
 					target = v.Target.ID
 				}
 				reasons := strings.Join(v.Objections, "; ")
-				if !slices.Equal(best, c.best) || target != c.target || (reasons == "") != (c.living == "") ||
-					!strings.Contains(reasons, c.living) {
-					t.Errorf("best %d, target %d, living %q; want %d, %d, %q", best, target, reasons, c.best, c.target, c.living)
+				if !slices.Equal(best, c.best) || target != c.target || (reasons == "") != (c.objection == "") ||
+					!strings.Contains(reasons, c.objection) {
+					t.Errorf("best %d, target %d, objections %q; want %d, %d, %q", best, target, reasons, c.best, c.target, c.objection)
 				}
 				slices.Reverse(c.survivors)
 			}
@@ -120,11 +120,11 @@ func TestLearnersOfARecoveredClusterStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !v.Done || len(v.Sources) != 1 || v.Sources[0].ID != 5 {
-		t.Errorf("done: %t, and %d directories are renamed, want only that of member 5, which has left", v.Done, len(v.Sources))
+		t.Errorf("Done = %t with %d directories to archive, want only that of the removed member 5", v.Done, len(v.Sources))
 	}
 }
 
-func TestSurvivorsThatDoNotBelongTogether(t *testing.T) {
+func TestAssessRejectsInconsistentSurvivors(t *testing.T) {
 	three := []uint64{1, 2, 3}
 	for want, survivors := range map[string][]*recovery.Survivor{
 		"belongs to cluster": {survivor(1, three, at(2, 9)),
@@ -134,7 +134,7 @@ func TestSurvivorsThatDoNotBelongTogether(t *testing.T) {
 		"has committed entry 9": {survivor(1, three, at(2, 10)), survivor(2, three, at(3, 8))},
 	} {
 		if _, err := recovery.Assess(survivors); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("judged: %v, want %q", err, want)
+			t.Errorf("Assess = %v, want %q", err, want)
 		}
 	}
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// silent is a state machine without a state.
-type silent struct{}
+// statelessMachine is a state machine without a state.
+type statelessMachine struct{}
 
-func (silent) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (silent) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (silent) Snapshot(io.Writer) error                        { return nil }
-func (silent) Restore(io.Reader) error                         { return nil }
+func (statelessMachine) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (statelessMachine) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (statelessMachine) Snapshot(io.Writer) error                        { return nil }
+func (statelessMachine) Restore(io.Reader) error                         { return nil }
 
-// writeLog makes the log of a node with the committed entries 2 to last, each with its index as text.
+// writeLog writes a log with the committed entries 2 to last. Each contains its index as text.
 func writeLog(t *testing.T, dir string, last uint64) {
 	t.Helper()
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: 64 << 10,
@@ -49,13 +49,13 @@ func writeLog(t *testing.T, dir string, last uint64) {
 	}
 }
 
-// Without an index the replay ends before the first entry that is damaged, and says so.
-func TestReplayTellsOfDamage(t *testing.T) {
+// Without a target index, the replay stops before the first corrupt entry and reports the corruption.
+func TestReplayReportsCorruption(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir, 9)
-	whole, err := Run(Options{Dir: dir, Group: 1, Machine: silent{}})
-	if err != nil || whole.Index != 9 || whole.Corruption != nil {
-		t.Fatalf("the log is whole: %+v, %v", whole, err)
+	intact, err := Run(Options{Dir: dir, Group: 1, Machine: statelessMachine{}})
+	if err != nil || intact.Index != 9 || intact.Corruption != nil {
+		t.Fatalf("replay of an intact log = %+v, %v, want index 9 and no corruption", intact, err)
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	if err != nil {
@@ -70,17 +70,17 @@ func TestReplayTellsOfDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	damaged, err := Run(Options{Dir: dir, Group: 1, Machine: silent{}})
-	if err != nil || damaged.Index != 5 || damaged.Corruption == nil {
-		t.Errorf("entry 6 is damaged: %+v, %v", damaged, err)
+	corrupted, err := Run(Options{Dir: dir, Group: 1, Machine: statelessMachine{}})
+	if err != nil || corrupted.Index != 5 || corrupted.Corruption == nil {
+		t.Errorf("replay with entry 6 corrupted = %+v, %v, want index 5 and the corruption", corrupted, err)
 	}
-	if _, err := Run(Options{Dir: dir, Group: 1, To: 6, Machine: silent{}}); err == nil {
-		t.Error("a damaged entry is applied")
+	if _, err := Run(Options{Dir: dir, Group: 1, To: 6, Machine: statelessMachine{}}); err == nil {
+		t.Error("a corrupt entry was applied")
 	}
 }
 
-// A node whose newest snapshot is damaged begins with the older one, and so does a replay of its log.
-func TestReplayBeginsWithAnOlderSnapshot(t *testing.T) {
+// Like a node, a replay falls back to the previous snapshot if the newest is corrupt.
+func TestReplayFallsBackToOlderSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir, 9)
 	store, err := snap.Open(filepath.Join(dir, "snap"), snap.Options{})
@@ -89,7 +89,7 @@ func TestReplayBeginsWithAnOlderSnapshot(t *testing.T) {
 	}
 	members := &pb.ConfState{Voters: []uint64{1}}
 	for _, index := range []uint64{4, 7} {
-		stage := apply.New(silent{})
+		stage := apply.New(statelessMachine{})
 		stage.Init(apply.Position{Index: index, Term: 1, Members: members}, nil)
 		w, err := store.Create(snap.Meta{Group: 1, Index: index, Term: 1, ConfState: members})
 		if err == nil {
@@ -106,7 +106,7 @@ func TestReplayBeginsWithAnOlderSnapshot(t *testing.T) {
 		}
 	}
 	for _, want := range []uint64{7, 4} {
-		state, err := Run(Options{Dir: dir, Group: 1, Machine: silent{}})
+		state, err := Run(Options{Dir: dir, Group: 1, Machine: statelessMachine{}})
 		if err != nil || state.Index != 9 || state.Snapshot != want {
 			t.Errorf("replayed to %+v, %v, want index 9 from snapshot %d", state, err, want)
 		}

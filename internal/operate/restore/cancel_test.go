@@ -20,10 +20,10 @@ func TestCanceledWriteLeavesOnlyTheReservation(t *testing.T) {
 		t.Fatalf("got %v, want a cancellation", err)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, datadir.Restoring)); err != nil || len(left) > 0 {
-		t.Errorf("left %v, %v", left, err)
+		t.Errorf("remaining files = %v, %v, want none", left, err)
 	}
 	if _, err := generation.Read(dir); !errors.Is(err, generation.ErrRestoring) {
-		t.Errorf("a node may start on the directory: %v", err)
+		t.Errorf("generation.Read = %v, want ErrRestoring", err)
 	}
 	if err := restore.Write(t.Context(), member(dir), files); err != nil {
 		t.Error(err)

@@ -25,7 +25,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// text is a state machine whose state is some text. It answers a command with the command.
+// text is a state machine whose state is a string. It echoes each command.
 type text string
 
 func (text) Apply(_ statemachine.Meta, command []byte) ([]byte, error) { return command, nil }
@@ -38,7 +38,7 @@ func (m *text) Restore(r io.Reader) error {
 	return err
 }
 
-// section is a group in a backup: its state, or as many empty entries as lead to the position.
+// section is one group in a backup: either its state, or empty entries up to a position.
 type section struct {
 	backup.Group
 	state text
@@ -89,24 +89,24 @@ func TestWrite(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		backups [][]section
-		index   uint64 // 0 = it is refused
+		index   uint64 // 0 if the restore must fail
 		state   text
 	}{
-		{"a whole backup", [][]section{{state(40, 3, "forty")}}, 40, "forty"},
-		{"and the log after it", [][]section{{state(40, 3, "forty")}, {log(40, 3, 45, 3)}, {log(45, 3, 46, 4)}}, 46, "forty"},
-		{"whose beginning the backup has", [][]section{{state(40, 3, "forty")}, {log(30, 3, 45, 3)}}, 45, "forty"},
-		{"all of which the backup has", [][]section{{state(40, 3, "forty")}, {log(30, 3, 35, 3)}, {log(35, 3, 41, 3)}},
+		{"full backup", [][]section{{state(40, 3, "forty")}}, 40, "forty"},
+		{"full backup and subsequent logs", [][]section{{state(40, 3, "forty")}, {log(40, 3, 45, 3)}, {log(45, 3, 46, 4)}}, 46, "forty"},
+		{"log that overlaps the full backup", [][]section{{state(40, 3, "forty")}, {log(30, 3, 45, 3)}}, 45, "forty"},
+		{"log that the full backup covers", [][]section{{state(40, 3, "forty")}, {log(30, 3, 35, 3)}, {log(35, 3, 41, 3)}},
 			41, "forty"},
 		{"a later state", [][]section{{state(40, 3, "forty")}, {log(40, 3, 45, 3)}, {state(90, 5, "ninety")},
 			{log(90, 5, 95, 5)}}, 95, "ninety"},
 		{"an earlier state", [][]section{{state(40, 3, "forty")}, {state(30, 3, "thirty")}, {log(30, 3, 45, 3)}},
 			45, "forty"},
-		{"a log that was lost, and goes on without a state", [][]section{{state(40, 3, "forty")}, {state(0, 0, "")},
+		{"lost log that resumes without a state", [][]section{{state(40, 3, "forty")}, {state(0, 0, "")},
 			{log(70, 3, 75, 3)}}, 40, "forty"},
-		{"and with one", [][]section{{state(40, 3, "forty")}, {state(0, 0, "")}, {state(70, 3, "seventy")},
+		{"lost log that resumes with a state", [][]section{{state(40, 3, "forty")}, {state(0, 0, "")}, {state(70, 3, "seventy")},
 			{log(65, 3, 75, 3)}}, 75, "seventy"},
-		{"a part is missing", [][]section{{state(40, 3, "forty")}, {log(42, 3, 45, 3)}}, 0, ""},
-		{"another history", [][]section{{state(40, 3, "forty")}, {log(39, 2, 45, 2)}}, 0, ""},
+		{"gap in the log", [][]section{{state(40, 3, "forty")}, {log(42, 3, 45, 3)}}, 0, ""},
+		{"diverged history", [][]section{{state(40, 3, "forty")}, {log(39, 2, 45, 2)}}, 0, ""},
 		{"no state", [][]section{{log(39, 2, 45, 2)}}, 0, ""},
 		{"nothing", [][]section{{}}, 0, ""},
 	} {
@@ -121,7 +121,7 @@ func TestWrite(t *testing.T) {
 			err := restore.Write(t.Context(), m, files)
 			if test.index == 0 {
 				if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 {
-					t.Errorf("written, with %v left in the directory: %v", left, err)
+					t.Errorf("remaining files = %v, error = %v, want no files and an error", left, err)
 				}
 				return
 			}
@@ -131,7 +131,7 @@ func TestWrite(t *testing.T) {
 			var restored text
 			s, err := replay.Run(replay.Options{Dir: dir, Group: 1, Machine: &restored})
 			if err != nil || s.Index != test.index || restored != test.state {
-				t.Errorf("the directory leads to %+v with %q, %v; want index %d with %q", s, restored, err, test.index, test.state)
+				t.Errorf("replay = %+v with state %q, %v, want index %d with %q", s, restored, err, test.index, test.state)
 			}
 			if g, err := generation.Read(dir); err != nil || g != m.Generation {
 				t.Errorf("generation %v, %v, want %v", g, err, m.Generation)
@@ -171,8 +171,8 @@ func openSession(t *testing.T, n *node.Node, group uint64) (*node.Group, *node.S
 	return g, s
 }
 
-// The cluster before has opened sessions after the backup, and so has another one that was restored from it. Their clients may
-// still be there, so a new session must not have the id of one of theirs.
+// The original cluster opened sessions after the backup, as did another cluster restored from it. Their clients may still be
+// running, so new sessions must not reuse those IDs.
 func TestSessionsGetNewIDs(t *testing.T) {
 	t.Parallel()
 	before, seen := generation.ID(""), map[uint64]bool{1: true, 2: true, 3: true}
@@ -182,7 +182,7 @@ func TestSessionsGetNewIDs(t *testing.T) {
 		g, s := openSession(t, serve(t, before, file), 1)
 		for range 3 {
 			if seen[s.ID()] {
-				t.Errorf("session %d was opened before", s.ID())
+				t.Errorf("session ID %d was reused", s.ID())
 			}
 			seen[s.ID()] = true
 			var err error
@@ -193,31 +193,31 @@ func TestSessionsGetNewIDs(t *testing.T) {
 	}
 }
 
-// After a directory that followed a cluster, and in a group that the backup lacks, a new session can have the id of one that the
-// cluster before has opened later. The client of that one still writes.
-func TestSessionsWithIDsOfForgottenOnes(t *testing.T) {
+// After a restore from a continuous backup, or in a group that the backup lacks, a new session can reuse the ID of a session
+// that the original cluster opened later. The client of the lost session still writes.
+func TestLostSessionIsRejectedAfterRestore(t *testing.T) {
 	t.Parallel()
 	n := serve(t, generation.New(""), write(t, state(40, 3, "forty")), write(t, log(40, 3, 45, 3)))
 	for _, group := range []uint64{1, 2} {
 		g, s := openSession(t, n, group)
 		if s.ID() != 1 {
-			t.Fatalf("the first new session of group %d is %d", group, s.ID())
+			t.Fatalf("first session ID in group %d = %d, want 1", group, s.ID())
 		}
 		if _, err := private.Of(g).GoSession("", 1, 1, 0, []byte("theirs")).Wait(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if r, err := s.Propose(t.Context(), []byte("own")); err != nil || string(r.Answer) != "own" {
-			t.Errorf("group %d answers a write of the new session with %q, %v", group, r.Answer, err)
+			t.Errorf("group %d: write in the new session = %q, %v, want its own response", group, r.Answer, err)
 		}
 		if _, err := private.Of(g).GoSession("", 1, 2, 1, []byte("theirs")).Wait(t.Context()); !errors.Is(err, node.ErrSequenceTooOld) {
-			t.Errorf("the forgotten session of group %d goes on: %v", group, err)
+			t.Errorf("group %d: write in the lost session = %v, want ErrSequenceTooOld", group, err)
 		}
 	}
 }
 
-// Members that are restored again, after a cluster with the same generation has begun, must elect their leader in another term:
-// a member of the first attempt would take its entries for those that it has.
-func TestTermsGoOnWithTheTime(t *testing.T) {
+// If members are restored again after a cluster of the same generation has started, they must elect a leader in a different
+// term. Otherwise a member of the first attempt would mistake the new entries for its own.
+func TestRestoredTermAdvancesWithTime(t *testing.T) {
 	t.Parallel()
 	m := member(t.TempDir())
 	m.Generation = generation.Of("", time.Now().Add(-time.Hour), nil)
@@ -230,16 +230,16 @@ func TestTermsGoOnWithTheTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	const electionsInAnHour = 3600 // at the default of a second for each
+	const electionsInAnHour = 3600 // at the default election timeout of one second
 	s, last := l.Group(1).State(), l.Group(1).LastIndex()
 	if term, err := l.Group(1).Term(last); err != nil || term != 4 || s.Commit != last || s.Term < term+electionsInAnHour {
-		t.Errorf("the last entry, %d, is of term %d, %v; the member is in term %d, and committed up to %d", last, term, err, s.Term,
+		t.Errorf("Term(%d) = %d, %v, current term = %d, commit = %d, want a committed entry of term 4 and a much higher term", last, term, err, s.Term,
 			s.Commit)
 	}
 }
 
-// Whatever is in the directory stays, but for what an interrupted attempt has left.
-func TestWriteKeepsWhatIsThere(t *testing.T) {
+// Write preserves existing files, except for the leftovers of an interrupted attempt.
+func TestWritePreservesExistingFiles(t *testing.T) {
 	t.Parallel()
 	file := write(t, state(40, 3, "forty"))
 	for name, isFree := range map[string]bool{"wal/lock": false, "notes": false, "state/1/db": false,
@@ -252,18 +252,18 @@ func TestWriteKeepsWhatIsThere(t *testing.T) {
 		err := restore.Write(t.Context(), member(dir), []string{file})
 		if isFree {
 			if err != nil {
-				t.Errorf("%s is in the way: %v", name, err)
+				t.Errorf("Write with %s present: %v", name, err)
 			}
 			continue
 		}
 		if b, _ := os.ReadFile(path); !errors.Is(err, restore.ErrNotEmpty) || string(b) != "mine" {
-			t.Errorf("%s has %q now: %v", name, b, err)
+			t.Errorf("%s contains %q, error = %v, want it unchanged and ErrNotEmpty", name, b, err)
 		}
 	}
 }
 
-// TestWriteGoesOnAfterAnInterruption repeats a restore that was interrupted before the log was moved into place.
-func TestWriteGoesOnAfterAnInterruption(t *testing.T) {
+// TestWriteResumesAfterInterruption repeats a restore that was interrupted before the log was moved into place.
+func TestWriteResumesAfterInterruption(t *testing.T) {
 	t.Parallel()
 	file, dir := write(t, state(40, 3, "forty")), t.TempDir()
 	temp := filepath.Join(dir, "state", "restoring")
@@ -276,25 +276,25 @@ func TestWriteGoesOnAfterAnInterruption(t *testing.T) {
 	}
 	var restored text
 	if _, err := replay.Run(replay.Options{Dir: dir, Group: 1, Machine: &restored}); err != nil || restored != "forty" {
-		t.Errorf("the directory leads to %q, %v", restored, err)
+		t.Errorf("restored state = %q, %v, want forty", restored, err)
 	}
 }
 
-// TestReservedDirectoryStaysReserved looks whether Write ever removes what keeps nodes from starting: then it is another
-// directory afterwards.
+// TestReservedDirectoryStaysReserved checks that Write never removes the marker directory that keeps nodes from starting. A
+// recreated directory would be a different file.
 func TestReservedDirectoryStaysReserved(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	free := restore.Reserve(dir)
 	if _, err := generation.Read(dir); !errors.Is(err, generation.ErrRestoring) {
-		t.Errorf("a node may start: %v", err)
+		t.Errorf("generation.Read = %v, want ErrRestoring", err)
 	}
 	free()
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("something is left: %v", err)
+		t.Errorf("Stat = %v, want ErrNotExist", err)
 	}
 	restore.Reserve(dir)
-	reserved, err := os.Open(filepath.Join(dir, datadir.Restoring)) // while it is open, no other directory is the same file
+	reserved, err := os.Open(filepath.Join(dir, datadir.Restoring)) // keeping it open prevents reuse of its inode
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,12 +307,12 @@ func TestReservedDirectoryStaysReserved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after, err := os.Stat(reserved.Name()); err != nil || !os.SameFile(before, after) {
-		t.Errorf("it was removed meanwhile: %v", err)
+		t.Errorf("the marker directory was removed or replaced: %v", err)
 	}
 }
 
-// TestNoNodeStartsOnAnUnfinishedDirectory has a supervisor start the node after an interrupted restore, or during one. It must
-// leave nothing that is in the way of the repetition.
+// TestNoNodeStartsOnAnUnfinishedDirectory starts a node during or after an interrupted restore, as a supervisor would. The
+// node must not leave files that prevent repeating the restore.
 func TestNoNodeStartsOnAnUnfinishedDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -323,12 +323,12 @@ func TestNoNodeStartsOnAnUnfinishedDirectory(t *testing.T) {
 		Members: []node.Member{{ID: 1, Address: "127.0.0.1:0"}}})
 	if err == nil {
 		err = n.Close()
-		t.Fatalf("it has started: %v", err)
+		t.Fatalf("node.Open succeeded, want an error (Close: %v)", err)
 	}
 	if !strings.Contains(err.Error(), "connect restore command") {
-		t.Errorf("it does not say what to do: %v", err)
+		t.Errorf("got error %v, want advice to repeat the restore", err)
 	}
 	if err := restore.Write(t.Context(), member(dir), []string{write(t, state(40, 3, "forty"))}); err != nil {
-		t.Errorf("the restore cannot be repeated: %v", err)
+		t.Errorf("repeating the restore: %v", err)
 	}
 }

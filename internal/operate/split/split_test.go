@@ -156,7 +156,7 @@ func TestSplitKeepsGroup1OfAShardedSource(t *testing.T) {
 	}
 }
 
-func TestSplitRefuses(t *testing.T) {
+func TestSplitRejectsInvalidInput(t *testing.T) {
 	source, faulty := newSource(t), newSource(t)
 	faulty.state().KeepsMail = true
 	duplicates, delays := newSource(t), newSource(t)

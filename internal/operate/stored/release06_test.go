@@ -35,7 +35,7 @@ func goldenTypes(t *testing.T) *Types {
 	})}
 }
 
-// Commit 8c8170e7 has written the golden file for goldenTypes. Never regenerate it. Logs and snapshots hold the same descriptions of
+// Commit 8c8170e7 wrote the golden file for goldenTypes. Never regenerate it. Logs and snapshots hold the same descriptions of
 // rules, so a node with other descriptions would reject the data of an unchanged service.
 func TestRelease06Types(t *testing.T) {
 	record, err := Read("testdata/release-0.6")

@@ -23,22 +23,22 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-type nothing struct{}
+type statelessMachine struct{}
 
-func (nothing) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (nothing) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (nothing) Snapshot(io.Writer) error                        { return nil }
-func (nothing) Restore(io.Reader) error                         { return nil }
+func (statelessMachine) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (statelessMachine) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (statelessMachine) Snapshot(io.Writer) error                        { return nil }
+func (statelessMachine) Restore(io.Reader) error                         { return nil }
 
-// world is a cluster, and a directory that follows it. Every event takes a second.
+// world models a cluster and its continuous backup directory. Every event takes one second.
 type world struct {
 	*testing.T
 	dir    string
 	now    int64 // seconds
 	groups map[uint64]*group
-	only   bool // the follower asks for some groups only
+	only   bool // the backup requests only some groups
 	number uint64
-	ahead  int64 // the clock of the member that is asked
+	ahead  int64 // clock offset of the queried member
 
 	previous uint64 // the last log backup; 0 writes files like release 0.6
 }
@@ -46,9 +46,9 @@ type world struct {
 type group struct {
 	stage            *apply.State
 	entries          [][]byte // from index 2 on
-	times            []int64  // of the entries; 0 = it has none
+	times            []int64  // entry timestamps; 0 if an entry has none
 	created, removed int64
-	have             uint64 // the index up to which it is followed; 0 = it is not
+	have             uint64 // last index that is backed up; 0 if none
 }
 
 func at(seconds int64) time.Time { return time.Unix(1_800_000_000+seconds, 0) }
@@ -67,11 +67,11 @@ func (w *world) must(err error) {
 }
 
 func (w *world) begin(id uint64) {
-	w.groups[id] = &group{stage: apply.New(nothing{}), created: w.now}
+	w.groups[id] = &group{stage: apply.New(statelessMachine{}), created: w.now}
 	w.groups[id].stage.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 
-// append adds an entry with a command, or one without a time if there is none.
+// append adds an entry. Only entries with a command have a timestamp.
 func (w *world) append(id uint64, commands ...replica.Command) {
 	w.now++
 	g := w.groups[id]
@@ -104,7 +104,7 @@ func (w *world) existing() []uint64 {
 	return ids
 }
 
-// file begins the next file, and returns the function that ends it.
+// file creates the next file, and returns a function that completes it.
 func (w *world) file(isWhole, lags bool) (*backup.Writer, func() string) {
 	w.now++
 	w.number++
@@ -130,8 +130,8 @@ func (w *world) sendState(b *backup.Writer, id uint64) {
 	}
 }
 
-// whole takes a whole backup. Before each group it calls the functions.
-func (w *world) whole(meanwhile ...func()) string {
+// fullBackup takes a full backup. It calls the given functions before each group.
+func (w *world) fullBackup(meanwhile ...func()) string {
 	b, end := w.file(true, false)
 	for _, id := range w.existing() {
 		for _, f := range meanwhile {
@@ -142,7 +142,7 @@ func (w *world) whole(meanwhile ...func()) string {
 	return end()
 }
 
-// poll adds the log since the last time, except that of the lost groups.
+// poll backs up the entries since the last poll, except those of the lost groups.
 func (w *world) poll(lost ...uint64) string {
 	b, end := w.file(false, false)
 	for _, id := range w.existing() {
@@ -164,16 +164,16 @@ func (w *world) poll(lost ...uint64) string {
 	return end()
 }
 
-// pollLagging asks a member that has none of the new entries.
+// pollLagging polls a member that has none of the new entries.
 func (w *world) pollLagging() {
 	_, end := w.file(false, true)
 	end()
 }
 
-func (w *world) damage(path string) { w.must(os.Truncate(path, 60)) }
+func (w *world) corrupt(path string) { w.must(os.Truncate(path, 60)) }
 
-// plan returns the plan for a moment, nil if there is none. It fails unless the plan has exactly the groups and the writes
-// of that moment.
+// plan returns the plan for a point in time, or nil. It fails the test unless the plan has exactly the groups and writes that
+// existed at that time.
 func (w *world) plan(moment int64) *timeline.Plan {
 	w.Helper()
 	p, err := timeline.PlanFor(backup.Local{}, w.dir, at(moment), false)
@@ -184,19 +184,19 @@ func (w *world) plan(moment int64) *timeline.Plan {
 	for id, g := range w.groups {
 		cut, has := p.Cuts[id]
 		if exists := g.created < moment && (g.removed == 0 || moment <= g.removed); has != exists {
-			w.Fatalf("moment %d: group %d is in the plan: %v, want %v", moment, id, has, exists)
+			w.Fatalf("time %d: plan includes group %d = %v, want %v", moment, id, has, exists)
 		}
 		for i, clock := range g.times {
 			if index := uint64(i + 2); has && clock != 0 && (clock < moment) != (index <= cut.Last.Index) {
-				w.Fatalf("moment %d: group %d is cut at %d, and entry %d is of %d", moment, id, cut.Last.Index, index, clock)
+				w.Fatalf("time %d: group %d is cut at index %d, but entry %d has the timestamp %d", moment, id, cut.Last.Index, index, clock)
 			}
 		}
 	}
 	return p
 }
 
-// keeps wants Scan to report these ranges, and PlanFor to accept exactly the moments in them.
-func (w *world) keeps(want string) {
+// checkRanges checks that Scan reports these ranges, and that PlanFor accepts exactly the times in them.
+func (w *world) checkRanges(want string) {
 	w.Helper()
 	kept, err := timeline.Scan(backup.Local{}, w.dir)
 	w.must(err)
@@ -205,12 +205,12 @@ func (w *world) keeps(want string) {
 		ranges = append(ranges, [2]int64{r.From.Add(time.Second-1).Unix() - at(0).Unix(), r.To.Unix() - at(0).Unix()})
 	}
 	if got := fmt.Sprint(ranges); want != "" && got != want {
-		w.Fatalf("the ranges are %s, want %s", got, want)
+		w.Fatalf("ranges = %s, want %s", got, want)
 	}
 	for moment := range w.now + 2 {
 		isListed := slices.ContainsFunc(ranges, func(r [2]int64) bool { return r[0] <= moment && moment <= r[1] })
 		if isPlanned := w.plan(moment) != nil; isPlanned != isListed {
-			w.Fatalf("moment %d has a plan: %v, and the ranges are %v", moment, isPlanned, ranges)
+			w.Fatalf("time %d: has a plan = %v, which contradicts the ranges %v", moment, isPlanned, ranges)
 		}
 	}
 }
@@ -221,10 +221,10 @@ func TestRanges(t *testing.T) {
 		name, want string
 		events     func(w *world)
 	}{
-		{"writes during a whole backup", "[[2 8]]", func(w *world) {
+		{"writes during a full backup", "[[2 8]]", func(w *world) {
 			w.write(1)
-			w.poll()                       // 4
-			w.whole(func() { w.write(2) }) // 7
+			w.poll()                            // 4
+			w.fullBackup(func() { w.write(2) }) // 7
 			w.poll()
 		}},
 		{"a lost log", "[[2 3] [5 6]]", func(w *world) {
@@ -252,20 +252,20 @@ func TestRanges(t *testing.T) {
 			w.only = true
 			w.poll()
 		}},
-		{"a damaged whole backup", "[[2 6]]", func(w *world) {
+		{"a corrupt full backup", "[[2 6]]", func(w *world) {
 			w.write(2)
-			w.damage(w.whole())
+			w.corrupt(w.fullBackup())
 			w.write(2)
 			w.poll()
 		}},
-		{"a damaged part of the log", "[[2 3] [5 7]]", func(w *world) {
+		{"a corrupt log backup", "[[2 3] [5 7]]", func(w *world) {
 			w.poll() // 3
 			w.write(2)
-			w.damage(w.poll())
+			w.corrupt(w.poll())
 			w.poll()
-			w.whole() // 7
+			w.fullBackup() // 7
 		}},
-		{"a missing part of the log", "[[2 2]]", func(w *world) {
+		{"a missing log backup", "[[2 2]]", func(w *world) {
 			w.write(2)
 			w.must(os.Remove(w.poll()))
 			w.poll()
@@ -283,7 +283,7 @@ func TestRanges(t *testing.T) {
 			w.previous = w.number
 			w.write(2)
 			w.must(os.Remove(w.poll()))
-			w.whole() // 5
+			w.fullBackup() // 5
 			w.poll()
 		}},
 		{"a failed full backup between linked logs", "[[2 4]]", func(w *world) {
@@ -292,10 +292,10 @@ func TestRanges(t *testing.T) {
 			w.number++
 			w.poll()
 		}},
-		{"a restart that goes on from a whole backup", "[[2 2] [5 6]]", func(w *world) {
+		{"a restart that resumes from a full backup", "[[2 2] [5 6]]", func(w *world) {
 			w.write(2)
 			w.write(2) // 4
-			w.whole()
+			w.fullBackup()
 			w.groups[2].have = w.groups[2].stage.Index()
 			w.poll()
 		}},
@@ -303,14 +303,14 @@ func TestRanges(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t)
 			w.create(2)
-			w.whole() // 2
+			w.fullBackup() // 2
 			test.events(w)
-			w.keeps(test.want)
+			w.checkRanges(test.want)
 		})
 	}
 }
 
-// Whatever happens, a plan is exact, and it stays the same when the directory grows or its expired files go.
+// In any history a plan is exact, and does not change when files are added or expired files are pruned.
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -318,20 +318,20 @@ func TestRandomHistories(t *testing.T) {
 			some := func() uint64 { ids := w.existing(); return ids[random.IntN(len(ids))] }
 			write := func() { w.write(some()) }
 			events := []func(){write, write, write, write, func() { w.append(some()) }, func() { w.poll() }, func() { w.poll() },
-				func() { w.poll() }, func() { w.poll(some()) }, w.pollLagging, func() { w.whole(write) },
+				func() { w.poll() }, func() { w.poll(some()) }, w.pollLagging, func() { w.fullBackup(write) },
 				func() { w.create(uint64(len(w.groups) + 1)) },
 				func() {
 					if id := some(); id != 1 {
 						w.remove(id)
 					}
 				}}
-			w.whole()
+			w.fullBackup()
 			for range 30 {
 				events[random.IntN(len(events))]()
 			}
 			w.poll()
 			w.poll()
-			w.keeps("")
+			w.checkRanges("")
 			oldest, before := random.Int64N(w.now), map[int64]*timeline.Plan{}
 			for moment := oldest; moment <= w.now; moment++ {
 				before[moment] = w.plan(moment)
@@ -339,11 +339,11 @@ func TestRandomHistories(t *testing.T) {
 			w.append(1)
 			write()
 			w.poll()
-			w.whole()
+			w.fullBackup()
 			w.must(timeline.Prune(backup.Local{}, w.dir, at(oldest)))
 			for moment, p := range before {
 				if after := w.plan(moment); p != nil && (after == nil || !bytes.Equal(after.Identity, p.Identity)) {
-					t.Fatalf("moment %d, kept from %d on: the plan was %+v, and is %+v", moment, oldest, p, after)
+					t.Fatalf("time %d, retained from %d: plan changed from %+v to %+v", moment, oldest, p, after)
 				}
 			}
 		})
@@ -352,59 +352,59 @@ func TestRandomHistories(t *testing.T) {
 
 func TestPruneKeepsAnIntactBase(t *testing.T) {
 	w := newWorld(t)
-	var wholes []string
+	var fullBackups []string
 	for range 4 {
-		wholes = append(wholes, w.whole(func() { w.write(1) })) // begun at 1, 4, 7 and 10
+		fullBackups = append(fullBackups, w.fullBackup(func() { w.write(1) })) // started at 1, 4, 7 and 10
 		w.poll()
 	}
-	w.must(timeline.Prune(backup.Local{}, w.dir, at(8))) // the third one has the write of 8
-	w.keeps("[[6 12]]")
-	w.damage(wholes[2])
+	w.must(timeline.Prune(backup.Local{}, w.dir, at(8))) // the third backup contains the write at time 8
+	w.checkRanges("[[6 12]]")
+	w.corrupt(fullBackups[2])
 	w.must(timeline.Prune(backup.Local{}, w.dir, at(9)))
-	w.keeps("[[6 12]]")
+	w.checkRanges("[[6 12]]")
 	w.must(timeline.Prune(backup.Local{}, w.dir, at(100)))
 	if files, err := backup.ListAll(backup.Local{}, w.dir); err != nil || len(files) != 2 {
-		t.Errorf("want the newest whole backup and its log: %v, %v", files, err)
+		t.Errorf("files = %v, %v, want the newest full backup and its log", files, err)
 	}
 }
 
 func TestMemberWhoseClockIsAhead(t *testing.T) {
 	w := newWorld(t)
-	w.whole()
+	w.fullBackup()
 	w.ahead = 3600
 	for range 3 {
 		w.write(1)
 		w.poll()
-		w.whole()
+		w.fullBackup()
 	}
 	for moment := int64(1); moment <= w.now; moment++ {
 		if w.plan(moment) == nil {
-			t.Errorf("moment %d has no plan", moment)
+			t.Errorf("no plan for time %d", moment)
 		}
 	}
 }
 
 func TestIdleCluster(t *testing.T) {
 	w := newWorld(t)
-	w.whole()
+	w.fullBackup()
 	w.write(1)
 	last := w.poll() // 3
 	w.now = 9
 	content, err := backup.Checked(backup.Header{Cluster: "test", Taken: at(w.now)}, w.number)
 	w.must(errors.Join(err, os.WriteFile(filepath.Join(w.dir, backup.CheckedName), content, 0o600)))
-	w.keeps("[[1 9]]")
-	w.must(os.Remove(last)) // as in a copy that was begun earlier
-	w.keeps("[[1 1]]")
+	w.checkRanges("[[1 9]]")
+	w.must(os.Remove(last)) // as in a copy that started earlier
+	w.checkRanges("[[1 1]]")
 }
 
 func TestPlanReportsClocksThatWereCorrectedLater(t *testing.T) {
 	w := newWorld(t)
-	w.whole()
+	w.fullBackup()
 	target := w.now + 60
 	w.now += 3600
 	w.write(1)
 	w.poll()
-	w.whole()
+	w.fullBackup()
 	if ahead := w.plan(target).Ahead; ahead != 0 {
 		t.Errorf("before the correction, the log is %v ahead, want 0", ahead)
 	}
@@ -432,23 +432,23 @@ func (a archive) Open(path string) (io.ReadCloser, error) {
 func TestArchivedFilesExpire(t *testing.T) {
 	w, store := newWorld(t), archive{uploaded: map[string]time.Time{}}
 	for range 4 {
-		path := w.whole()
+		path := w.fullBackup()
 		store.uploaded[path] = at(w.now)
 	}
-	w.whole()
+	w.fullBackup()
 	if _, err := timeline.PlanFor(store, w.dir, at(3), false); !backup.IsArchived(err) {
-		t.Errorf("a plan that needs an archived file: %v", err)
+		t.Errorf("PlanFor = %v, want an error about an archived file", err)
 	}
 	w.must(timeline.Prune(store, w.dir, at(3)))
 	if files, err := backup.List(store, w.dir); err != nil || files[0].Number != 2 {
-		t.Errorf("want the files from number 2: %v, %v", files, err)
+		t.Errorf("files = %v, %v, want those from number 2 on", files, err)
 	}
 }
 
 func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 	w := newWorld(t)
 	w.create(2)
-	w.whole()
+	w.fullBackup()
 	w.write(2)
 	path := w.poll()
 	w.number++ // a failed full backup
@@ -459,7 +459,7 @@ func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 	_, err = timeline.PlanFor(backup.Local{}, w.dir, at(w.now), false)
 	w.must(errors.Join(err, os.Remove(path)))
 	if _, err := timeline.PlanFor(backup.Local{}, w.dir, at(w.now), false); !errors.Is(err, timeline.ErrNotCovered) {
-		t.Errorf("a plan without the write to group 2: %v", err)
+		t.Errorf("PlanFor without the write to group 2 = %v, want ErrNotCovered", err)
 	}
 }
 
@@ -483,14 +483,14 @@ func TestUnusedNumberBeforeTheLatestFullBackup(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t)
 			w.create(2)
-			w.whole() // 2
+			w.fullBackup() // 2
 			test.gap(w)
 			w.write(1) // 5
 			w.poll()
 			w.write(test.lastWrite)
-			w.whole() // 8
+			w.fullBackup() // 8
 			w.poll()
-			w.keeps(test.want)
+			w.checkRanges(test.want)
 		})
 	}
 }

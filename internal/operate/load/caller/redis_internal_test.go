@@ -14,9 +14,9 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Each answer is followed by another one, so what is left unread shows.
-func TestReadAnswer(t *testing.T) {
-	for answer, want := range map[string]string{
+// Each reply is followed by a second one, which reveals any bytes left unread.
+func TestReadReply(t *testing.T) {
+	for reply, want := range map[string]string{
 		"+OK\r\n":                             "",
 		":12\r\n":                             "",
 		"$5\r\na\r\nbc\r\n":                   "",
@@ -31,38 +31,37 @@ func TestReadAnswer(t *testing.T) {
 		"\r\n":                                    `invalid RESP response: "\r\n"`,
 		"$5\r\nabc":                               "EOF",
 	} {
-		in := bufio.NewReader(strings.NewReader(answer + "-NEXT\r\n"))
+		in := bufio.NewReader(strings.NewReader(reply + "-NEXT\r\n"))
 		if want == "EOF" {
-			in = bufio.NewReader(strings.NewReader(answer))
+			in = bufio.NewReader(strings.NewReader(reply))
 		}
 		err := readReply(in)
 		if got := fmt.Sprint(err); got != want && (err != nil || want != "") {
-			t.Errorf("%q gives %v, want %q", answer, err, want)
+			t.Errorf("readReply(%q) = %v, want %q", reply, err, want)
 		}
-		if _, isAnswer := err.(*load.Failure); err != nil && !isAnswer { //nolint:errorlint // returned as it is
+		if _, isErrorReply := err.(*load.Failure); err != nil && !isErrorReply { //nolint:errorlint // returned as it is
 			continue
 		}
 		if next := readReply(in); fmt.Sprint(next) != "NEXT: NEXT" {
-			t.Errorf("%q: the next answer gives %v", answer, next)
+			t.Errorf("reply after %q = %v, want NEXT", reply, next)
 		}
 	}
 }
 
-// A client of an open loop may be idle for longer than the timeout, and then send a value that does not fit into the
-// buffer.
+// An open-loop client may be idle for longer than the timeout, and then send a value larger than its buffer.
 func TestIdleClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = time.Second
-		ours, theirs := net.Pipe()
+		clientConn, serverConn := net.Pipe()
 		var server sync.WaitGroup
 		defer server.Wait()
-		defer ours.Close()
+		defer clientConn.Close()
 		server.Go(func() {
-			for in := bufio.NewReader(theirs); readReply(in) == nil; { // a command is a value like any other
-				_, _ = io.WriteString(theirs, "+OK\r\n")
+			for in := bufio.NewReader(serverConn); readReply(in) == nil; { // a command is an ordinary RESP value
+				_, _ = io.WriteString(serverConn, "+OK\r\n")
 			}
 		})
-		c := (&Redis{Timeout: timeout, Commands: SetAndGet()}).newConn(ours)
+		c := (&Redis{Timeout: timeout, Commands: SetAndGet()}).newConn(clientConn)
 		for range 2 {
 			if err := c.Send(t.Context(), load.Request{Value: make([]byte, 64<<10)}); err != nil {
 				t.Fatal(err)
@@ -87,14 +86,14 @@ func TestCommands(t *testing.T) {
 	c := Commands{Write: write, Read: read, Prefix: "bench:"}
 	got := fmt.Sprintf("%q", c.fill(load.Request{Key: 12, Value: []byte("{key}")}))
 	if got != `["hset" "the bench:12" "field" "{key}"]` {
-		t.Errorf("a write is %s", got)
+		t.Errorf("unexpected write command %s", got)
 	}
 	if got := fmt.Sprintf("%q", c.fill(load.Request{Key: 0, IsRead: true})); got != `["holder" "bench:0"]` {
-		t.Errorf("a read is %s", got)
+		t.Errorf("unexpected read command %s", got)
 	}
 	for _, text := range []string{"", "  ", `set "x`} {
 		if _, err := ParseCommand(text); err == nil {
-			t.Errorf("%q is a command", text)
+			t.Errorf("ParseCommand(%q) succeeded, want an error", text)
 		}
 	}
 }

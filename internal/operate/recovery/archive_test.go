@@ -9,11 +9,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
-// A directory that cannot be renamed, as a mount point cannot, is emptied into a directory inside it. Here a file has its new
-// name. An earlier attempt may have moved a part already, and a node that was started since has made that part anew.
+// If a directory cannot be renamed, such as a mount point, its contents move into a subdirectory. Here a file occupies the new
+// name. An earlier attempt may have moved some contents already, and a node started since then may have recreated them.
 func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 	t.Parallel()
-	for name, moved := range map[string][]string{"at once": nil, "after an interruption": {"snap"}} {
+	for name, moved := range map[string][]string{"first attempt": nil, "after an interruption": {"snap"}} {
 		t.Run(name, func(t *testing.T) {
 			one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
 				1: {terms: []uint64{1, 1, 1}, commit: 4, voters: five}}}).write()
@@ -31,7 +31,7 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 				two.must(os.Mkdir(filepath.Join(two.dir, part), 0o700))
 			}
 			if to := recovery.ArchivePath(two.dir); to != "" {
-				t.Errorf("the directory still has its log, and counts as moved to %s", to)
+				t.Errorf("ArchivePath = %s while the directory still has its log, want none", to)
 			}
 
 			result, err := read(t, one, two).Apply()
@@ -46,9 +46,9 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 			s, err := recovery.Read(inside)
 			two.must(err)
 			if g := s.Groups[1]; g.Last.Index != 4 || g.Unusable != "" {
-				t.Errorf("what was moved is not whole: %+v", g)
+				t.Errorf("archived group = %+v, want an intact log up to index 4", g)
 			}
-			two.id = 4 // another member begins on the same disk
+			two.id = 4 // another member starts on the same disk
 			n, err := two.open()
 			two.must(err)
 			two.must(n.Close())
@@ -56,7 +56,7 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 	}
 }
 
-// When a part cannot be moved either, the directory keeps all of them.
+// If one of its entries cannot be moved either, the directory is left unchanged.
 func TestDirectoryThatCannotBeEmptied(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
@@ -70,7 +70,7 @@ func TestDirectoryThatCannotBeEmptied(t *testing.T) {
 	two.must(os.MkdirAll(filepath.Join(two.dir, aside, "wal", "in the way"), 0o700))
 	before := content(t, two.dir)
 	if _, err := read(t, one, two).Apply(); err == nil {
-		t.Error("no error")
+		t.Error("Apply succeeded, want an error")
 	}
 	if content(t, two.dir) != before {
 		t.Error("the directory has changed")

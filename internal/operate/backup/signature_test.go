@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-func TestPackedFilesAreNamed(t *testing.T) {
+func TestErrorIdentifiesArchiveFormat(t *testing.T) {
 	var zipped, archive bytes.Buffer
 	if err := errors.Join(gzip.NewWriter(&zipped).Close(), tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "a"})); err != nil {
 		t.Fatal(err)

@@ -31,13 +31,13 @@ func onDisk(t *testing.T) statemachine.Machine {
 	return m
 }
 
-// The members changed before the log begins: only the state on disk still knows them. In the second case the log has
-// lost its end, and the state has more.
-func TestStateOnDiskKnowsTheMembers(t *testing.T) {
+// The membership changed before the first log entry, so only the on-disk state records it. In the second case the log has lost
+// its tail, and the state is ahead of it.
+func TestMembershipIsReadFromOnDiskState(t *testing.T) {
 	t.Parallel()
 	const committed = 5
 	for name, log := range map[string]struct{ mark, last uint64 }{
-		"truncated": {committed - 1, committed + 2}, "lost end": {1, 3}} {
+		"truncated": {committed - 1, committed + 2}, "lost tail": {1, 3}} {
 		t.Run(name, func(t *testing.T) {
 			d := &disk{t: t, dir: t.TempDir(), id: 1}
 			dir := filepath.Join(d.dir, "state", "1")
@@ -51,32 +51,32 @@ func TestStateOnDiskKnowsTheMembers(t *testing.T) {
 			d.writeLog(log.mark, log.last, &pb.ConfState{Voters: []uint64{1, 2, 9}})
 			v := read(t, d)
 			if got := fmt.Sprint(v.Groups[0].Voters); got != fmt.Sprint(five) {
-				t.Errorf("the voters are %s", got)
+				t.Errorf("voters = %s, want 1 to 5", got)
 			}
-			if isWhole := len(v.Groups[0].Present) == 1; isWhole != (log.last >= committed) {
-				t.Errorf("the member counts for a majority: %t", isWhole)
+			if isIntact := len(v.Groups[0].Present) == 1; isIntact != (log.last >= committed) {
+				t.Errorf("member counts toward the quorum = %t, want true only with a complete log", isIntact)
 			}
 			if _, err := v.Apply(); err != nil {
 				t.Fatal(err)
 			}
-			d.servesAlone(onDisk(t), max(committed, log.last))
+			d.checkServesAlone(onDisk(t), max(committed, log.last))
 		})
 	}
 }
 
-// A node was stopped when it had taken a snapshot of its leader, and its log did not know that yet.
-func TestSnapshotThatIsAheadOfTheLog(t *testing.T) {
+// A node stopped after it received a snapshot from the leader, but before it recorded the snapshot in its log.
+func TestSnapshotAheadOfLog(t *testing.T) {
 	t.Parallel()
 	d := &disk{t: t, dir: t.TempDir(), id: 1}
 	d.writeSnapshotAhead()
 	if _, err := read(t, d).Apply(); err != nil {
 		t.Fatal(err)
 	}
-	d.serves(map[uint64]string{1: "nine "})
+	d.checkServes(map[uint64]string{1: "nine "})
 }
 
-// A log is fenced in a group of which no survivor has anything. That must not stop the other groups.
-func TestLostEndOfAGroupThatDoesNotGoOn(t *testing.T) {
+// A log is fenced for a group for which no survivor has data. The other groups must still be recovered.
+func TestLostTailInUnrecoverableGroup(t *testing.T) {
 	t.Parallel()
 	d := &disk{t: t, dir: t.TempDir(), id: 1}
 	d.writeSnapshotAhead()
@@ -87,11 +87,11 @@ func TestLostEndOfAGroupThatDoesNotGoOn(t *testing.T) {
 	d.must(log.Close())
 	_, err = read(t, d).Apply()
 	d.must(err)
-	d.serves(map[uint64]string{1: "nine "})
+	d.checkServes(map[uint64]string{1: "nine "})
 }
 
-// The disk has cut off the files of the log near their beginnings, and only the snapshot is left.
-func TestLogOfStumps(t *testing.T) {
+// All log segments are truncated near their start, so only the snapshot remains.
+func TestTruncatedSegments(t *testing.T) {
 	t.Parallel()
 	d := &disk{t: t, dir: t.TempDir(), id: 1}
 	d.writeSnapshotAhead()
@@ -103,10 +103,10 @@ func TestLogOfStumps(t *testing.T) {
 	if _, err := read(t, d).Apply(); err != nil {
 		t.Fatal(err)
 	}
-	d.serves(map[uint64]string{1: "nine "})
+	d.checkServes(map[uint64]string{1: "nine "})
 }
 
-// writeSnapshotAhead writes a log, and a snapshot that has more.
+// writeSnapshotAhead writes a log, and a snapshot with a higher index.
 func (d *disk) writeSnapshotAhead() {
 	d.t.Helper()
 	d.writeLog(1, 3, &pb.ConfState{Voters: five})
@@ -135,8 +135,8 @@ func (d *disk) writeLog(mark, last uint64, members *pb.ConfState) {
 	d.must(log.Close())
 }
 
-// servesAlone starts a node, which has to apply more than the entries up to last.
-func (d *disk) servesAlone(machine statemachine.Machine, last uint64) {
+// checkServesAlone starts a node, and checks that it is the only voter and applies entries beyond last.
+func (d *disk) checkServesAlone(machine statemachine.Machine, last uint64) {
 	d.t.Helper()
 	n, err := d.open()
 	d.must(err)
@@ -145,6 +145,6 @@ func (d *disk) servesAlone(machine statemachine.Machine, last uint64) {
 	d.must(err)
 	proctest.Within(d.t, time.Minute, "the group serves", func() bool { return g.Ready() == nil })
 	if m, s := g.Membership(), g.Status(); len(m.Voters) != 1 || m.Joint || s.Applied <= last {
-		d.t.Errorf("members %s, applied %d", &m, s.Applied)
+		d.t.Errorf("membership = %s, applied = %d, want a single voter that has applied new entries", &m, s.Applied)
 	}
 }

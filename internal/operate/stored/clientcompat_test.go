@@ -9,13 +9,13 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-func programOf[A, R any](name string, isRead bool) *Binary {
+func binaryOf[A, R any](name string, isRead bool) *Binary {
 	d := typed.Declare(name, isRead, reflect.TypeFor[A](), reflect.TypeFor[R]())
 	return &Binary{Commands: map[string]typed.Signature{name: d.Signature()}}
 }
 
-func takes[A any]() *Binary   { return programOf[A, bool]("get", true) }
-func returns[R any]() *Binary { return programOf[bool, R]("get", true) }
+func takes[A any]() *Binary   { return binaryOf[A, bool]("get", true) }
+func returns[R any]() *Binary { return binaryOf[bool, R]("get", true) }
 
 func TestChangesThatAffectClients(t *testing.T) {
 	type (
@@ -43,8 +43,8 @@ func TestChangesThatAffectClients(t *testing.T) {
 		{takes[upper](), takes[one](), `option "string"`, ""},
 		{takes[int](), takes[string](), "was int and is now string", ""},
 		{takes[one](), takes[two](), "", "Redis clients"},
-		{takes[int](), programOf[int, bool]("get", false), "between read and write", ""},
-		{takes[int](), programOf[int, bool]("fetch", true), "", `"get" was removed`},
+		{takes[int](), binaryOf[int, bool]("get", false), "between read and write", ""},
+		{takes[int](), binaryOf[int, bool]("fetch", true), "", `"get" was removed`},
 	} {
 		has := func(list []string, want string) bool {
 			return (len(list) == 0) == (want == "") && strings.Contains(strings.Join(list, "\n"), want)
@@ -54,6 +54,6 @@ func TestChangesThatAffectClients(t *testing.T) {
 		}
 	}
 	if got := checkClients(takes[int](), new(Binary)); got != nil {
-		t.Errorf("a program of release 0.3: %+v", got)
+		t.Errorf("checkClients with a binary of release 0.3 = %+v, want nil", got)
 	}
 }

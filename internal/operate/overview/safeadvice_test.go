@@ -9,22 +9,22 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// When members cannot be asked, or several things are wrong, a step that is right otherwise can lose data or the majority.
-func TestNextDoesNoHarm(t *testing.T) {
+// With unreachable members or several simultaneous faults, otherwise correct advice can lose data or the quorum.
+func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 	t.Parallel()
 	newDisk := func(a []overview.Response) { loseLog(a, 3); a[2].Status.Self.Incarnation = 8 }
-	stall := func(answers []overview.Response) {
-		for _, a := range answers {
+	stall := func(responses []overview.Response) {
+		for _, a := range responses {
 			a.Status.State, a.Status.Groups[0].NotReady = admin.StateNotReady, "group 1: the state machine has not returned for 6s"
 		}
 	}
 	for _, test := range []struct {
-		name         string
-		group        uint64
-		change       func(a []overview.Response)
-		says, avoids string
+		name               string
+		group              uint64
+		change             func(a []overview.Response)
+		wantText, unwanted string
 	}{
-		{"member 1 was recovered, and serves beyond a partition", 1, func(a []overview.Response) { loseLog(a, 2, 3); silence(a, 1) },
+		{"member 1 was recovered, and serves behind a partition", 1, func(a []overview.Response) { loseLog(a, 2, 3); silence(a, 1) },
 			"Member 1 is unreachable", "[logs-lost]"},
 		{"the member that is down may complete a generation", 1, func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
@@ -51,24 +51,24 @@ func TestNextDoesNoHarm(t *testing.T) {
 		{"another group has no leader", 1, func(a []overview.Response) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
-		{"a long command holds up all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
-		{"and one of them is down", 1, func(a []overview.Response) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
+		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
+		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
-		{"but not without a leader", 1, func(a []overview.Response) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
-		{"nor while the member runs elsewhere", 1, func(a []overview.Response) {
+		{"no admission without a leader", 1, func(a []overview.Response) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
+		{"no admission while the member runs elsewhere", 1, func(a []overview.Response) {
 			newDisk(a)
 			a[0].Status.Peers = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}
 		}, "stop the duplicate", "replace"},
 	} {
-		answers := three()
-		test.change(answers)
+		responses := three()
+		test.change(responses)
 		var text strings.Builder
-		for _, a := range overview.Next(answers, overview.Rows(answers, test.group), test.group) {
+		for _, a := range overview.Next(responses, overview.Rows(responses, test.group), test.group) {
 			fmt.Fprintln(&text, a.Lines(""))
 		}
-		if !strings.Contains(text.String(), test.says) || strings.Contains(text.String(), test.avoids) {
-			t.Errorf("%s: want %q and not %q:\n%s", test.name, test.says, test.avoids, &text)
+		if !strings.Contains(text.String(), test.wantText) || strings.Contains(text.String(), test.unwanted) {
+			t.Errorf("%s: want %q and not %q:\n%s", test.name, test.wantText, test.unwanted, &text)
 		}
 	}
 }
