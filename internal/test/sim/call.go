@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// call is a call of a client.
+// call is a client request.
 type call struct {
 	drive.Call
 	g     *group
@@ -15,16 +15,16 @@ type call struct {
 	done  func(drive.Result, error)
 }
 
-// Notify tells the client.
+// Notify delivers the result to the client.
 func (c *call) Notify(*drive.Call) {
 	if c.ended {
-		c.g.w.violated("outcome", "a call of group %d on node %d ended twice, now with %v", c.g.id, c.g.p.h.id, c.Err)
+		c.g.w.violated("outcome", "a call to group %d on node %d completed twice, the second time with %v", c.g.id, c.g.p.h.id, c.Err)
 	}
 	c.ended = true
 	c.done(c.Result, c.Err)
 }
 
-// submit gives a call to the group as Group.Go and Group.GoRead of node do.
+// submit submits a call to the group, like Group.Go and Group.GoRead in package node.
 func (g *group) submit(c *call, read bool) {
 	err := g.drive.Check(&c.Call, !read)
 	if err == nil {
@@ -40,13 +40,13 @@ func (g *group) submit(c *call, read bool) {
 	}
 }
 
-// inSession is what a client knows of a command of a session.
+// inSession is the client's state for a command in a session.
 type inSession struct {
 	session, sequence, acked uint64
 	uncertain                bool // a submission may have been applied
 }
 
-// finalError returns the error for a command that the client gives up.
+// finalError returns the error for a command that the client abandons.
 func (p *inSession) finalError(err error) error {
 	if !p.uncertain || errors.Is(err, drive.ErrUnknown) {
 		return err

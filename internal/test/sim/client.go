@@ -62,7 +62,7 @@ func (c *client) next() {
 		return
 	}
 	lull := c.w.pause()
-	if lull > 0 && !c.w.healed && !c.w.readsGoOn {
+	if lull > 0 && !c.w.healed && !c.w.readsContinue {
 		c.w.after(lull, c.next)
 		return
 	}
@@ -325,7 +325,7 @@ func (w *world) lull() {
 	if !w.plan.config.quiesces && !w.plan.config.leases || w.healed {
 		return
 	}
-	w.readsGoOn = !w.plan.config.quiesces || w.plan.config.leases && w.rng.client.IntN(2) == 0
+	w.readsContinue = !w.plan.config.quiesces || w.plan.config.leases && w.rng.client.IntN(2) == 0
 	timeout := w.plan.config.electionTime()
 	w.quietUntil = w.now + int64(w.between(2*timeout, 6*timeout))
 	w.after(w.between(4*timeout, 12*timeout), w.lull)

@@ -87,7 +87,7 @@ func (h *host) backUp() *backup {
 // rollBack restores the disk of a stopped host from b. If logOnly is set, snapshots and on-disk states stay current.
 func (h *host) rollBack(b *backup, logOnly bool) {
 	h.note("set back", boolWord(logOnly))
-	h.w.stats.setBack++
+	h.w.stats.rollbacks++
 	h.markDegraded()
 	h.versions = b.versions
 	clear(h.required)
@@ -116,7 +116,7 @@ func (h *host) mustStayDown() bool {
 	}
 	for _, o := range h.w.oracle.groups {
 		if why := o.restartBlocker(h); why != "" {
-			h.w.trace.say("n%d stays away: group %d: %s", h.id, o.id, why)
+			h.w.trace.say("n%d stays down: group %d: %s", h.id, o.id, why)
 			return true
 		}
 	}
@@ -143,11 +143,11 @@ func (o *groupOracle) restartBlocker(h *host) string {
 		}
 	}
 	if leader == nil {
-		return "nobody leads"
+		return "there is no leader"
 	}
 	term, at := leader.core().Status().Term, &h.awaited[o.id]
 	if term < h.beforeRollback[o.id].term {
-		return "the leader is of an earlier term"
+		return "the leader has an earlier term"
 	}
 	if at.term != term { // wait for the leader's entire current log
 		last := leader.handed.last()
@@ -161,7 +161,7 @@ func (o *groupOracle) restartBlocker(h *host) string {
 			other := o.w.host(id)
 			return other == h || !o.w.counts(id, o.id) || !other.promised[o.id].holds(at.index, at.term)
 		}) {
-			return fmt.Sprintf("of %v a majority may lack entry %d of term %d", c, at.index, at.term)
+			return fmt.Sprintf("a quorum of %v may lack entry %d of term %d", c, at.index, at.term)
 		}
 	}
 	return ""

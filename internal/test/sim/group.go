@@ -30,33 +30,33 @@ type group struct {
 	steps     uint64 // counts the scheduled steps of the startup; only the last one runs
 
 	machine   *machine
-	stage     *apply.State // around the machine
-	tasks     []drive.Task // for the apply stage
+	stage     *apply.State // wraps the state machine
+	tasks     []drive.Task // queued for the apply stage
 	memory    []drive.Task // the slice of the last batch of tasks, for reuse
-	turns     func()       // applyAll
-	due       bool         // it is scheduled
+	applyFunc func()       // applyAll as a method value
+	due       bool         // applyAll is scheduled
 	coroutine *coroutine   // the apply stage as a coroutine, while it may be writing a slow snapshot; else nil
 
-	// What the invariants know.
+	// State for the invariant checks.
 	term, commit uint64          // as of the last check
 	inForce      []*pb.ConfState // configurations since then
 	members      uint64          // the index at which the members were last checked
-	handed       *logView        // the log as the core has handed it out
-	readBefore   uint64          // index of the last round of reads, for a mutant
-	promises     promises        // as of the last turn
+	handed       *logView        // the log as the core has emitted it
+	readBefore   uint64          // index of the last read round, for a mutant
+	promises     promises        // as of the last loop iteration
 	silenceHint  hintState
-	hasHint      bool     // the replica may have been told that its leader has died
-	mayVote      []uint64 // by member: the highest term in which it asked for a vote that this replica was free to give
-	coming       uint64   // the highest term of messages since the last turn
+	hasHint      bool     // the replica may have received a hint that its leader is down
+	mayVote      []uint64 // by member: the highest term in which it requested a vote that this replica was allowed to grant
+	incomingTerm uint64   // the highest term of any message since the last loop iteration
 	wasQuiesced  bool
-	transfer     *transfer // that the operator asked for, nil = none is under way
+	transfer     *transfer // the operator's leadership transfer in progress, or nil
 }
 
 func newGroup(p *process, id uint64) *group {
 	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
 		mayVote: make([]uint64, len(p.w.hosts)+1), isAbsent: p.node.IsShard(id)}
 	g.machine.slow = p.w.plan.config.snapshotTime != 0
-	g.turns = g.applyAll
+	g.applyFunc = g.applyAll
 	g.promises = p.h.promises[id]
 	shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id),
 		Events: g, ApplyStage: g, Limiter: g, SnapshotSender: g, Observer: g}
@@ -74,7 +74,7 @@ func newGroup(p *process, id uint64) *group {
 	return g
 }
 
-// start begins the group, or has it ask the others first (node/start.go).
+// start starts the group, which may query its peers first (node/start.go).
 func (g *group) start() error {
 	asks, err := g.drive.Start()
 	if err == nil && asks {
@@ -109,7 +109,7 @@ func (g *group) OnStartupResponse() {
 	}
 }
 
-// OnStart notes that the group begins.
+// OnStart records that the group has started.
 func (g *group) OnStart() {
 	h := g.p.h
 	h.degraded[g.id], h.lacksSnapshot[g.id] = h.lacks(g.id), false
@@ -124,7 +124,7 @@ func (g *group) OnStart() {
 	g.w.stats.reached.add(inherited, g.p.retirement != nil && g.applied() > 0)
 }
 
-// Post puts something into the inbox.
+// Post adds an event to the inbox.
 func (g *group) Post(m drive.Event) bool {
 	if m.Kind == drive.EventMessages || m.Kind == drive.EventSnapshot {
 		g.notePromises(m.Messages)
@@ -136,16 +136,16 @@ func (g *group) Post(m drive.Event) bool {
 	return taken
 }
 
-// SetDeferrable tells the inbox which messages need not wake the group.
+// SetDeferrable sets which messages need not wake the group.
 func (g *group) SetDeferrable(w replica.Deferrable) {
 	if g.inbox.SetDeferrable(w) {
 		g.p.schedule(g)
 	}
 }
 
-// Drain makes a turn.
+// Drain runs one loop iteration.
 func (g *group) Drain() {
-	g.scheduled, g.coming = false, 0
+	g.scheduled, g.incomingTerm = false, 0
 	if g.silenceHint == hintQueued {
 		g.silenceHint = hintDelivered
 	}
@@ -160,7 +160,7 @@ func (g *group) Drain() {
 // Close closes the inbox of a shard that stops for an eviction.
 func (g *group) Close() drive.Input { return g.inbox.Close() }
 
-// Enqueue gives a task to the apply stage.
+// Enqueue queues a task for the apply stage.
 func (g *group) Enqueue(t drive.Task) bool {
 	if g.p.dead {
 		return false
@@ -176,13 +176,13 @@ func (g *group) applySoon() {
 		g.due = true
 		g.drive.Applier.MarkBusy()
 		c := &g.w.plan.config
-		g.p.after(g.w.between(c.applyMin, c.applyMax), g.turns)
+		g.p.after(g.w.between(c.applyMin, c.applyMax), g.applyFunc)
 	}
 }
 
 func (g *group) applyAll() {
 	switch {
-	case g.p.h.broken == lastingHang: // and no other turn comes
+	case g.p.h.broken == lastingHang: // the apply stage never runs again
 	case g.w.plan.config.snapshotTime == 0:
 		g.drain()
 	default:
@@ -215,7 +215,7 @@ func (g *group) RunInBackground(work func()) {
 	})
 }
 
-// Reserve takes room for a call.
+// Reserve reserves capacity for a call.
 func (g *group) Reserve(*drive.Call) error {
 	if g.inflight >= g.w.plan.config.inflightCommands {
 		return drive.ErrOverloaded
@@ -224,16 +224,16 @@ func (g *group) Reserve(*drive.Call) error {
 	return nil
 }
 
-// Release gives it back.
+// Release releases reserved capacity.
 func (g *group) Release(*drive.Call) { g.inflight-- }
 
-// OnCaughtUp is of no interest here.
+// OnCaughtUp does nothing in the simulation.
 func (g *group) OnCaughtUp() {}
 
-// OnStop is of no interest here: calls that find no room do not wait.
+// OnStop does nothing, because simulated calls never wait for capacity.
 func (g *group) OnStop() {}
 
-// Emit notes what has happened.
+// Emit records an event.
 func (g *group) Emit(e drive.Notification) {
 	g.note(e.Kind, e.Peer, e.Term, e.Index)
 	g.w.trace.say("n%d g%d %s: %s", g.p.h.id, g.id, e.Kind, e.Detail)
@@ -241,12 +241,12 @@ func (g *group) Emit(e drive.Notification) {
 	case drive.GroupFailed:
 		g.checkStopped(errors.New(e.Detail))
 	case drive.CorruptionRepaired:
-		g.w.stats.mended++
-		g.p.h.mended(g.id, g.drive.RaftLog())
+		g.w.stats.repaired++
+		g.p.h.repaired(g.id, g.drive.RaftLog())
 	}
 }
 
-// persist checks what the core wants persisted and puts it into the Ready channel.
+// persist checks the core's append request and queues it in the Ready channel.
 func (g *group) persist(r drive.AppendRequest) {
 	if r.Append != nil {
 		g.p.checkMayStore()

@@ -17,7 +17,7 @@ type blockingSnapshots map[uint64]int64
 // noteBlockingSnapshot records this member as paused until ended is called.
 func (g *group) noteBlockingSnapshot() (ended func()) {
 	g.w.stats.blockingSnapshots++
-	g.w.trace.say("n%d g%d stands still, permitted %v", g.p.h.id, g.id, !g.drive.WritesWithoutPermit())
+	g.w.trace.say("n%d g%d starts a blocking snapshot, permitted %v", g.p.h.id, g.id, !g.drive.WritesWithoutPermit())
 	if g.drive.WritesWithoutPermit() {
 		g.w.stats.unpermitted++
 		return func() {}
@@ -25,7 +25,7 @@ func (g *group) noteBlockingSnapshot() (ended func()) {
 	all := g.w.oracle.group(g.id).blockingSnapshots
 	all[g.p.id] = g.w.now
 	return func() {
-		g.w.trace.say("n%d g%d stands still no more", g.p.h.id, g.id)
+		g.w.trace.say("n%d g%d ends its blocking snapshot", g.p.h.id, g.id)
 		delete(all, g.p.id)
 	}
 }
@@ -60,7 +60,7 @@ func (g *group) checkBlockingSnapshot() {
 		}
 	}
 	if others >= limit {
-		g.w.violated("standstill", "node %d, group %d applies nothing from now on, while %d others do so, heard of within %v",
+		g.w.violated("blocking snapshot", "node %d, group %d pauses for a snapshot while %d others are paused and were in contact within %v",
 			g.p.h.id, g.id, others, time.Duration(recent))
 	}
 }

@@ -12,12 +12,10 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Durability (thesis sections 3.3 and 11.7.3; docs of package wal): whatever a synced append has
-// confirmed is there after any crash, term, vote and commit never go back, overwritten entries stay
-// gone, and damage is never silent.
+// Durability (thesis sections 3.3 and 11.7.3; docs of package wal): an fsynced append survives any crash; term, vote and
+// commit index never regress; overwritten entries never reappear; and corruption is always reported.
 
-// promiseBatch records what a synced append has confirmed. It goes by what raft asked for, not by what
-// was written.
+// promiseBatch records what an fsynced append has acknowledged, based on Raft's request instead of the written data.
 func (h *host) promiseBatch(batch []drive.AppendRequest) {
 	for _, r := range batch {
 		if r.Append == nil || !r.Append.Sync {
@@ -38,7 +36,7 @@ func (h *host) promiseBatch(batch []drive.AppendRequest) {
 				ids[i] = idOf(e)
 			}
 			if !v.put(entries[0].GetIndex(), ids) {
-				h.w.violated("order", "node %d, group %d appends entry %d behind %d", h.id, r.Driver.ID,
+				h.w.violated("order", "node %d, group %d appends entry %d after %d", h.id, r.Driver.ID,
 					entries[0].GetIndex(), v.last())
 			}
 		}
@@ -48,7 +46,7 @@ func (h *host) promiseBatch(batch []drive.AppendRequest) {
 	}
 }
 
-// promise notes updates that do not come from the Ready channel.
+// promise records updates that do not come from the Ready channel.
 func (h *host) promise(updates []wal.Update) {
 	for _, u := range updates {
 		v := h.view(u.Group)
@@ -71,7 +69,7 @@ func (h *host) view(group uint64) *logView {
 	return v
 }
 
-// compacted notes that the log begins later.
+// compacted records a log compaction.
 func (h *host) compacted(group, index uint64) {
 	h.view(group).compact(index)
 	if h.proc != nil {
@@ -79,17 +77,17 @@ func (h *host) compacted(group, index uint64) {
 	}
 }
 
-// mended records that a hole is filled, and checks the whole log.
-func (h *host) mended(group uint64, log *wal.Group) {
+// repaired records that a hole is filled, and checks the whole log.
+func (h *host) repaired(group uint64, log *wal.Group) {
 	v := viewOf(h, log)
 	h.w.oracle.group(group).checkMatching(v, 0, h.id)
 	h.promised[group] = v
 }
 
-// checkRecovered checks a reopened log against what it had promised.
+// checkRecovered checks a reopened log against its acknowledged state.
 func (h *host) checkRecovered(log *wal.Log) {
 	if log.Identity().Incarnation != h.incarnation {
-		h.w.violated("durability", "node %d has another incarnation after a restart", h.id)
+		h.w.violated("durability", "node %d has a different incarnation after a restart", h.id)
 	}
 	for id := uint64(1); id <= uint64(h.w.plan.config.groups); id++ {
 		g := log.Group(id)
@@ -116,18 +114,18 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Cor
 	if damage != nil {
 		h.requireRecovery(group, promised)
 		if !h.hadBitFlip && !h.misread && !h.isDegraded() { // else an earlier process may have fenced the log
-			h.w.violated("durability", "node %d, group %d: damage without a cause: %v", h.id, group,
+			h.w.violated("durability", "node %d, group %d: corruption without an injected fault: %v", h.id, group,
 				damage)
 		}
 		return
 	}
 	if h.hadBitFlip && h.degraded[group] && found.last() == 0 && found.state == (wal.State{}) {
 		h.requireRecovery(group, promised)
-		return // nothing is left that names the group: it asks its peers, as a new group does
+		return // no record of the group remains, so it queries its peers like a new group
 	}
 	if h.misread {
-		// Data that no later write confirms cannot be told from a torn write (docs of package wal), so a
-		// misread while the log opens is taken for one. The node counts as weak.
+		// Data that no later write confirms is indistinguishable from a torn write (docs of package wal), so a misread while opening
+		// the log is treated as one. The node counts as degraded.
 		return
 	}
 	was, is := promised.state, found.state
@@ -146,21 +144,21 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Cor
 		if ok && got == want {
 			continue
 		}
-		// An append that was under way overwrote the rest. Its entry may be of an earlier term: a leader
+		// An in-flight append overwrote the rest. Its entry may be of an earlier term: a leader
 		// replaces uncommitted entries with its own.
 		if ok && (replaced || got == attempted[index]) {
 			return
 		}
 		h.w.violated("durability", "node %d, group %d: entry %d of term %d was acknowledged and is "+
-			"not there (%v, of term %d)", h.id, group, index, want.term, ok, got.term)
+			"missing (%v, of term %d)", h.id, group, index, want.term, ok, got.term)
 	}
 	h.checkExtra(group, promised, found)
 }
 
-// checkExtra checks that the entries beyond a log's promise come from the append that was under way.
+// checkExtra checks that all unacknowledged entries come from an in-flight append.
 func (h *host) checkExtra(group uint64, promised, found *logView) {
 	if slices.Contains(h.repairing, group) {
-		return // the entries after a hole are back once the hole is filled
+		return // the entries after a hole reappear once the hole is filled
 	}
 	attempted, replaced := h.attempted(group)
 	if replaced {
@@ -168,13 +166,13 @@ func (h *host) checkExtra(group uint64, promised, found *logView) {
 	}
 	for index := max(promised.last(), found.base) + 1; index <= found.last(); index++ {
 		if got, _ := found.at(index); attempted[index] != got {
-			h.w.violated("durability", "node %d, group %d: entry %d of term %d came back from nowhere",
+			h.w.violated("durability", "node %d, group %d: entry %d of term %d is from no acknowledged or in-flight append",
 				h.id, group, index, got.term)
 		}
 	}
 }
 
-// attempted returns the entries of the appends that were under way, by index, and whether one of them was a snapshot, which
+// attempted returns the entries of the in-flight appends, by index, and whether one of them was a snapshot, which
 // replaces the log.
 func (h *host) attempted(group uint64) (entries map[uint64]entryID, replaced bool) {
 	entries = map[uint64]entryID{}
@@ -211,7 +209,7 @@ func (h *host) checkOpenError(err error) {
 		h.note("refuses damage", damage.Group, damage.FirstIndex)
 		for _, o := range h.w.oracle.groups {
 			if others := drive.OtherVoters(o.now().state, h.id); len(others) > 0 && damage.Group == o.id {
-				h.w.violated("recovery", "node %d does not start because of damage, although %v could help: %v", h.id,
+				h.w.violated("recovery", "node %d fails to start because of corruption, although %v could repair it: %v", h.id,
 					others, err)
 			}
 		}
@@ -226,7 +224,7 @@ func (g *group) checkStopped(err error) {
 	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is committed but cannot be read")
 	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())
 	if isShort && !isFenced(err) {
-		g.w.violated("WAL reset", "the replica of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
+		g.w.violated("WAL reset", "the replica of node %d keeps running although group %d stops: %v", g.p.h.id, g.id, err)
 	}
 	if g.p.h.detectedRollback(err) {
 		return

@@ -11,7 +11,7 @@ import (
 
 type leaders map[uint64]leadership // by term
 
-// leadership is the replica that led in a term, and in which process of its host.
+// leadership identifies the leader of a term by its replica and its host's process.
 type leadership struct{ node, boot uint64 }
 
 func (g *group) checkLeader(role raft.StateType, term uint64) {
@@ -22,7 +22,7 @@ func (g *group) checkLeader(role raft.StateType, term uint64) {
 	}
 }
 
-// noteLeader notes that this process has led in a term, and reports whether that is new.
+// noteLeader records that this process has led in a term, and reports whether that is new.
 func (g *group) noteLeader(term uint64) bool {
 	known, now := g.w.oracle.group(g.id).leaders, leadership{g.p.id, g.p.boot}
 	switch was, ok := known[term]; {
@@ -40,8 +40,8 @@ func (g *group) noteLeader(term uint64) bool {
 	return false
 }
 
-// checkLeaderMessages checks the messages that only a leader sends. A leadership that begins and ends
-// between two Readys shows nowhere else, but other replicas follow it.
+// checkLeaderMessages checks the messages that only a leader sends. They are the only evidence of a leadership that starts and
+// ends between two Readys, although other replicas follow it.
 //
 // Such a leader is not checked against the committed log, because the leader of a newer term may have
 // committed entries of older terms since. Its voters may be those of any configuration since the last
@@ -63,9 +63,8 @@ func (g *group) checkLeaderMessages(messages []*pb.Message) {
 	}
 }
 
-// checkVoteRequests checks that a candidate asks for votes only when its own term and vote are on its
-// disk. Otherwise it could be elected, lead, forget that in a power cut, and be elected again in the
-// same term by the members that voted for it.
+// checkVoteRequests checks that a candidate requests votes only after its own term and vote are durable. Otherwise it could be
+// elected, lose that state in a power failure, and be elected again in the same term by the same voters.
 func (g *group) checkVoteRequests(messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetType() != pb.MsgVote {
@@ -74,7 +73,7 @@ func (g *group) checkVoteRequests(messages []*pb.Message) {
 		v := g.p.h.promised[g.id]
 		if v == nil || v.state.Term < m.GetTerm() ||
 			v.state.Term == m.GetTerm() && v.state.Vote != g.p.id {
-			g.w.violated("election safety", "node %d, group %d asks for votes in term %d before its own is "+
+			g.w.violated("election safety", "node %d, group %d requests votes in term %d before its own is "+
 				"durable", g.p.h.id, g.id, m.GetTerm())
 		}
 	}

@@ -14,8 +14,7 @@ import (
 // same way on all replicas. A change that was requested for a version is applied directly after that
 // version or not at all.
 
-// commitChange notes a committed change and returns the configuration after it, nil when every
-// replica must refuse it.
+// commitChange records a committed change and returns the resulting configuration, or nil if every replica must reject it.
 func (o *groupOracle) commitChange(index uint64, data []byte) *pb.ConfState {
 	next, err := changed(o.now().state, data)
 	if c := o.tagOf(data); c != nil {
@@ -33,30 +32,30 @@ func (o *groupOracle) commitChange(index uint64, data []byte) *pb.ConfState {
 
 func (o *groupOracle) checkChange(c *change, index uint64, effective bool) {
 	if c.index != 0 {
-		o.w.violated("membership", "change %d of group %d is entry %d and entry %d", c.id, o.id,
+		o.w.violated("membership", "change %d of group %d is committed twice, as entries %d and %d", c.id, o.id,
 			c.index, index)
 	}
 	c.index, c.effective = index, effective
 	if c.refused && effective {
-		o.w.violated("membership", "change %d of group %d was refused (%v), entry %d has it", c.id,
+		o.w.violated("membership", "change %d of group %d was rejected (%v), but is committed as entry %d", c.id,
 			o.id, c.err, index)
 	}
 	if c.version != 0 && c.version != o.now().index {
-		o.w.violated("membership", "change %d of group %d was decided on version %d, and is entry %d "+
-			"behind version %d", c.id, o.id, c.version, index, o.now().index)
+		o.w.violated("membership", "change %d of group %d was requested for version %d, and is entry %d "+
+			"after version %d", c.id, o.id, c.version, index, o.now().index)
 	}
 }
 
-// checkMembership checks the members that a replica gets from applying a change against the log.
+// checkMembership compares a replica's membership after a change with the committed log.
 func (g *group) checkMembership(index uint64, members *pb.ConfState) {
 	known := g.w.oracle.group(g.id).configAt(index)
 	if known.index != index || !isSame(known.state, members) {
-		g.w.violated("membership", "node %d, group %d has the members %v after entry %d, the log gives %v at %d",
+		g.w.violated("membership", "node %d, group %d: members = %v after entry %d, want %v from entry %d",
 			g.p.h.id, g.id, members, index, known.state, known.index)
 	}
 }
 
-// checkMembers checks the members that a core counts against the log.
+// checkMembers compares a core's active configuration with the committed log.
 func (g *group) checkMembers(core *replica.Replica) {
 	if g.drive.Snapshots.Restoring() || g.resetting() {
 		return // the core has the members of a snapshot that is not applied yet
@@ -64,14 +63,14 @@ func (g *group) checkMembers(core *replica.Replica) {
 	o := g.w.oracle.group(g.id)
 	index := g.applied()
 	if v := core.Status().Version; v <= o.last() {
-		index = max(index, v) // the core uses a change before it hands it out to be applied
+		index = max(index, v) // the core activates a change before passing it to the apply stage
 	}
 	if index == 0 || index > o.last() || index == g.members {
 		return
 	}
 	g.members = index
 	if want := o.configAt(index); !isSame(want.state, core.Members()) {
-		g.w.violated("membership", "node %d, group %d counts the members %v at entry %d, the log gives %v",
+		g.w.violated("membership", "node %d, group %d: active configuration = %v at entry %d, want %v",
 			g.p.h.id, g.id, core.Members(), index, want.state)
 	}
 }
@@ -79,7 +78,7 @@ func (g *group) checkMembers(core *replica.Replica) {
 // checkMembersKnown checks the membership of an apply stage against the log.
 func (g *group) checkMembersKnown(d *apply.Membership, index uint64) {
 	if want := g.w.oracle.group(g.id).configAt(index); !sameMembership(d, want.membership) {
-		g.w.violated("membership", "node %d, group %d has the membership %+v at entry %d, the log gives %+v",
+		g.w.violated("membership", "node %d, group %d: membership = %+v at entry %d, want %+v",
 			g.p.h.id, g.id, d, index, want.membership)
 	}
 }
@@ -110,7 +109,7 @@ func (g *group) checkElected(term uint64, members ...*pb.ConfState) {
 		return h.hasLost(id) || h.isBroken(g.id) || v != nil && (v.state.Term > term || v.state.Term == term && v.state.Vote == self)
 	}
 	if !slices.ContainsFunc(members, func(s *pb.ConfState) bool { return majority(s, voted) }) {
-		g.w.violated("election safety", "node %d leads group %d in term %d without a durable majority of %v",
+		g.w.violated("election safety", "node %d leads group %d in term %d without a durable quorum of %v",
 			self, g.id, term, members)
 	}
 }
@@ -121,7 +120,7 @@ func (g *group) checkFollows(leader, term uint64) {
 		return
 	}
 	if known := g.w.oracle.group(g.id).leaders[term].node; known != leader {
-		g.w.violated("election safety", "node %d, group %d follows node %d in term %d, its leader is %d",
+		g.w.violated("election safety", "node %d, group %d follows node %d in term %d, but the leader is %d",
 			g.p.h.id, g.id, leader, term, known)
 	}
 }

@@ -14,7 +14,7 @@ import (
 // unless that leader has forced the election. After a hint that the leader has died, only the
 // heartbeats that asked for the promise count.
 
-// promises is what a host owes to the leader of a group.
+// promises tracks a host's obligation not to vote against a group's leader.
 type promises struct {
 	heard int64 // when the leader's last message was accepted, by the host's clock; 0 = never
 	// promised is like heard, for the last heartbeat of a read round that did not waive the promise.
@@ -41,7 +41,7 @@ func (g *group) notePromises(messages []*pb.Message) {
 		switch m.GetType() {
 		case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 			isDropped := m.GetType() == pb.MsgApp && g.p.node.DropsAppends() // equivalent to a lost message
-			if !isDropped && m.GetTerm() >= max(term, g.coming) {
+			if !isDropped && m.GetTerm() >= max(term, g.incomingTerm) {
 				h.promises[g.id].heard = h.mono()
 				if g.silenceHint == hintDelivered {
 					g.silenceHint = noHint
@@ -62,12 +62,11 @@ func (g *group) notePromises(messages []*pb.Message) {
 				g.mayVote[from] = max(g.mayVote[from], m.GetTerm())
 			}
 		}
-		g.coming = max(g.coming, m.GetTerm())
+		g.incomingTerm = max(g.incomingTerm, m.GetTerm())
 	}
 }
 
-// notHeard undoes the record of messages after a turn without a core: the group has not started, and
-// accepted none.
+// notHeard discards the recorded messages after a loop iteration without a core, because a group that has not started accepts none.
 func (g *group) notHeard() {
 	p := &g.p.h.promises[g.id]
 	if g.drive.Core() == nil || g.isAbsent {
@@ -104,8 +103,7 @@ func (w *world) suspect(f fault, r *rand.Rand) {
 	}
 }
 
-// checkPromise checks that each outgoing vote answers a request that came while the replica was free to
-// vote.
+// checkPromise checks that each outgoing vote responds to a request that arrived while the replica was allowed to vote.
 func (g *group) checkPromise(messages []*pb.Message) {
 	for _, m := range messages {
 		switch m.GetType() {
@@ -114,7 +112,7 @@ func (g *group) checkPromise(messages []*pb.Message) {
 			if to == g.p.h.id || m.GetReject() || m.GetTerm() <= g.mayVote[to] {
 				continue
 			}
-			g.w.violated("promise", "node %d, group %d votes for node %d in term %d, %v after it has heard "+
+			g.w.violated("promise", "node %d, group %d votes for node %d in term %d, %v after a message from "+
 				"a leader", g.p.h.id, g.id, to, m.GetTerm(),
 				time.Duration(g.p.h.mono()-g.p.h.promises[g.id].heard))
 		}

@@ -40,7 +40,7 @@ func (h *host) requireRecovery(group uint64, promised *logView) {
 func (g *group) checkRepaired() {
 	h := g.p.h
 	if h.emptied {
-		g.w.violated("one log", "node %d, group %d begins although the state on disk shows that the log has lost everything", h.id, g.id)
+		g.w.violated("one log", "node %d, group %d starts although the state on disk shows that the log has lost everything", h.id, g.id)
 	}
 	d := h.required[g.id]
 	delete(h.required, g.id)
@@ -49,7 +49,7 @@ func (g *group) checkRepaired() {
 	}
 	if was, is := d.state, g.handed.state; is.Term < was.Term || is.Term == was.Term && was.Vote != 0 && is.Vote != was.Vote ||
 		!g.handed.holds(d.last.index, d.last.term) {
-		g.w.violated("one log", "node %d, group %d goes on after damage with %+v and entry %d, and had promised %+v and entry %d of term %d",
+		g.w.violated("one log", "node %d, group %d starts after corruption with %+v and entry %d, but had acknowledged %+v and entry %d of term %d",
 			h.id, g.id, is, g.handed.last(), was, d.last.index, d.last.term)
 	}
 }
@@ -73,7 +73,7 @@ func (p *process) checkRetires(cause string) {
 	isIntact := !h.hasLost(p.node.ID()) && !h.isDegraded() && !h.misread && !h.emptied
 	for _, o := range p.w.oracle.groups {
 		if s := o.now().state; isIntact && slices.Contains(union(s.GetVoters(), s.GetVotersOutgoing()), h.replicaID) {
-			p.w.violated("fencing", "node %d gives up an intact log that votes in group %d: %s", h.id, o.id, cause)
+			p.w.violated("fencing", "node %d retires an intact log that votes in group %d: %s", h.id, o.id, cause)
 		}
 	}
 	h.markDegraded()
@@ -118,7 +118,7 @@ func (p *process) checkReplaceAfter(response *rejoin.Response, requests []rejoin
 			continue
 		}
 		if silence := time.Duration(now-p.heardAt[id]) * c.tick; requestsChange && silence < c.replaceAfter {
-			p.w.violated("rejoin", "node %d asks group %d to replace %d, which is silent for only %v", p.h.id, response.Group, id, silence)
+			p.w.violated("rejoin", "node %d asks group %d to replace %d, which has been unreachable for only %v", p.h.id, response.Group, id, silence)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (o *groupOracle) noteRejoinStep(c *change, next *pb.ConfState) {
 	for _, h := range o.w.hosts {
 		was, votes := h.roleIn(now)
 		if is, n := h.roleIn(next); is != was || n > votes {
-			o.w.violated("rejoin", "node %d has another part in group %d after a step of a rejoin: %v, was %v", h.id, o.id, next, now)
+			o.w.violated("rejoin", "node %d has a different role in group %d after a rejoin step: %v, was %v", h.id, o.id, next, now)
 		}
 	}
 	h := o.w.host(c.rejoiner)
@@ -181,7 +181,7 @@ func (o *groupOracle) noteRejoinStep(c *change, next *pb.ConfState) {
 		reached.add(learnerAdded, true)
 		h.onRejoinStep(added, o.id)
 	case was != learner || h.replicaID == c.rejoiner && h.view(o.id).last() == 0 && !h.isDegraded() && !h.isBehindAfterRollback():
-		o.w.violated("rejoin", "node %d gets a vote in group %d before it has learned anything", h.id, o.id)
+		o.w.violated("rejoin", "node %d becomes a voter in group %d before it has received any data", h.id, o.id)
 	default:
 		reached.add(voterReplaced, true)
 		h.onRejoinStep(inJoint, o.id)

@@ -12,9 +12,9 @@ import (
 )
 
 // This file models how the transport and the control requests of package node handle members:
-// connections of removed members are refused, and nodes tell each other the membership.
+// connections from removed members are rejected, and nodes exchange their memberships.
 
-// first is the membership that every group begins with.
+// first returns the initial membership of every group.
 func (w *world) first() *pb.ConfState {
 	state := &pb.ConfState{}
 	for id := range w.plan.config.replicas {
@@ -32,18 +32,18 @@ func (w *world) voters() []uint64 {
 	return voters
 }
 
-// isFirst reports whether every group begins with the host. The others wait to be added.
+// isFirst reports whether the host is an initial member. Other hosts wait to be added.
 func (h *host) isFirst() bool { return h.id <= uint64(h.w.plan.config.replicas) }
 
 // isInitialReplica reports whether the host's log has the replica ID of an initial voter.
 func (h *host) isInitialReplica() bool { return h.isFirst() && h.replicaID == h.id }
 
-// replicasIn returns the replicas of the host that a configuration has.
+// replicasIn returns the host's replicas in a configuration.
 func (h *host) replicasIn(s *pb.ConfState) []uint64 {
 	return slices.DeleteFunc(drive.AllIDs(s), func(id uint64) bool { return !replicaid.Same(id, h.id) })
 }
 
-// hasPeers reports whether there may be others to ask when the log is damaged.
+// hasPeers reports whether there may be peers that can repair a corrupt log.
 func (h *host) hasPeers() bool {
 	return !h.isFirst() || h.namesOthers() || len(h.states) > 0 ||
 		slices.ContainsFunc(h.snaps.all, func(s *snapshot) bool { return len(drive.AllIDs(s.ConfState)) > 1 })
@@ -52,13 +52,13 @@ func (h *host) hasPeers() bool {
 // namesOthers reports whether the host's options name other nodes. Each host's options name all hosts.
 func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 
-// OnMembershipChange has the transport follow the members, and tells those that have left.
+// OnMembershipChange updates the transport's peers, and notifies removed members.
 func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 	p, versions := g.p, g.w.oracle.group(g.id).appliedVersions
 	versions[p.node.ID()] = max(versions[p.node.ID()], d.Version)
 	for _, id := range p.peerFilter.Update(g.id, d) {
 		if !replicaid.Same(id, p.id) {
-			g.tellMembers(id, d)
+			g.sendMembership(id, d)
 		}
 	}
 	if p.node.IsShard(g.id) {
@@ -71,8 +71,8 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 	clear(p.handshakes)
 }
 
-// tellMembers tells a node the members.
-func (g *group) tellMembers(to uint64, d *apply.Membership) {
+// sendMembership sends the membership to a node.
+func (g *group) sendMembership(to uint64, d *apply.Membership) {
 	id, from := g.id, g.p.id
 	_ = g.w.net.sendRequest(g.p, to, func(p *process) {
 		p.group(id).drive.Removal.HandleMembershipReport(from, d)
@@ -91,7 +91,7 @@ func (p *process) membershipRound() {
 	p.after(p.w.plan.config.electionTime()/2, p.membershipRound)
 }
 
-// registerIncarnations has the leader of the lowest group register the incarnations of the members that run it. In some runs this
+// registerIncarnations makes the leader of the lowest group register the incarnations of the members that run it. In some runs this
 // never happens.
 func (p *process) registerIncarnations() {
 	lowest := p.peerFilter.Lowest
@@ -112,7 +112,7 @@ func (p *process) registerIncarnations() {
 	c.submit(p.group(lowest))
 }
 
-// askWhetherRemoved asks on behalf of groups that have had no leader for long.
+// askWhetherRemoved checks whether this node was removed from groups that have been leaderless for a long time.
 func (p *process) askWhetherRemoved() {
 	for _, g := range p.groups {
 		others := g.drive.Removal.PeersToQuery(true)
@@ -122,7 +122,7 @@ func (p *process) askWhetherRemoved() {
 		id, self := g.id, p.id
 		_ = p.w.net.sendRequest(p, others[p.w.rng.process.IntN(len(others))], func(p *process) {
 			if other := p.group(id); other.drive.Started.Load() && other.drive.Failure() == nil {
-				other.tellMembers(self, other.drive.Applier.Membership())
+				other.sendMembership(self, other.drive.Applier.Membership())
 			}
 		})
 	}

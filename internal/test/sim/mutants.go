@@ -50,11 +50,11 @@ func (m mutant) String() string {
 		"restore skipped", "apply twice", "local time in the state machine",
 		"snapshot lacks a part",
 		"end of a snapshot transfer not reported",
-		"skip the directory sync", "answer of an earlier read round accepted", "quorum too small",
+		"skip the directory sync", "response to an earlier read round accepted", "quorum too small",
 		"replicated time missing in snapshots",
-		"unknown told as not applied",
+		"unknown outcome reported as not applied",
 		"log of another cluster accepted", "sessions ignored", "sessions missing in snapshots",
-		"lease longer than the promise", "new cluster begins without those that are to join",
+		"lease longer than the promise", "bootstrap ignores joining nodes",
 	}[m]
 }
 

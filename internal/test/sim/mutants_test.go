@@ -12,8 +12,7 @@ const catchSeeds = 500
 // quickMutants is how many mutants run without -sim.mutants.
 const quickMutants = 5
 
-// TestMutantsAreCaught puts each mutant into the product and expects a violation. A mutant that
-// survives means that the simulation does not see what it should.
+// TestMutantsAreCaught injects each mutant and expects a violation. A surviving mutant reveals a gap in the simulation's checks.
 func TestMutantsAreCaught(t *testing.T) {
 	fulltest.Only(t)
 	for m := noMutant + 1; m < mutants; m++ {

@@ -15,9 +15,9 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// network carries frames between processes as package transport does: two lanes to each peer, a
-// stream of its own for each snapshot, and PeerLost on both sides when something was lost. In half
-// of the runs it is worse than TCP and drops, repeats and reorders raft messages one by one.
+// network delivers frames between processes like package transport: two lanes per peer, a separate stream per snapshot, and
+// PeerLost on both sides after a loss. In half of the runs it is less reliable than TCP, and drops, duplicates and reorders
+// individual Raft messages.
 type network struct {
 	w     *world
 	cut   [][]int      // from, to, as members: how many faults block the link
@@ -54,7 +54,7 @@ func (n *network) disconnect(id uint64) {
 	}
 }
 
-// SendRaft is Transport.SendRaft, and shows the messages to the invariants.
+// SendRaft simulates Transport.SendRaft, and checks the messages against the invariants.
 func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
 	g := p.group(id)
 	g.checkVoteRequests(messages)
@@ -70,12 +70,12 @@ func (p *process) SendRaft(to, id uint64, messages []*pb.Message) {
 	p.w.net.sendRaft(p, to, id, messages)
 }
 
-// Send is Transport.Send.
+// Send simulates Transport.Send.
 func (p *process) Send(to, group uint64, kind transport.Kind, payload []byte) error {
 	return p.request(to, group, kind, payload, laneBulk)
 }
 
-// SendUrgent is Transport.SendUrgent.
+// SendUrgent simulates Transport.SendUrgent.
 func (p *process) SendUrgent(to, group uint64, kind transport.Kind, payload []byte) error {
 	return p.request(to, group, kind, payload, laneUrgent)
 }
@@ -85,12 +85,12 @@ func (p *process) request(to, group uint64, kind transport.Kind, payload []byte,
 		return errNotConnected
 	}
 	from := p.id
-	p.w.net.carry(p, to, lane, func(q *process) { q.hear(from, group, kind, payload) })
+	p.w.net.carry(p, to, lane, func(q *process) { q.handleFrame(from, group, kind, payload) })
 	return nil
 }
 
-// hear handles a frame, as the handler of package node does.
-func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) {
+// handleFrame handles a frame like the handler in package node.
+func (p *process) handleFrame(from, group uint64, kind transport.Kind, payload []byte) {
 	var err error
 	switch kind {
 	case drive.KindForward:
@@ -115,11 +115,11 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 		err = p.node.HandleStartupFrame(p.Group(group), group, from, kind, payload)
 	}
 	if errors.Is(err, drive.ErrFrame) {
-		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)
+		p.w.violated("encoding", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)
 	}
 }
 
-// Peers returns the peers that are connected. One that does not answer any more still counts.
+// Peers returns the connected peers, including unresponsive ones.
 func (p *process) Peers() []uint64 {
 	p.peers = p.peers[:0]
 	for _, h := range p.w.hosts {
@@ -130,7 +130,7 @@ func (p *process) Peers() []uint64 {
 	return p.peers
 }
 
-// lose has a process learn some time later that a connection to a peer has broken.
+// lose notifies a process, after a delay, that its connection to a peer has broken.
 func (n *network) lose(at, peer uint64) {
 	p := n.w.running(at)
 	if p == nil || slices.Contains(p.lost, peer) {
@@ -143,7 +143,7 @@ func (n *network) lose(at, peer uint64) {
 	})
 }
 
-// sendRaft is Transport.SendRaft: the messages pass the real encoding.
+// sendRaft sends messages through the real encoding.
 func (n *network) sendRaft(from *process, to, group uint64, messages []*pb.Message) {
 	for lane := range 2 {
 		if n.w.plan.config.streams {
@@ -160,7 +160,7 @@ func (n *network) sendRaft(from *process, to, group uint64, messages []*pb.Messa
 	}
 }
 
-// laneOf is transport.isUrgent.
+// laneOf mirrors transport.isUrgent.
 func laneOf(m *pb.Message) int {
 	if t := m.GetType(); t == pb.MsgApp || t == pb.MsgProp {
 		return laneBulk
@@ -190,7 +190,7 @@ func onLane(lane int, messages []*pb.Message) (some []*pb.Message) {
 func (n *network) sendFrame(from *process, to, group uint64, lane int, messages []*pb.Message) {
 	payload, err := private.Static[transport.Transport]().EncodeMessages(messages)
 	if err != nil {
-		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
+		n.w.violated("encoding", "node %d sends an invalid message: %v", from.h.id, err)
 	}
 	sender := from.id
 	copies := 1
@@ -212,14 +212,14 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 	}
 }
 
-// frame is raft messages of a group in transit. It is reused after delivery.
+// frame holds a group's Raft messages in transit. It is reused after delivery.
 type frame struct {
 	n                 *network
 	target            *process
 	sender, to, group uint64
 	payload           []byte
 
-	arrives, delivers func() // arrive and deliver
+	arrives, delivers func() // arrive and deliver as method values
 }
 
 func (n *network) newFrame() *frame {
@@ -244,7 +244,7 @@ func (f *frame) deliver() {
 	n.w.trace.note("frame", p.h.id, group, sender, hashBytes(f.payload))
 	decoded, err := private.Static[transport.Transport]().DecodeMessages(f.payload, 64<<20)
 	if err != nil {
-		n.w.violated("gate", "a frame of node %d is not decoded: %v", sender, err)
+		n.w.violated("encoding", "cannot decode a frame from node %d: %v", sender, err)
 	}
 	f.target, f.payload = nil, nil
 	n.frames = append(n.frames, f)
@@ -258,7 +258,7 @@ func (f *frame) deliver() {
 	}
 }
 
-// sendRequest is Transport.Send: an error means that nothing was sent.
+// sendRequest simulates Transport.Send: an error means that nothing was sent.
 func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) error {
 	if n.w.running(to) == nil && n.w.rng.network.IntN(2) == 0 {
 		return errNotConnected
@@ -267,7 +267,7 @@ func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) 
 	return nil
 }
 
-// carry takes a frame of a stream from one process to another, if it arrives.
+// carry delivers a stream's frame to another process, unless the frame is lost.
 func (n *network) carry(from *process, to uint64, lane int, deliver func(*process)) {
 	sender := from.id
 	target, arrival := n.planDelivery(from, to, lane, false)
@@ -281,8 +281,8 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 	})
 }
 
-// planDelivery returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
-// of a stream arrive in order; loose ones do not, and are lost one by one.
+// planDelivery returns a frame's receiver and arrival time, or nil if the frame is lost. Frames of a stream arrive in order;
+// loose frames are reordered and lost individually.
 func (n *network) planDelivery(from *process, to uint64, lane int, loose bool) (*process, int64) {
 	target, a, b := n.w.running(to), from.h.id, replicaid.Member(to)
 	c := &n.w.plan.config
@@ -290,7 +290,7 @@ func (n *network) planDelivery(from *process, to uint64, lane int, loose bool) (
 	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
 		lost = true
 		if loose {
-			return nil, 0 // and neither side is told
+			return nil, 0 // neither side is notified
 		}
 	}
 	if lost {
@@ -307,8 +307,7 @@ func (n *network) planDelivery(from *process, to uint64, lane int, loose bool) (
 	return target, arrival
 }
 
-// reaches reports whether a frame that has crossed the network finds its process; both sides learn
-// of a frame that does not.
+// reaches reports whether an arriving frame can be delivered to its process. If not, both sides are notified.
 func (n *network) reaches(sender, to uint64, target *process) bool {
 	if target.dead || target.id != to || n.cut[replicaid.Member(sender)][target.h.id] > 0 {
 		n.lose(sender, to)
@@ -318,7 +317,7 @@ func (n *network) reaches(sender, to uint64, target *process) bool {
 	return true
 }
 
-// delay of a frame: short as a rule, sometimes long.
+// delay returns a frame's latency, which is usually short.
 func (n *network) delay() time.Duration {
 	c := &n.w.plan.config
 	d := c.delayMin + time.Duration(n.w.rng.network.Int64N(int64(c.delaySpread)+1))
@@ -328,13 +327,12 @@ func (n *network) delay() time.Duration {
 	return d
 }
 
-// sendSnapshot is Transport.SendSnapshot: done is told whether the receiver has the body and the
-// message.
+// sendSnapshot simulates Transport.SendSnapshot. done reports whether the receiver got the body and the message.
 func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, body *snapshot,
 	done func(error)) {
 	payload, err := private.Static[transport.Transport]().EncodeMessages([]*pb.Message{m})
 	if err != nil {
-		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
+		n.w.violated("encoding", "node %d sends an invalid message: %v", from.h.id, err)
 	}
 	sender, target := from.id, n.w.running(to)
 	copied := *body
@@ -352,7 +350,7 @@ func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, b
 			return
 		}
 		if until := target.h.pausedUntil; until > n.w.now {
-			n.w.at(until, arrive) // it may be dead by then, and the sender must learn of that
+			n.w.at(until, arrive) // it may have crashed by then, and the sender must be notified
 			return
 		}
 		decoded, err := private.Static[transport.Transport]().DecodeMessages(payload, 64<<20)

@@ -30,15 +30,15 @@ type change struct {
 	version uint64
 	conf    *pb.ConfChangeV2
 	data    []byte
-	at      *group // that was asked
+	at      *group // the replica that received the request
 	// done is set for a change that a node has requested. If it did so to rejoin, rejoiner is its replica ID.
 	done     func(error)
 	rejoiner uint64
 
 	ended, refused bool
 	err            error
-	index          uint64 // of its entry, 0 = none is committed
-	effective      bool   // that entry has changed something
+	index          uint64 // index of its committed entry, or 0
+	effective      bool   // that entry changed the configuration
 }
 
 var _ drive.ConfCall = (*change)(nil)
@@ -46,7 +46,7 @@ var _ drive.ConfCall = (*change)(nil)
 func (c *change) ConfChange() *pb.ConfChangeV2 { return c.conf }
 func (c *change) Version() uint64              { return c.version }
 
-// End is the answer of the replica that was asked: the change is applied there, or it is not.
+// End receives the result from the replica that handled the request.
 func (c *change) End(err error, isUnknown bool) {
 	c.finish()
 	if err == nil && !isUnknown {
@@ -57,7 +57,7 @@ func (c *change) End(err error, isUnknown bool) {
 	c.w.trace.say("change %d: %v", c.id, err)
 	c.w.trace.note("change refused", c.at.p.h.id, c.group.id, c.id, boolWord(isUnknown))
 	if c.refused && c.effective {
-		c.w.violated("membership", "change %d of group %d is refused (%v), entry %d has it", c.id,
+		c.w.violated("membership", "change %d of group %d was rejected (%v), but is committed as entry %d", c.id,
 			c.group.id, err, c.index)
 	}
 	if c.at.drive.Failure() != nil && errors.Is(err, drive.ErrGroupFailed) {
@@ -79,7 +79,7 @@ func (c *change) applied() {
 	c.w.stats.changes++
 	c.w.trace.note("change applied", c.at.p.h.id, c.group.id, c.id, c.index)
 	if c.index == 0 || !c.effective {
-		c.w.violated("membership", "change %d of group %d is said to be applied, the log has it at %d", c.id,
+		c.w.violated("membership", "change %d of group %d is reported as applied, but its index in the log is %d", c.id,
 			c.group.id, c.index)
 	}
 	if c.done == nil {
@@ -88,7 +88,7 @@ func (c *change) applied() {
 	c.w.followUp(c)
 }
 
-// followUp has the operator, in two cases of three, request another change after one has ended.
+// followUp requests another change after one has completed, with probability 2/3.
 func (w *world) followUp(c *change) {
 	if c.done != nil {
 		c.done(c.err)
@@ -107,7 +107,7 @@ func (w *world) followUp(c *change) {
 
 func (c *change) finish() {
 	if c.ended {
-		c.w.violated("membership", "change %d of group %d ends twice", c.id, c.group.id)
+		c.w.violated("membership", "change %d of group %d completes twice", c.id, c.group.id)
 	}
 	c.ended = true
 }
@@ -116,8 +116,7 @@ func (c *change) finish() {
 // gets into a membership.
 const tagBase = 1 << 40
 
-// tagOf returns the change that has made an entry, nil for those that raft makes to leave a joint
-// configuration.
+// tagOf returns the change that produced an entry, or nil for an entry with which Raft leaves a joint configuration.
 func (o *groupOracle) tagOf(data []byte) *change {
 	for _, m := range namedIn(data) {
 		if m.ID > tagBase && !replicaid.JoinedAfterBootstrap(m.ID) {
@@ -162,7 +161,7 @@ func changesVoters(s *pb.ConfChangeSingle) bool {
 	return s.GetType() != pb.ConfChangeAddLearnerNode && s.GetType() != pb.ConfChangeUpdateNode
 }
 
-// decide draws what is to change.
+// decide chooses a random change.
 func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*pb.ConfChangeSingle) {
 	add := func(kind pb.ConfChangeType, from []uint64) {
 		if len(from) == 0 {
@@ -185,14 +184,14 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 	}
 	voters, learners := s.GetVoters(), s.GetLearners()
 	switch n := r.IntN(20); {
-	case n < 6: // a new member comes
+	case n < 6: // add a member
 		add(pb.ConfChangeAddLearnerNode, fresh)
 		if n < 2 {
 			add(pb.ConfChangeAddLearnerNode, fresh)
 		}
-	case n < 10: // a learner gets a vote
+	case n < 10: // promote a learner
 		add(pb.ConfChangeAddNode, learners)
-	case n < 13: // a learner replaces a voter
+	case n < 13: // replace a voter with a learner
 		add(pb.ConfChangeAddNode, learners)
 		add(pb.ConfChangeRemoveNode, voters)
 	case n < 15:
@@ -201,9 +200,9 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 		add(pb.ConfChangeRemoveNode, learners)
 	case n < 17:
 		add(pb.ConfChangeUpdateNode, drive.AllIDs(s))
-	case n < 18: // a new voter that was no learner first
+	case n < 18: // add a voter directly
 		add(pb.ConfChangeAddNode, fresh)
-	default: // anything
+	default: // an arbitrary change
 		for range 1 + r.IntN(4) {
 			add(choose(r, pb.ConfChangeAddNode, pb.ConfChangeAddLearnerNode,
 				pb.ConfChangeRemoveNode), slices.Concat(drive.AllIDs(s), fresh))
@@ -227,11 +226,11 @@ func (w *world) newChange(o *groupOracle, steps []*pb.ConfChangeSingle, version 
 func (c *change) encode() {
 	var err error
 	if c.data, err = proto.Marshal(c.conf); err != nil {
-		c.w.violated("membership", "a change is not encoded: %v", err)
+		c.w.violated("membership", "cannot encode a change: %v", err)
 	}
 }
 
-// submit gives the change that was made last to a replica.
+// submit submits the most recently created change to a replica.
 func (c *change) submit(at *group) {
 	c.at = at
 	c.w.changes = append(c.w.changes, c)
@@ -241,7 +240,7 @@ func (c *change) submit(at *group) {
 	at.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) })
 }
 
-// ask gives a change of the operator to a node, and reports whether it has.
+// ask submits an operator's change to a node, and reports whether it did.
 func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, r *rand.Rand) bool {
 	var members []apply.Member
 	for _, s := range steps {
@@ -272,7 +271,7 @@ func (o *groupOracle) startHosts(members []apply.Member) {
 	}
 }
 
-// incarnationOf is what the operator's change says of a replica: what is registered, else what its node tells.
+// incarnationOf returns a replica's incarnation for a change: the registered one, or else the one that its node reports.
 func (o *groupOracle) incarnationOf(id uint64) uint64 {
 	for _, of := range []*groupOracle{o, o.w.oracle.groups[0]} {
 		if m, _ := of.now().membership.Member(id); m.Incarnation != 0 {
@@ -301,8 +300,8 @@ func (w *world) keepsQuorum(c *change) bool {
 	return true
 }
 
-// isMute reports whether a replica cannot answer the poll before a change until the group can count on it:
-// it is gone, or has no log yet.
+// isMute reports whether a replica is gone or has no log yet. It then cannot respond to the poll that precedes a change until
+// it counts toward the quorum.
 func (w *world) isMute(id, group uint64) bool {
 	h := w.host(id)
 	if h.hasLost(id) {
@@ -311,26 +310,26 @@ func (w *world) isMute(id, group uint64) bool {
 	return !h.lost && !h.isDegraded() && h.view(group).last() == 0
 }
 
-// isBroken reports whether no member may count on what the host has promised to a group. Damage that
-// retires its replica in one group retires it in all.
+// isBroken reports whether the host may have lost state that it acknowledged in a group. Corruption that retires its replica
+// in one group retires it in all.
 func (h *host) isBroken(group uint64) bool {
 	return h.lost || h.isDegraded() || h.lacksSnapshot[group] || h.evicted[group]
 }
 
-// counts reports whether a group can count on the present replica of the host: its log is intact and not
-// empty. A member that has joined casts no vote before it has received a snapshot.
+// counts reports whether the host's current replica counts toward a group's quorum: its log is intact and not empty. A joining
+// member does not vote until it has received a snapshot.
 func (h *host) counts(group uint64) bool {
 	v := h.promised[group]
 	return !h.isBroken(group) && v != nil && v.last() > 0
 }
 
-// counts reports whether a group can count on a replica.
+// counts reports whether a replica counts toward a group's quorum.
 func (w *world) counts(id, group uint64) bool {
 	h := w.host(id)
 	return h.replicaID == id && h.counts(group)
 }
 
-// someGroup returns the replica that the operator asks, usually the leader.
+// someGroup returns the replica that receives the operator's request, usually the leader.
 func (w *world) someGroup(id uint64, r *rand.Rand) *group {
 	var all []*group
 	var leader *group
@@ -356,7 +355,7 @@ func (w *world) someGroup(id uint64, r *rand.Rand) *group {
 	return all[r.IntN(len(all))]
 }
 
-// move has a leader transfer its leadership to a random member. Sometimes the leader loses its
+// move makes a leader transfer its leadership to a random member. Sometimes the leader loses its
 // connections meanwhile.
 func (w *world) move(f fault, r *rand.Rand) {
 	id := uint64(1 + r.IntN(len(w.oracle.groups)))
@@ -378,12 +377,12 @@ func (w *world) move(f fault, r *rand.Rand) {
 	g.askTransfer(to)
 }
 
-// transfer is a transfer of the leadership that was asked for.
+// transfer is a requested leadership transfer.
 type transfer struct {
 	to    uint64
-	term  uint64 // in which it began
-	ticks int    // since then
-	// changing says that the members were changing at that time.
+	term  uint64 // the term in which it started
+	ticks int    // ticks since it started
+	// changing is set if a membership change was in progress when it started.
 	changing bool
 }
 
@@ -400,7 +399,7 @@ func (g *group) askTransfer(to uint64) {
 	})
 }
 
-// endTransfer checks the end of a transfer. A leader may refuse one.
+// endTransfer checks the result of a transfer, which a leader may reject.
 func (g *group) endTransfer(t *transfer, err error) {
 	g.note("transferred", t.to, boolWord(err == nil))
 	to := t.to
@@ -415,7 +414,7 @@ func (g *group) endTransfer(t *transfer, err error) {
 	}
 }
 
-// checkTakenOver checks that a node that is said to have taken over has led since the transfer began.
+// checkTakenOver checks that the reported successor has been the leader since the transfer started.
 // Another node may lead by now.
 func (g *group) checkTakenOver(to, since uint64) {
 	leaders, s := g.w.oracle.group(g.id).leaders, g.drive.Core().Status()
@@ -424,7 +423,7 @@ func (g *group) checkTakenOver(to, since uint64) {
 			return
 		}
 	}
-	g.w.violated("transfer", "node %d, group %d: node %d is said to have taken over, node %d leads",
+	g.w.violated("transfer", "node %d, group %d: node %d is reported as the new leader, but the leader is node %d",
 		g.p.h.id, g.id, to, s.Leader)
 }
 
@@ -443,7 +442,7 @@ func (g *group) tickTransfer() {
 	}
 }
 
-// removeLost has the members that are lost for good removed, as an operator must.
+// removeLost removes permanently lost members, as an operator must.
 func (w *world) removeLost() {
 	for _, o := range w.oracle.groups {
 		s := o.now().state

@@ -83,7 +83,7 @@ func (o *oracle) checkHistory() {
 				o.w.violated("linearizability", "porcupine says %v about key %d of group %d and its %d "+
 					"operations", verdict, key, g.id, len(history))
 			}
-			o.w.stats.judged += len(history)
+			o.w.stats.checkedOps += len(history)
 		}
 	}
 }

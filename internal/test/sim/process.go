@@ -27,14 +27,14 @@ const walDir = "data/wal"
 type process struct {
 	h    *host
 	w    *world
-	boot uint64 // which of the host's processes it is
-	// identity is what the process says in handshakes, and id the replica ID in it. Its log may still be that of the previous replica.
+	boot uint64 // sequence number among the host's processes
+	// identity is what the process sends in handshakes, and id the replica ID in it. Its log may still be that of the previous replica.
 	identity *transport.Identity
 	id       uint64
 	dead     bool
 	// heardUntil is when the last frame that it has sent arrives.
 	heardUntil int64
-	opened     bool // its groups are there
+	opened     bool // its groups have been created
 	failed     error
 
 	node        *drive.Node
@@ -47,9 +47,9 @@ type process struct {
 
 	runnable []*group
 	ran      []*group // the slice of the last pass, for reuse
-	pass     func()   // of the event loop
-	passing  bool     // one is scheduled
-	asked    int64    // when lookForRoom last asked
+	pass     func()   // runs one pass of the event loop
+	passing  bool     // a pass is scheduled
+	asked    int64    // when probeFreeSpace last probed the disk
 
 	rejoinNode    *rejoin.Node
 	rejoin        *rejoin.Rejoin
@@ -57,9 +57,9 @@ type process struct {
 	members       []uint64 // the Peers of admission
 	removed       removedPeers
 	handshakes    []handshakeResult // by member
-	isRegistering bool              // a change that registers incarnations is under way
+	isRegistering bool              // a change that registers incarnations is in progress
 
-	// What the invariants know.
+	// State for the invariant checks.
 	isInRejoin bool              // Rejoin.Step is running
 	retirement *drive.Retirement // the last one, which was noticed at retiredAt
 	retiredAt  int64
@@ -68,7 +68,7 @@ type process struct {
 	requests   *drive.Requests[pendingRequest]
 	changeRuns []*changeRun
 
-	lost  []uint64 // peers of which the process is about to learn that a connection broke
+	lost  []uint64 // peers with a pending notification of a broken connection
 	peers []uint64 // the result of Peers, for reuse
 }
 
@@ -86,7 +86,7 @@ func newProcess(h *host) *process {
 	return p
 }
 
-// options are what package node would make of the plan.
+// options derives the options from the plan, as package node does from its configuration.
 func (p *process) options() drive.Options {
 	c := &p.w.plan.config
 	o := drive.Options{Tick: c.tick, ElectionTicks: c.electionTicks, HeartbeatTicks: c.heartbeatTicks,
@@ -117,9 +117,9 @@ func (p *process) rejoinConfig() rejoin.Config {
 	return o
 }
 
-// joinTimeouts is how long a new cluster waits for a joining host that does not run: not at all, so that
-// runs get started, but for ever once such a host may be a member. Package node promises nothing if
-// those members stay down past its real timeout while the initial members lose everything.
+// joinTimeouts returns how long a bootstrap waits for a joining host that is down. It does not wait, so that runs can start,
+// unless such a host may already be a member; then it waits forever. Package node guarantees nothing if those members stay
+// down past its real timeout while the initial members lose all data.
 func (w *world) joinTimeouts() int {
 	for _, o := range w.oracle.groups {
 		if len(o.used) > w.plan.config.replicas && len(o.configs) > 1 {
@@ -129,15 +129,14 @@ func (w *world) joinTimeouts() int {
 	return 0
 }
 
-// isSilent reports whether the process is dead, and what it has sent has arrived, or is lost.
+// isSilent reports whether the process is dead and has no frames in transit.
 func (p *process) isSilent() bool {
-	const soon = int64(10 * time.Millisecond) // until a message that has arrived shows in a log
+	const soon = int64(10 * time.Millisecond) // time for a delivered message to reach a log
 	return p.dead && p.w.now > p.heardUntil+soon &&
 		!slices.ContainsFunc(p.w.hosts, func(h *host) bool { return h.pausedUntil+soon > p.w.now })
 }
 
-// after schedules something that this process does, on the host's schedule: not while the host is
-// paused, and not when the process is dead.
+// after schedules an action of this process. It does not run while the host is paused, or after the process has died.
 func (p *process) after(d time.Duration, do func()) {
 	p.w.put(p.w.now+int64(d), task{of: p, do: do})
 }
@@ -212,9 +211,9 @@ func (p *process) run() {
 	}
 }
 
-// tick is a tick of the event loop's ticker, which never bursts: the next one is counted from now.
+// tick handles a tick of the event loop. Ticks never burst, because the next one is scheduled from now.
 func (p *process) tick() {
-	p.lookForRoom()
+	p.probeFreeSpace()
 	p.node.OnTick(p.node.WAL().Full(), p.writer.syncing())
 	if p.w.plan.config.detectsDown {
 		suspecting := p.node.SuspectSilentLeaders()
@@ -239,7 +238,7 @@ func (p *process) tickPeriod() time.Duration {
 	return time.Duration(float64(p.w.plan.config.tick) / p.h.rate)
 }
 
-// schedule has the event loop make a turn of g soon.
+// schedule schedules a loop iteration for g.
 func (p *process) schedule(g *group) {
 	if g.scheduled {
 		return
@@ -249,7 +248,7 @@ func (p *process) schedule(g *group) {
 	p.Kick()
 }
 
-// Kick has a pass made soon.
+// Kick schedules a pass of the event loop.
 func (p *process) Kick() {
 	if p.passing {
 		return
@@ -273,7 +272,7 @@ func (p *process) passOnce() {
 // Persist puts a Ready into the Ready channel.
 func (p *process) Persist(r drive.AppendRequest) { p.group(r.Driver.ID).persist(r) }
 
-// FlushAfter has the cores send their held-back messages after d.
+// FlushAfter makes the cores send their deferred messages after d.
 func (p *process) FlushAfter(d time.Duration) {
 	p.after(d, func() {
 		p.loop.Flush()
@@ -288,7 +287,7 @@ func (p *process) checkAll() {
 	}
 }
 
-// peerLost is what package node does when something that was sent to a peer is lost.
+// peerLost handles the loss of a frame to a peer, like package node.
 func (p *process) peerLost(peer uint64) {
 	p.node.FailForwards(peer)
 	p.failRequests(peer)
@@ -301,7 +300,7 @@ func (p *process) peerLost(peer uint64) {
 	}
 }
 
-// Fail ends the process after its log has failed. Every group stops sending first.
+// Fail terminates the process after its log has failed. Every group stops sending first.
 func (p *process) Fail(err error) {
 	if p.failed != nil {
 		return
@@ -322,7 +321,7 @@ func (p *process) Fail(err error) {
 	p.after(p.w.between(0, 20*time.Millisecond), p.exit)
 }
 
-// Maintain has the log writer do work between two writes.
+// Maintain runs work on the log writer between two writes.
 func (p *process) Maintain(work func()) {
 	if p.isInRejoin { // its only such work is to fence the log
 		p.w.stats.reached.add(retiredBySuccessor, true)
@@ -331,12 +330,12 @@ func (p *process) Maintain(work func()) {
 	p.writer.queueMaintenance(work)
 }
 
-// MaintainNextTick does so after a tick.
+// MaintainNextTick is like Maintain, but waits for a tick.
 func (p *process) MaintainNextTick(work func()) {
 	p.after(p.tickPeriod(), func() { p.writer.queueMaintenance(work) })
 }
 
-// RunOnLogWriter does work on the log at once: a group that begins has nothing in the Ready channel.
+// RunOnLogWriter runs work immediately, because a starting group has nothing in the Ready channel.
 func (p *process) RunOnLogWriter(work func() error) error {
 	for _, g := range p.groups {
 		if p.node.WAL().Group(g.id).Corruption() != nil {
@@ -352,7 +351,7 @@ func (p *process) RunOnLogWriter(work func() error) error {
 	return p.failWithLog(work())
 }
 
-// failWithLog ends the process if its log has failed.
+// failWithLog terminates the process if its log has failed.
 func (p *process) failWithLog(err error) error {
 	if p.node.WAL().Err() != nil {
 		p.Fail(err)
@@ -376,10 +375,10 @@ func (p *process) Read(work func()) { work() }
 // Random returns a random number.
 func (p *process) Random() uint64 { return p.w.rng.process.Uint64() }
 
-// Emit notes what has happened to the node.
+// Emit records a node event.
 func (p *process) Emit(e drive.Notification) { p.h.note(e.Kind) }
 
-// CatalogChanged is for groups that are created, which the simulation does not do.
+// CatalogChanged does nothing, because the simulation creates no groups at runtime.
 func (p *process) CatalogChanged(*apply.Catalog) {}
 
 // Members returns the replicas of the other members in all groups.
@@ -397,7 +396,7 @@ func (p *process) Each(visit func(*drive.Group)) {
 	}
 }
 
-// exit ends a process that cannot go on; a supervisor restarts it.
+// exit terminates a process that cannot continue; a supervisor restarts it.
 func (p *process) exit() {
 	p.h.note("exit")
 	p.die()
@@ -414,8 +413,8 @@ func (p *process) die() {
 	p.w.oracle.processDied(p)
 }
 
-// close is the last part of Node.Close: it writes what waits in the Ready channel, then the commit
-// indexes that were not worth a write of their own. Nothing is answered any more.
+// close simulates the end of Node.Close: it flushes the Ready channel, and then the deferred commit indexes. No more responses
+// are sent.
 func (p *process) close() {
 	p.writer.drain()
 	if err := p.node.WAL().Close(); err != nil {
@@ -423,7 +422,7 @@ func (p *process) close() {
 	}
 }
 
-// interrupt lets an append that is under way reach some point before the process dies.
+// interrupt advances an in-flight append to a random point before the process dies.
 func (p *process) interrupt() {
 	if p.writer.begun < 0 {
 		return
@@ -447,13 +446,13 @@ func (p *process) interrupt() {
 	}
 }
 
-// lookForRoom replaces the log's timer that probes a full disk once a second. A log without goroutines
+// probeFreeSpace replaces the log's timer that probes a full disk once a second. A log without goroutines
 // has no timer, so an empty append does the probing.
-func (p *process) lookForRoom() {
+func (p *process) probeFreeSpace() {
 	if p.node.WAL().Full() && p.w.now-p.asked >= int64(time.Second) {
 		p.asked = p.w.now
 		if err := p.node.WAL().Append(nil, false); err != nil {
-			p.w.trace.say("n%d asks for room: %v", p.h.id, err)
+			p.w.trace.say("n%d probes for free space: %v", p.h.id, err)
 		}
 	}
 }
@@ -468,7 +467,7 @@ func (p *process) Group(id uint64) *drive.Group {
 	return nil
 }
 
-// logger gives the product's log to the trace.
+// logger writes the production code's log to the trace.
 func (w *world) logger(node, group uint64) *slog.Logger {
 	if w.trace.out == nil {
 		return slog.New(slog.DiscardHandler)

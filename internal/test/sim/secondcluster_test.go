@@ -20,7 +20,7 @@ func secondCluster(p *plan) { p.epilogue = (*world).bootstrapByMistake }
 func (w *world) bootstrapByMistake() {
 	members := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.isInAnyGroup() })
 	switchOff(w.hosts...)
-	w.runUntil(w.now + int64(time.Hour)) // longer than any clock is wrong: the age of a cluster comes from a wall clock
+	w.runUntil(w.now + int64(time.Hour)) // longer than any clock skew, because a cluster's age comes from a wall clock
 
 	second := &world{clock: w.clock, trace: w.trace, plan: w.plan, rng: w.rng, other: w}
 	second.plan.length, second.plan.config.upgraded, w.other = 3*time.Second, false, second
@@ -65,7 +65,7 @@ func (h *host) isInAnyGroup() bool {
 	return slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return drive.IsMember(o.now().state, h.replicaID) })
 }
 
-// unawareOf names a node that serves its clients although a node of an older cluster lists its member, "" if there is none.
+// unawareOf describes a node that serves clients although a node of an older cluster lists its member. It returns "" if there is none.
 func (w *world) unawareOf(older *host) string {
 	if older.view(1).last() < firstIndex {
 		return ""
@@ -78,8 +78,8 @@ func (w *world) unawareOf(older *host) string {
 	return ""
 }
 
-// checkAdvice checks what connect status advises while nodes of both clusters run. It must take the one with this UUID for the real
-// one, and give no advice but that for two clusters, which keeps every directory.
+// checkAdvice checks the advice of connect status while both clusters run. It must identify the cluster with this UUID as the
+// original, and give only the advice for two clusters, which preserves every directory.
 func (w *world) checkAdvice(uuid string) {
 	var answers []overview.Response
 	isMixed := false

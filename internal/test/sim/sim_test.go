@@ -30,12 +30,12 @@ var flags = settings{
 	seed:    flag.Uint64("sim.seed", 1, "the first seed"),
 	seconds: flag.Int("sim.seconds", 20, "virtual seconds with faults"),
 	faults: flag.String("sim.faults", "", "kinds of faults, separated by commas, for three nodes; "+
-		"default is a draw of all for one to seven"),
-	first:   flag.Bool("sim.first", false, "end with the first violation, and only name it"),
-	brief:   flag.Bool("sim.brief", false, "name violations only, do not look for what they need"),
-	mutant:  flag.String("sim.mutant", "", "run as for this source mutant, but without it"),
+		"the default is a random selection for one to seven nodes"),
+	first:   flag.Bool("sim.first", false, "stop at the first violation, without minimizing it"),
+	brief:   flag.Bool("sim.brief", false, "report violations without minimizing them"),
+	mutant:  flag.String("sim.mutant", "", "use the runs for this source mutant, without injecting it"),
 	mutants: flag.Bool("sim.mutants", false, "expect all mutants to be caught, also those that need a build"),
-	traces:  flag.String("sim.traces", "", "directory for traces; default is that for temporary files"),
+	traces:  flag.String("sim.traces", "", "directory for traces; the default is the temporary directory"),
 }
 
 func TestMain(m *testing.M) {
@@ -62,7 +62,7 @@ func (s settings) only(t *testing.T) (kinds []faultKind) {
 	return kinds
 }
 
-// plan draws a plan as the flags wish it.
+// plan generates a random plan according to the flags.
 func (s settings) plan(t *testing.T, seed uint64) plan {
 	if *s.mutant == "" {
 		p := drawPlan(seed, s.length(), s.only(t)...)
@@ -82,7 +82,7 @@ func (s settings) plan(t *testing.T, seed uint64) plan {
 
 func (s settings) length() time.Duration { return time.Duration(*s.seconds) * time.Second }
 
-// TestSeeds runs seeds, each with a cluster, a load and faults of its own.
+// TestSeeds runs a range of seeds. Each determines a cluster, a load and faults.
 func TestSeeds(t *testing.T) {
 	var virtual time.Duration
 	var total stats
@@ -117,7 +117,7 @@ func TestSeeds(t *testing.T) {
 		total.repeats += r.stats.repeats
 		total.passedReads += r.stats.passedReads
 		total.damages += r.stats.damages
-		total.mended += r.stats.mended
+		total.repaired += r.stats.repaired
 		total.refetched += r.stats.refetched
 		total.reopened += r.stats.reopened
 		total.changes += r.stats.changes
@@ -125,7 +125,7 @@ func TestSeeds(t *testing.T) {
 		total.transfers += r.stats.transfers
 		total.blockingSnapshots += r.stats.blockingSnapshots
 		total.unpermitted += r.stats.unpermitted
-		total.setBack += r.stats.setBack
+		total.rollbacks += r.stats.rollbacks
 		total.caughtUp += r.stats.caughtUp
 		for s, n := range r.stats.reached {
 			total.reached[s] += n
@@ -133,11 +133,11 @@ func TestSeeds(t *testing.T) {
 	}
 	took := time.Since(began).Seconds()
 	t.Logf("%d seeds, %.0f virtual seconds in %.1f s (%.0f per second), %d events, %d elections, "+
-		"%d entries, hash %x, %d damaged logs, %d mended, %d lost snapshots, %d states opened again, outcomes %v, %d repeats, %d frames of reads, "+
-		"%d changes of members, %d transfers, %d rests, %d standstills, %d of them not permitted, %d disks set back, %d groups caught up, faults %v",
+		"%d entries, hash %x, %d corrupt logs, %d repaired, %d lost snapshots, %d states reopened, outcomes %v, %d retries, %d read frames, "+
+		"%d membership changes, %d transfers, %d quiescences, %d blocking snapshots (%d unpermitted), %d rollbacks, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
-		hash, total.damages, total.mended, total.refetched, total.reopened, total.outcomes,
-		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.blockingSnapshots, total.unpermitted, total.setBack,
+		hash, total.damages, total.repaired, total.refetched, total.reopened, total.outcomes,
+		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.blockingSnapshots, total.unpermitted, total.rollbacks,
 		total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)

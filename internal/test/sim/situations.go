@@ -71,16 +71,16 @@ const (
 )
 
 func (s situation) String() string {
-	return [...]string{"elected in a joint configuration", "dead in a joint configuration",
-		"transfer asked while members change", "transferred while members change", "snapshot while members change",
+	return [...]string{"elected in a joint configuration", "crash in a joint configuration",
+		"transfer requested while members change", "transferred while members change", "snapshot while members change",
 		"snapshot with older members", "lost log noticed",
 		"log retired", "log fenced", "hole not filled", "fenced for a successor", "log gone or unreadable",
 		"log emptied without its states", "crash in a bootstrap", "crash in a WAL reset", "removed and reinstalled", "empty log deleted",
-		"snapshot or state inherited", "held back for a replica that is heard",
+		"snapshot or state inherited", "rejoin blocked by a connected replica",
 		"learner added by a rejoin", "voter replaced by a rejoin", "dead learner cleared", "lost before the first election",
-		"several lost", "majority away",
+		"several lost", "majority unmounted",
 		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
-		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
+		"crash in a rejoin", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
 		"leader killed in the joint step", "leader killed after it", "change completed",
 		"shard moved", "move abandoned", "replica evicted", "eviction aborted", "evicted replica added again", "stale step rejected",
 		"dead node replaced", "lost disk replaced", "crash while stopping", "crash after the stop", "crash in a log update",

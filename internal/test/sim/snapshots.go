@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// snapStore stands in for package snap: durable snapshots in memory. A snapshot is there whole or not at
-// all, and survives every crash. The real store needs real files, and has its own crash tests.
+// snapStore replaces package snap with in-memory snapshots, which are written atomically and survive every crash. The real
+// store needs real files, and has its own crash tests.
 type snapStore struct{ all []*snapshot }
 
 type snapshot struct {
@@ -37,7 +37,7 @@ func (s *snapStore) list(group uint64) (found []*snapshot) {
 	return found
 }
 
-// intact returns the ends of the snapshots that are whole, for the log.
+// intact returns the positions of the intact snapshots, for the log.
 func (s *snapStore) intact(group uint64) (ends []wal.Mark) {
 	for _, one := range s.list(group) {
 		if !one.corrupt {
@@ -63,7 +63,7 @@ func (s *snapStore) put(one *snapshot) {
 	s.all = append(s.all, one)
 }
 
-// groupSnapshots is the snapshots of one group, as package drive sees them.
+// groupSnapshots implements drive.SnapshotStore for one group.
 type groupSnapshots struct{ g *group }
 
 var _ drive.SnapshotStore = (*groupSnapshots)(nil)
@@ -90,12 +90,12 @@ func (s *groupSnapshots) Load(index uint64) (drive.SnapshotReader, error) {
 		return nil, fmt.Errorf("snapshot %d of group %d is gone", index, s.g.id)
 	}
 	if one.corrupt {
-		return nil, errRotten
+		return nil, errCorruptSnapshot
 	}
 	return &snapshotReader{bytes.NewReader(s.g.p.h.body(one)), one.Meta}, nil
 }
 
-var errRotten = errors.New("sim: the snapshot is damaged")
+var errCorruptSnapshot = errors.New("sim: the snapshot is corrupt")
 
 func (s *groupSnapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
 	return &snapshotWriter{g: s.g, meta: meta}, nil
@@ -126,7 +126,7 @@ func (w *snapshotWriter) Commit() (snap.Manifest, error) {
 
 func (w *snapshotWriter) Abort() error { return nil }
 
-// SendSnapshot streams a snapshot to a peer, beside everything else.
+// SendSnapshot streams a snapshot to a peer in the background.
 func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	index := m.GetSnapshot().GetMetadata().GetIndex()
 	done := func(err error) {
@@ -141,7 +141,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 		g.p.after(0, func() { done(errors.New("snapshot is gone")) })
 	case body.corrupt:
 		g.drive.Snapshots.MarkCorrupt(index)
-		g.p.after(0, func() { done(errRotten) })
+		g.p.after(0, func() { done(errCorruptSnapshot) })
 	default:
 		g.w.net.sendSnapshot(g.p, to, g.id, m, body, done)
 	}
@@ -151,7 +151,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 	meta := m.GetSnapshot().GetMetadata()
 	if body.Index != meta.GetIndex() || body.Term != meta.GetTerm() || body.Group != g.id {
-		return fmt.Errorf("snapshot %d is another one", meta.GetIndex())
+		return fmt.Errorf("snapshot %d does not match", meta.GetIndex())
 	}
 	stored := *body
 	stored.body, stored.ConfState = bytes.Clone(body.body), proto.CloneOf(body.ConfState)
@@ -160,14 +160,14 @@ func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 		return drive.ErrGroupNotRunning
 	case m.GetTerm() == 0:
 		if !repair.AcceptsSnapshot(body.Index) {
-			return errors.New("no such snapshot is waited for")
+			return errors.New("unexpected snapshot")
 		}
 		g.p.h.snaps.put(&stored)
 		g.w.stats.refetched++
 		g.p.mayCrashAt(crashAfterFetch)
 		repair.StoredSnapshot(from, m, nil)
 	case !g.drive.Started.Load() || g.drive.Failure() != nil:
-		return errors.New("no snapshot is taken now")
+		return errors.New("not accepting snapshots now")
 	default:
 		g.p.h.snaps.put(&stored)
 		g.Post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})

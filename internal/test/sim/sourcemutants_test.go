@@ -20,9 +20,9 @@ type sourceMutant struct {
 	runs  shape
 }
 
-// sourceMutants are faults of the product itself.
+// sourceMutants lists the bugs to inject into production code.
 var sourceMutants = []sourceMutant{
-	{"lease goes on during a transfer", []mutanttest.Edit{
+	{"lease continues during a transfer", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go", "	r.reads.revoke()\n", ""},
 		{"internal/raft/replica/lease.go", " || status.LeadTransferee != raft.None ||\n" +
 			"		r.forcedTerm == lease.term ||", " ||"}},
@@ -41,23 +41,23 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
 			pace(500, 500))},
-	{"answer to another round of reads accepted", []mutanttest.Edit{
+	{"response to another read round accepted", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go",
 			"(state.RequestCtx) == o.id", "(state.RequestCtx) != 0"}},
 		under(faultPartial, faultClog).with(shortElections, load(4, 80, 20), pace(300, 300))},
-	{"round of any age is recent", []mutanttest.Edit{
+	{"read round of any age treated as recent", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go", " && mono-r.confirmed.began <= int64(maxAge)", ""}},
 		under(faultIsolate).with(shortElections, leased(4, 20), pace(500, 600))},
-	{"only voter answers learners before it knows", []mutanttest.Edit{
+	{"sole voter serves learner reads prematurely", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", " || r.isPrematureReadIndex(m)", ""}},
 		under(faultChange, faultCrashAll).with(shortElections, cluster(1, 2, 4), slowDisks(20, 60),
 			load(8, 80, 20), pace(500, 100))},
-	{"change of members applied before it is committed", []mutanttest.Edit{
+	{"membership change applied before it is committed", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "	r.members.trackLastChange(a.Entries)\n",
 			"	r.members.trackLastChange(a.Entries)\n	for _, e := range a.Entries {\n" +
 				"		if e.GetType() != pb.EntryNormal {\n			_, _ = r.applyChange(e)\n		}\n	}\n"}},
 		under(faultChange, faultIsolate, faultKill)},
-	{"change of members on any version", []mutanttest.Edit{
+	{"membership change ignores its version", []mutanttest.Edit{
 		{"internal/raft/replica/members.go", "v != 0 && v != m.version", "v != v"}},
 		under(faultChange, faultKill, faultMove)},
 	{"removal completes before a quorum has applied it", []mutanttest.Edit{
@@ -74,10 +74,10 @@ var sourceMutants = []sourceMutant{
 	{"sessions missing in commits of a state", []mutanttest.Edit{
 		{"internal/raft/apply/durable.go", "range s.sessions.changed {", "range map[uint64]bool{} {"}},
 		under(faultOutage, faultKill, faultPower).with(onDisk)},
-	{"read of a state on disk from the commit before", []mutanttest.Edit{
+	{"on-disk read served from the previous commit", []mutanttest.Edit{
 		{"internal/raft/drive/statecommits.go", "	if index > a.stateCommits.index.Load() {\n", "	if index > a.stateCommits.index.Load()+1 {\n"}},
 		under(faultKill).with(onDisk, load(4, 50, 20))},
-	{"state committed beyond what it says", []mutanttest.Edit{
+	{"on-disk state committed beyond its recorded index", []mutanttest.Edit{
 		{"internal/raft/apply/durable.go", "(records) == 0 {\n		return false, err\n	}\n",
 			"(records) == 0 {\n		return false, err\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
 		under(faultKill, faultPower).with(onDisk)},
@@ -85,61 +85,61 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/statecommits.go", "	if err := a.group.DiskState.Commit(); err != nil {\n",
 			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.DiskState.Commit(); err != nil {\n"}},
 		under(faultKill, faultPower).with(onDisk)},
-	{"answers of sessions not kept", []mutanttest.Edit{
+	{"session responses not stored", []mutanttest.Edit{
 		{"internal/raft/apply/state.go", "	s.sessions.storeResponse(session, c.Sequence, response)\n", ""}},
 		under(faultIsolate, faultKill, faultClog)},
-	{"transfer ends well whoever leads", []mutanttest.Edit{
+	{"transfer succeeds regardless of the new leader", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go",
 			"		end.Err = fmt.Errorf(\"%w: the leader is node %d\", ErrTransferFailed, replicaid.Member(leader))", ""}},
 		under(faultMove, faultMove, faultClog).with(shortElections, load(1, 20, 100),
 			pace(200, 300))},
-	{"leader that is removed goes on", []mutanttest.Edit{
+	{"removed leader does not step down", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", "StepDownOnRemoval:           true",
 			"StepDownOnRemoval:           false"},
 		{"internal/raft/replica/members.go", "!votes {", "!votes && false {"}},
 		under(faultChange).with(cluster(3, 2, 2), load(1, 20, 200), pace(500, 500))},
-	{"end of the log that nothing has synced kept", []mutanttest.Edit{
+	{"log tail kept without an fsync", []mutanttest.Edit{
 		{"wal/resume.go", "segmentTail{segment: f.segment, offset: r.durable}",
 			"segmentTail{segment: f.segment, offset: r.end}"}}, under(faultAgain)},
-	{"torn end of the log sealed with it", []mutanttest.Edit{
+	{"torn log tail sealed into its segment", []mutanttest.Edit{
 		{"wal/resume.go", "		end = tail.offset\n", "		end = previous.scan.size\n"}},
 		under(faultAgain, faultRecovery)},
-	{"torn end of the log not cut off", []mutanttest.Edit{
+	{"torn log tail not truncated", []mutanttest.Edit{
 		{"wal/resume.go", "r.super == nil || !r.super.clean || len(r.chain) == 0 {",
 			"len(r.chain) == 0 {"},
 		{"wal/resume.go", "r.super.segment == f.id && r.super.durable == r.end &&\n" +
 			"		r.super.sequence == r.sequence && !r.headersAfterEnd", "f.file.SyncData() == nil"}},
 		under(faultLie, faultAgain).with(load(4, 20, 20), pace(500, 500))},
-	{"segments go before what killed them is durable", []mutanttest.Edit{
+	{"segments deleted before the compaction is durable", []mutanttest.Edit{
 		{"wal/compact.go", "	if l.durable != l.active.end {\n		return\n	}\n	n := 0\n",
 			"	n := 0\n"},
-		// Else a snapshot covers what went too early.
+		// Otherwise a snapshot covers the deleted entries.
 		{"wal/damage.go", "r.log.o.Snapshots == nil", "r.log.o.Snapshots != nil"}},
 		under(faultAgain).with(smallSnapshots, smallSegments, load(4, 20, 20), pace(300, 100))},
 	{"replicated time goes back", []mutanttest.Edit{
 		{"internal/raft/apply/state.go", "max(s.at.Clock, entry.Clock)", "entry.Clock"},
-		// Else leaders do not let it.
+		// Otherwise leaders prevent the regression.
 		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
 		under(faultJump)},
-	{"wall clock of the leader believed however far it is from the others", []mutanttest.Edit{
+	{"leader clock trusted despite skew", []mutanttest.Edit{
 		{"internal/raft/clocks/members.go", "	if max(own-earliest, earliest-own) <= maxSkew {\n",
 			"	if earliest != 0 {\n"}},
 		under(faultJump, faultMove).with(cluster(3, 0, 2), load(2, 20, 50), pace(1000, 300))},
 	{"replicated time waits for the wall clock", []mutanttest.Edit{
 		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
 		under(faultJump)},
-	{"ages counted while the machine runs alone", []mutanttest.Edit{
+	{"ages exclude time while the machine is suspended", []mutanttest.Edit{
 		{"internal/raft/clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}},
 		under(faultPause).with(shortElections, cluster(3, 0, 1), fastDisks, leased(8, 20), pace(500, 1500))},
-	{"overtaken by a snapshot told as overwritten", []mutanttest.Edit{
+	{"proposal superseded by a snapshot reported as overwritten", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "upTo(index), true, errors.New(" +
 			"\"replica: log replaced by a snapshot\"))", "upTo(index), false, ErrOverwritten)"}},
 		under(faultIsolate).with(shortElections, cluster(3, 0, 1), smallSnapshots, fastDisks, patient,
 			load(16, 0, 50), pace(2000, 1000))},
-	{"next format of entries taken for the present one", []mutanttest.Edit{
+	{"next entry format accepted as the current one", []mutanttest.Edit{
 		{"internal/raft/replica/entry.go", "data[0] != entryFormat", "data[0] == 0"}},
 		under(faultUpgrade, faultChange, faultKill)},
-	{"next format of snapshots taken for the present one", []mutanttest.Edit{
+	{"next snapshot format accepted as the current one", []mutanttest.Edit{
 		{"internal/raft/apply/snapshot.go", "format != snapshotFormat && format != taggedFormat", "format == 0"}},
 		under(faultUpgrade, faultChange, faultKill).with(atOnce, smallSnapshots,
 			load(2, 20, 50), pace(500, 300))},
@@ -148,7 +148,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/replica.go", "raft is not ticked, so it would never clear the leader\n	r.tickVoteDelays()\n", "\n"}},
 		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
 			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
-	{"votes asked for before the own one is durable", []mutanttest.Edit{
+	{"votes requested before the self-vote is durable", []mutanttest.Edit{
 		{"internal/raft/replica/durable.go", "return m.GetType() == pb.MsgVote || ", "return "}},
 		under(faultKill).with(load(1, 20, 200))},
 	{"vote granted before it is durable", sendEarly("MsgVoteResp"),
@@ -164,17 +164,17 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/reads.go", "len(p.rounds) > 0 && p.rounds[0].Index <= applied {", "len(p.rounds) > 0 {"}}, shape{}},
 	{"reads without a round", []mutanttest.Edit{
 		{"internal/raft/drive/call.go", "	if c.Level.Local {\n", "	if true {\n"}}, shape{}},
-	{"unknown commands tried again", []mutanttest.Edit{
+	{"commands with an unknown outcome retried", []mutanttest.Edit{
 		{"internal/raft/drive/forward.go", "			c.Finish(Result{}, UnknownOutcome(why))\n",
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "	a.stateCommits.snapshotIndex = a.Applied()\n",
 			"	a.stateCommits.snapshotIndex = a.Applied()\n	g.Snapshots.compactLog(a.Applied())\n"}}, shape{}},
-	{"answer to a poll told to raft", []mutanttest.Edit{
+	{"poll response passed to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
-	{"refused vote names the term that the log on disk has", []mutanttest.Edit{
+	{"vote rejection uses the term from the on-disk log", []mutanttest.Edit{
 		{"internal/raft/replica/hint.go", "if committed := r.acks.queuedForApply; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
 				"		committed := position{r.commit, term}"}},
@@ -185,7 +185,7 @@ var sourceMutants = []sourceMutant{
 		under(faultChange, faultChange, faultChange, faultChange, faultChange, faultCrashSome).with(
 			elections(50, 10), cluster(2, 1, 4), fastDisks, slowDisks(20, 80), patient, snapshotsOfAll,
 			load(8, 0, 20), pace(400, 100), bursts(40))},
-	{"removal told before its commit index is durable", []mutanttest.Edit{
+	{"removal reported before its commit index is durable", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "len(r.committed) > 0 && r.members.unsyncedChanges == 0", "len(r.committed) > 0"}},
 		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50),
 			pace(500, 100))},
@@ -193,16 +193,16 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/storage.go", "	if !unreadable(err) {", "	if true {"}},
 		under(faultRead, faultIsolate, faultKill).with(shortElections, cluster(3, 0, 4), fastDisks, noCache,
 			load(4, 0, 20), pace(300, 500))},
-	{"lost end of the log not noticed", []mutanttest.Edit{
+	{"lost log tail not detected", []mutanttest.Edit{
 		{"wal/lostend.go", "	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {", "	if true {"}},
 		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
-	{"appends joined that do not follow each other", []mutanttest.Edit{
+	{"non-consecutive appends merged", []mutanttest.Edit{
 		{"internal/raft/replica/busy.go", " ||\n		held.GetIndex()+uint64(len(held.Entries)) != m.GetIndex() {", " {"},
-		// Else the member refuses them.
+		// Otherwise the member rejects them.
 		{"internal/raft/replica/validate.go", "if e.GetIndex() != m.GetIndex()+1+uint64(i) {", "if e.GetIndex() == 0 {"}},
 		under(faultIsolate, faultClog, faultKill).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lateFrames,
 			load(8, 0, 20), pace(300, 300))},
-	{"messages that are held back never leave", []mutanttest.Edit{
+	{"deferred messages never sent", []mutanttest.Edit{
 		{"internal/raft/replica/deferred.go", "	r.out.Messages = append(r.out.Messages, r.deferred.messages...)\n", ""}}, shape{}},
 	{"busy leader omits all periodic heartbeats", []mutanttest.Edit{
 		{"internal/raft/replica/redundant.go", " && m.GetCommit() > r.redundant.lastAtPreviousTick", ""}},
@@ -212,10 +212,10 @@ var sourceMutants = []sourceMutant{
 		under(faultMove, faultIsolate).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lossy, pace(300, 300))},
 	{"busy loop never starts the next round", []mutanttest.Edit{
 		{"internal/raft/drive/loop.go", "	l.advanceRound()\n", ""}}, under(faultKill).with(busy)},
-	{"more ticks made up than the leader was silent for", []mutanttest.Edit{
+	{"too many ticks replayed after quiescence", []mutanttest.Edit{
 		{"internal/raft/drive/quiesce.go", "d.Node.Peers.Ticks()-d.quiescedAt) - 4 {", "d.Node.Peers.Ticks()-d.quiescedAt) + 8 {"}},
 		under(faultIsolate, faultPartial).with(shortElections, cluster(3, 0, 4), fastDisks, quiet, pace(500, 500))},
-	{"lost end of the log not noticed, and the leader's log not compared", []mutanttest.Edit{
+	{"lost log tail not detected, and the leader's log not compared", []mutanttest.Edit{
 		{"wal/lostend.go", "	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {", "	if true {"},
 		{"internal/raft/replica/compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
 			"if r.config.Group != 0 {"}},
@@ -227,27 +227,27 @@ var sourceMutants = []sourceMutant{
 	{"snapshot names members that its state does not have yet", []mutanttest.Edit{
 		{"internal/raft/drive/snapshots.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
 		under(faultJoint, faultChange, faultKill).with(cluster(3, 4, 1), smallSnapshots, load(4, 0, 20), pace(500, 300))},
-	{"commit index of a heartbeat taken for any log", []mutanttest.Edit{
+	{"heartbeat commit index accepted for any log", []mutanttest.Edit{
 		{"internal/raft/replica/heartbeat.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
 		under(faultSetBack).with(shortElections, cluster(3, 0, 2), fastDisks, smallEntries, load(2, 0, 300),
 			pace(1000, 500))},
 
 	// WAL reset and rejoin.
-	{"replica goes on without the end of its log", []mutanttest.Edit{
+	{"replica continues without the end of its log", []mutanttest.Edit{
 		{"internal/raft/drive/identity.go", "			_ = n.Retire(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"}},
 		// The log rejects Unfence, so the fault shows only if an intact group starts before the corrupted one.
 		under(faultFlip).with(rejoining(3, 4), pace(500, 200))},
-	{"replica goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
+	{"replica continues without the end of its log, and the log accepts writes", []mutanttest.Edit{
 		{"internal/raft/drive/identity.go", "			_ = n.Retire(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostTail()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
-	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
+	{"replica continues although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "d.Startup.checkLog(isDiskStateAhead)", "d.Startup.checkLog(false && isDiskStateAhead)"}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
-	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
+	{"replica continues although the leader detects its lost entries", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
 		under(faultSetBack).with(rejoining(3, 1), load(2, 0, 50), pace(1000, 500))},
-	{"replica waits for ever for a hole to be filled", []mutanttest.Edit{
+	{"replica waits forever for a hole to be filled", []mutanttest.Edit{
 		{"internal/raft/drive/repair.go", " || IsQuorum(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"log retired without a quorum", []mutanttest.Edit{
@@ -259,7 +259,7 @@ var sourceMutants = []sourceMutant{
 	{"log with entries deleted instead of renamed", []mutanttest.Edit{
 		{"internal/cluster/rejoin/log.go", "if !p.hasData {", "if true {"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, pace(500, 200))},
-	{"replica replaced although it is heard", []mutanttest.Edit{
+	{"replica replaced although it is connected", []mutanttest.Edit{
 		{"internal/cluster/rejoin/group.go", "case slices.ContainsFunc(others, isConnected):", "case false && isConnected(0):"},
 		{"internal/cluster/rejoin/group.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
@@ -296,7 +296,7 @@ var sourceMutants = []sourceMutant{
 	{"state that names this replica inherited", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", " && !IsMember(m.ConfState, self)\n", "\n"}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
-	{"empty replica answers the poll before a change", []mutanttest.Edit{
+	{"empty replica responds to the poll before a change", []mutanttest.Edit{
 		{"internal/raft/replica/empty.go", "if pollID(m) != 0 {", "if false {"}},
 		under(faultChange, faultChange, faultKill).with(rejoining(3, 1), cluster(2, 4, 1), longTransfers, pace(500, 100), bursts(200))},
 
@@ -341,7 +341,7 @@ var sourceMutants = []sourceMutant{
 	{"conflict: the newer cluster keeps serving", []mutanttest.Edit{
 		{"internal/cluster/rejoin/cluster.go", "isOlder := s.Created < own.Created", "isOlder := false"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
-	{"advice: the newer cluster is taken for the real one", []mutanttest.Edit{
+	{"advice: the newer cluster is treated as the original", []mutanttest.Edit{
 		{"internal/operate/overview/conflict.go", "a.Created.Compare(b.Created)", "b.Created.Compare(a.Created)"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"advice: two clusters are treated as one", []mutanttest.Edit{
@@ -389,7 +389,7 @@ func sendEarly(kind string) []mutanttest.Edit {
 			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }
 
-// TestSourceMutantsFit looks for the text that each mutant replaces, without building anything.
+// TestSourceMutantsFit checks that the text that each mutant replaces exists, without building anything.
 func TestSourceMutantsFit(t *testing.T) {
 	for _, m := range sourceMutants {
 		t.Run(m.name, func(t *testing.T) { mutanttest.Of(t, "../../..", m.edits) })
@@ -421,24 +421,24 @@ func TestSourceMutantsAreCaught(t *testing.T) {
 	}
 }
 
-var seedSaid = regexp.MustCompile(`seed (\d+): (.*)`)
+var seedPattern = regexp.MustCompile(`seed (\d+): (.*)`)
 
 func (m *sourceMutant) catch(t *testing.T, binary string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	out, err := m.seeds(ctx, binary, 1, catchSeeds)
-	said := seedSaid.FindSubmatch(out)
-	if err == nil || said == nil {
+	match := seedPattern.FindSubmatch(out)
+	if err == nil || match == nil {
 		t.Fatalf("no violation in %d seeds: %v\n%s", catchSeeds, err, out)
 	}
-	seed, _ := strconv.ParseUint(string(said[1]), 10, 64)
+	seed, _ := strconv.ParseUint(string(match[1]), 10, 64)
 	if out, err := m.seeds(ctx, os.Args[0], seed, 1); err != nil {
 		t.Fatalf("seed %d has a violation without the mutant: %v\n%s", seed, err, out)
 	}
-	t.Logf("caught by seed %s: %s", said[1], said[2])
+	t.Logf("caught by seed %s: %s", match[1], match[2])
 }
 
-// seeds runs TestSeeds of a simulation.
+// seeds runs TestSeeds in a test binary.
 func (m *sourceMutant) seeds(ctx context.Context, binary string, first uint64, n int) ([]byte,
 	error) {
 	command := exec.CommandContext(ctx, binary, "-test.run=^TestSeeds$", "-sim.first",

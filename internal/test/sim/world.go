@@ -12,28 +12,28 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// world is one run.
+// world is the state of one simulation run.
 type world struct {
 	*clock
-	trace      trace
-	plan       plan
-	mutant     mutant
-	rng        sources
-	hosts      []*host // by id, from 1
-	net        *network
-	oracle     *oracle
-	clients    []*client
-	changes    []*change              // by id, from 1
-	quietUntil int64                  // clients pause until this time
-	readsGoOn  bool                   // during that pause they still read
-	healed     bool                   // the faults are over
-	wrongRate  bool                   // a clock has run at a wrong rate
-	outvoted   bool                   // at some time most members had clocks that may jump
-	remount    func()                 // gives a majority its directories back; nil = they are not unmounted
-	logs       map[logName]*directory // those that have had Raft state
-	other      *world                 // a second cluster at the same addresses, on the same clock; nil = none
-	stats      stats
-	found      *violation
+	trace         trace
+	plan          plan
+	mutant        mutant
+	rng           sources
+	hosts         []*host // by id, from 1
+	net           *network
+	oracle        *oracle
+	clients       []*client
+	changes       []*change              // by id, from 1
+	quietUntil    int64                  // clients pause until this time
+	readsContinue bool                   // during that pause they still read
+	healed        bool                   // the faults are over
+	wrongRate     bool                   // a clock has run at a wrong rate
+	outvoted      bool                   // at some time most members had clocks that may jump
+	remount       func()                 // remounts the directories of a majority; nil unless they are unmounted
+	logs          map[logName]*directory // logs that have stored Raft state
+	other         *world                 // a second cluster at the same addresses, on the same clock; nil = none
+	stats         stats
+	found         *violation
 
 	usesChanger bool // most membership changes run a membership.Changer instead of injecting single steps
 }
@@ -41,25 +41,25 @@ type world struct {
 type stats struct {
 	faults            [faultKinds]int
 	outcomes          [3]int
-	repeats           int // of commands of sessions, by their clients
+	repeats           int // client retries of session commands
 	damages           int
-	mended            int
-	changes           int // of members, that the node asked has seen applied
+	repaired          int
+	changes           int // membership changes applied on the node that received the request
 	quiesces          int
-	passedReads       int    // frames of reads that went to a leader while their node wrote a snapshot
-	transfers         int    // of leaderships, that succeeded
-	blockingSnapshots int    // snapshots during which nothing was applied, and that took a while
-	unpermitted       int    // those of them without a permit
-	judged            int    // operations that porcupine has seen
-	reopened          int    // states on disk that a starting group has found
-	refetched         int    // snapshots, by groups that needed one to begin
-	setBack           int    // disks to an older copy
-	caughtUp          int    // groups that have regained everything they had acknowledged before a set back
-	refused           [2]int // entries and snapshots of the next release, by the present one
+	passedReads       int    // read frames forwarded to a leader while their node wrote a snapshot
+	transfers         int    // successful leadership transfers
+	blockingSnapshots int    // slow snapshots that paused the apply stage
+	unpermitted       int    // blocking snapshots without a permit
+	checkedOps        int    // operations checked by porcupine
+	reopened          int    // on-disk states found by a starting group
+	refetched         int    // snapshots fetched by groups that needed one to start
+	rollbacks         int    // disks rolled back to an older copy
+	caughtUp          int    // groups that regained all acknowledged entries after a rollback
+	refused           [2]int // entries and snapshots of the next release that the current one rejected
 	reached           reached
 }
 
-// result is what became of a run.
+// result is the outcome of a run.
 type result struct {
 	hash      uint64
 	now       time.Duration
@@ -70,11 +70,11 @@ type result struct {
 	violation *violation
 }
 
-// violation says which invariant does not hold, and how.
+// violation describes a violated invariant.
 type violation struct {
 	invariant, detail string
 	at                time.Duration
-	stack             string // of a panic
+	stack             string // set for a panic
 }
 
 func (v *violation) Error() string {
@@ -92,7 +92,7 @@ func (w *world) violated(invariant, format string, args ...any) {
 // host returns the host of a member, or of any of its replicas.
 func (w *world) host(id uint64) *host { return w.hosts[replicaid.Member(id)-1] }
 
-// running returns the process that peers know as this replica, nil when there is none.
+// running returns the process with this replica ID, or nil.
 func (w *world) running(id uint64) *process {
 	if p := w.host(id).proc; p != nil && p.id == id {
 		return p
@@ -102,7 +102,7 @@ func (w *world) running(id uint64) *process {
 
 // simulate runs a plan from its seed; out, if not nil, gets a readable trace.
 func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r result) {
-	cryptotest.SetGlobalRandom(t, seed) // raft draws its election timeouts there
+	cryptotest.SetGlobalRandom(t, seed) // the source of raft's random election timeouts
 	w := &world{clock: &clock{}, plan: p, mutant: m, rng: newSources(seed)}
 	w.trace = trace{clock: w.clock, out: out}
 	defer func() {
@@ -155,7 +155,7 @@ func (w *world) run() {
 	w.oracle.checkHistory()
 }
 
-// safety is the phase with faults.
+// safety runs the fault phase.
 func (w *world) safety() {
 	for _, h := range w.hosts {
 		h.setClock(1, time.Duration(w.rng.process.Int64N(int64(time.Second))))
