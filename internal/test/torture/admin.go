@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// status holds the fields that are used of a node's /status.
+// status holds the fields of a node's /status that the test uses.
 type status struct {
 	Role     string `json:"role"`
 	Term     uint64 `json:"term"`

@@ -22,9 +22,8 @@ const electionTimeout = 500 * time.Millisecond
 // requestTimeout is the cluster's limits.request_timeout.
 const requestTimeout = 2 * time.Second
 
-// cluster is the nodes and the network between them. A slot is the addresses and the disk for one node.
-// There is one slot more than there are nodes, for a node that joins. A member that leaves frees its
-// slot for a node with a new id.
+// cluster holds the nodes and the network between them. A slot provides the addresses and disk for one node. There is one
+// spare slot for a joining node. A removed member frees its slot for a node with a new ID.
 type cluster struct {
 	harness.Cluster[*process] // Nodes are those that should run; only the run's goroutine changes them
 
@@ -33,7 +32,7 @@ type cluster struct {
 	disks   *disks
 }
 
-// newCluster prepares a cluster of size nodes in dir and starts nothing.
+// newCluster prepares a cluster of size nodes in dir without starting them.
 func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*cluster, error) {
 	c := &cluster{disks: new(disks)}
 	c.Cluster = harness.Cluster[*process]{ClusterID: "torture", Program: binary, Tables: drawSizes(random), Prepare: prepareCommand}
@@ -69,7 +68,7 @@ func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*
 	return c, nil
 }
 
-// add makes the node in a slot a member, with an id that no node had before.
+// add makes the node in a slot a member, with a previously unused ID.
 func (c *cluster) add(p *process) {
 	c.Append(p)
 	p.Peer = c.network.gateways[p.number].Address()
@@ -77,7 +76,7 @@ func (c *cluster) add(p *process) {
 	c.network.assign(p.ID, p.number)
 }
 
-// drawSizes draws sizes so small that segments fill up and snapshots are taken and sent all the time.
+// drawSizes chooses random sizes that are small enough to cause frequent segment rotations, snapshots and snapshot transfers.
 func drawSizes(random *rand.Rand) string {
 	var b strings.Builder
 	segment := []string{"128KiB", "256KiB", "1MiB"}[random.IntN(3)]
@@ -89,8 +88,8 @@ func drawSizes(random *rand.Rand) string {
 	return b.String()
 }
 
-// configure writes a node's cluster file, which lists all nodes under the addresses of their gateways: a node
-// tells its peers where its file says that it is. The file is not rewritten when members come and go.
+// configure writes a node's cluster file. It lists all nodes under their gateway addresses, because a node advertises the
+// address in its file. The file is not rewritten when the membership changes.
 func (c *cluster) configure(p *process, join bool) error {
 	members := c.Members()
 	members[slices.Index(c.Nodes, p)].Join = join
@@ -109,7 +108,7 @@ func (c *cluster) cliArgs(args ...string) []string {
 	return append(args, "--admin", strings.Join(addresses, ","), "--timeout", commandMax.String())
 }
 
-// close ends all nodes at once and takes the network down.
+// close kills all nodes at once and takes the network down.
 func (c *cluster) close() error {
 	kill(c.slots...)
 	if c.network != nil {
@@ -118,11 +117,11 @@ func (c *cluster) close() error {
 	return c.disks.close()
 }
 
-// startAll starts every node that does not run.
+// startAll starts every node that is not running.
 func (c *cluster) startAll() error {
 	var errs []error
 	for _, p := range c.Nodes {
-		if err := p.start(); err != nil && !errors.Is(err, errRuns) {
+		if err := p.start(); err != nil && !errors.Is(err, errAlreadyRunning) {
 			errs = append(errs, fmt.Errorf("start node %d: %w", p.id(), err))
 		}
 	}
@@ -152,7 +151,7 @@ func (c *cluster) checkBypass() error {
 	return c.network.checkBypass(peers, members)
 }
 
-// leader returns the node that leads in the highest term, nil when there is none.
+// leader returns the leader with the highest term, or nil.
 func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
 	for _, p := range c.Nodes {
 		if !p.Running() {
@@ -177,7 +176,7 @@ func (c *cluster) awaitLeader(ctx context.Context) (leader *process, term uint64
 	return leader, term, err
 }
 
-// awaitReady waits until every node says that it serves. A node that has ended is started again.
+// awaitReady waits until every node is ready. It restarts nodes that have exited.
 func (c *cluster) awaitReady(ctx context.Context, limit time.Duration) error {
 	return harness.Poll(ctx, limit, func() error {
 		if err := c.startAll(); err != nil {

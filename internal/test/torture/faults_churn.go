@@ -19,28 +19,28 @@ func (r *run) churn(ctx context.Context) (string, error) {
 	if err := r.newcomer(joins); err != nil {
 		return "", err
 	}
-	added, err := r.amidKills(ctx, "member", "add", joins.Admin)
+	added, err := r.runWithKills(ctx, "member", "add", joins.Admin)
 	if err == nil {
 		err = r.votes(ctx, joins, true)
 	}
 	if err != nil {
-		return "", r.stuck(ctx, fmt.Sprintf("node %d is not added", joins.id()), err)
+		return "", r.stuck(ctx, fmt.Sprintf("adding node %d failed", joins.id()), err)
 	}
 	leaves := r.cluster.Nodes[r.random.IntN(len(r.cluster.Nodes)-1)]
 	if leader, _ := r.cluster.leader(ctx); leader != nil && leader != joins && r.random.IntN(2) == 0 {
 		leaves = leader
 	}
-	removed, err := r.amidKills(ctx, "member", "remove", fmt.Sprint(leaves.id()))
+	removed, err := r.runWithKills(ctx, "member", "remove", fmt.Sprint(leaves.id()))
 	if err == nil {
 		err = r.dismiss(ctx, leaves)
 	}
 	if err != nil {
-		return "", r.stuck(ctx, fmt.Sprintf("node %d is not removed", leaves.id()), err)
+		return "", r.stuck(ctx, fmt.Sprintf("removing node %d failed", leaves.id()), err)
 	}
 	if added+removed == 0 {
-		return "", notHappened("no kill met the changes")
+		return "", notHappened("no kill happened during the changes")
 	}
-	return fmt.Sprintf("node %d came, node %d went, %d and %d kills meanwhile", joins.id(), leaves.id(),
+	return fmt.Sprintf("added node %d and removed node %d, with %d and %d kills", joins.id(), leaves.id(),
 		added, removed), nil
 }
 
@@ -63,9 +63,9 @@ func (r *run) spare() *process {
 // killsMax bounds the kills during one change.
 const killsMax = 3
 
-// amidKills repeats a command until it succeeds, and kills nodes while it runs. It returns how many
+// runWithKills repeats a command until it succeeds, and kills nodes while it runs. It returns how many
 // kills hit a running command.
-func (r *run) amidKills(ctx context.Context, args ...string) (met int, _ error) {
+func (r *run) runWithKills(ctx context.Context, args ...string) (met int, _ error) {
 	deadline := time.Now().Add(2 * commandMax)
 	for {
 		c, err := r.cli.Start(ctx, r.cluster.cliArgs(args...), 0)
@@ -73,7 +73,7 @@ func (r *run) amidKills(ctx context.Context, args ...string) (met int, _ error) 
 			return met, err
 		}
 		for met < killsMax && c.Running() {
-			n, err := r.killAmid(ctx, c.Running)
+			n, err := r.killDuringChange(ctx, c.Running)
 			met += n
 			if err != nil {
 				c.Wait()
@@ -88,20 +88,19 @@ func (r *run) amidKills(ctx context.Context, args ...string) (met int, _ error) 
 	}
 }
 
-// killAmid waits a moment and kills a node, the leader half of the time, if a change is still
-// under way, and starts it again.
-func (r *run) killAmid(ctx context.Context, goesOn func() bool) (met int, _ error) {
+// killDuringChange waits briefly. If a change is still in progress, it kills and restarts a node, half of the time the leader.
+func (r *run) killDuringChange(ctx context.Context, continues func() bool) (met int, _ error) {
 	p := r.some(1)[0]
 	if leader, _ := r.cluster.leader(ctx); leader != nil && r.random.IntN(2) == 0 {
 		p = leader
 	}
 	Sleep(ctx, r.between(time.Millisecond, 300*time.Millisecond))
-	if !goesOn() {
+	if !continues() {
 		return 0, nil
 	}
 	r.kills = append(r.kills, r.clock.now())
 	kill(p)
-	if goesOn() {
+	if continues() {
 		met = 1
 	}
 	Sleep(ctx, r.between(10*time.Millisecond, 2*electionTimeout))
@@ -112,7 +111,7 @@ func (r *run) killAmid(ctx context.Context, goesOn func() bool) (met int, _ erro
 	return met, nil
 }
 
-// votes requires that a node is among the voters, or is not.
+// votes checks whether a node has the expected voter status.
 func (r *run) votes(ctx context.Context, p *process, want bool) error {
 	return harness.Poll(ctx, unavailableMax, func() error {
 		m, err := r.members(ctx)
@@ -126,7 +125,7 @@ func (r *run) votes(ctx context.Context, p *process, want bool) error {
 	})
 }
 
-// dismiss waits until a removed node reports its removal, and ends it. That frees its slot.
+// dismiss waits until a removed node reports its removal, and stops it. That frees its slot.
 func (r *run) dismiss(ctx context.Context, p *process) error {
 	r.cluster.Remove(p)
 	if err := r.votes(ctx, p, false); err != nil {
@@ -135,12 +134,12 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 	err := harness.Poll(ctx, unavailableMax, func() error {
 		body, err := p.admin.Get(ctx, "/readyz")
 		if err == nil {
-			return fmt.Errorf("it is ready: %s", body)
+			return fmt.Errorf("the removed node is ready: %s", body)
 		}
 		if !strings.Contains(err.Error(), "removed") {
-			return fmt.Errorf("it does not say that it was removed: %w", err)
+			return fmt.Errorf("the node does not report its removal: %w", err)
 		}
-		return servesNobody(p)
+		return checkRejectsReads(p)
 	})
 	if err != nil {
 		return err
@@ -149,11 +148,11 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 	return os.RemoveAll(p.Dir)
 }
 
-// servesNobody returns an error when a node answers a read.
-func servesNobody(p *process) error {
+// checkRejectsReads returns an error if a node serves a read.
+func checkRejectsReads(p *process) error {
 	r, err := p.do(100*time.Millisecond, string(get), "nobody")
 	if err == nil && r.failed == "" {
-		return fmt.Errorf("it answers a read: %+v", r)
+		return fmt.Errorf("the removed node served a read: %+v", r)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // wipeOne kills a member, deletes its data and restarts it with the same configuration. It has to become
-// a voter again by itself. Half of the time nodes are killed meanwhile.
+// a voter again automatically. Half of the time nodes are killed meanwhile.
 func (r *run) wipeOne(ctx context.Context) (string, error) {
 	p := r.some(1)[0]
 	if err := harness.Poll(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
@@ -43,12 +43,12 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 
 // killUntilReady kills and restarts nodes until it has made `most` kills or the wiped node is ready.
 func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
-	goesOn := func() bool { return ctx.Err() == nil && wiped.admin.Ready(ctx) != nil }
+	continues := func() bool { return ctx.Err() == nil && wiped.admin.Ready(ctx) != nil }
 	if most > 0 {
-		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after is over
+		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after expires
 	}
-	for kills < most && goesOn() {
-		met, err := r.killAmid(ctx, goesOn)
+	for kills < most && continues() {
+		met, err := r.killDuringChange(ctx, continues)
 		if kills += met; err != nil {
 			return kills, err
 		}
@@ -56,24 +56,23 @@ func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kil
 	return kills, nil
 }
 
-// members asks the leader for the members of the first group.
+// members returns the membership of group 1 as reported by the leader.
 func (r *run) members(ctx context.Context) (m admin.Membership, _ error) {
 	leader, _ := r.cluster.leader(ctx)
 	if leader == nil {
-		return m, errors.New("nobody leads")
+		return m, errors.New("no leader")
 	}
 	return leader.members(ctx)
 }
 
-// members asks a node for the members of the first group.
+// members returns the membership of group 1 as reported by this node.
 func (p *process) members(ctx context.Context) (m admin.Membership, _ error) {
 	err := p.admin.GetJSON(ctx, "/v1/members?group=1", &m)
 	return m, err
 }
 
-// registered returns nil when the cluster knows the directories of all nodes: before that it could not
-// tell that one was wiped. The registered incarnation of a node must not change unless the node was
-// wiped.
+// registered returns nil once the incarnations of all nodes are registered, which is required to detect a wipe. A node's
+// registered incarnation must not change unless the node was wiped.
 func (r *run) registered(ctx context.Context) error {
 	m, err := r.members(ctx)
 	if err != nil {
@@ -82,11 +81,11 @@ func (r *run) registered(ctx context.Context) error {
 	for _, p := range r.cluster.Nodes {
 		found, _ := m.Find(p.id())
 		if found == nil {
-			return fmt.Errorf("node %d is no member", p.id())
+			return fmt.Errorf("node %d is not a member", p.id())
 		}
 		known := r.directories[p.id()]
 		if known != 0 && found.Incarnation != known {
-			r.findings.violation("the directory of node %d was known as %x, and now as %x", p.id(), known,
+			r.findings.violation("the incarnation of node %d changed from %x to %x", p.id(), known,
 				found.Incarnation)
 		}
 		if r.directories[p.id()] = found.Incarnation; found.Incarnation == 0 {
@@ -97,11 +96,11 @@ func (r *run) registered(ctx context.Context) error {
 }
 
 // rejoins waits until a wiped node is ready. By then it must be a voter with its new directory. It must
-// never answer a read from its empty state.
+// never serve a read from its empty state.
 func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 	var wrong error
 	err := harness.Poll(ctx, unavailableMax, func() error {
-		if wrong = answersAsMember(p); wrong != nil {
+		if wrong = checkNoEmptyRead(p); wrong != nil {
 			return nil
 		}
 		return p.admin.Ready(ctx)
@@ -118,7 +117,7 @@ func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 		return err
 	}
 	if found, votes := own.Find(p.id()); !votes || found.Incarnation == old {
-		return fmt.Errorf("it is ready, and its new directory has no vote: %+v", own)
+		return fmt.Errorf("the node is ready, but its new replica is not a voter: %+v", own)
 	}
 	// The next fault assumes that the change has finished.
 	return harness.Poll(ctx, unavailableMax, func() error {
@@ -137,17 +136,17 @@ const markKey = "before the wipe"
 func mark(p *process) error {
 	r, err := p.do(5*time.Second, string(set), markKey, "there")
 	if err == nil && r.text != "OK" {
-		err = fmt.Errorf("a write is answered with %+v", r)
+		err = fmt.Errorf("unexpected reply to a write: %+v", r)
 	}
 	return err
 }
 
-// answersAsMember returns an error when a node answers a read from a state without markKey. The node may
+// checkNoEmptyRead returns an error if a node serves a read from a state without markKey. The node may
 // proxy its clients to a member.
-func answersAsMember(p *process) error {
+func checkNoEmptyRead(p *process) error {
 	r, err := p.do(100*time.Millisecond, string(get), markKey)
 	if err == nil && r.failed == "" && r.text != "there" {
-		return fmt.Errorf("it answers a read from an empty state: %+v", r)
+		return fmt.Errorf("the node served a read from an empty state: %+v", r)
 	}
 	return nil
 }

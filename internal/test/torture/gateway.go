@@ -12,9 +12,9 @@ import (
 	"github.com/connectraft/connect/internal/test/relay"
 )
 
-// startGateway listens on the address under which all other nodes know a node. It identifies the dialling node by the
-// hello that starts every peer connection (package transport has the layout). So a node that joins later
-// gets its own links, although all nodes learn the same address from the membership.
+// startGateway listens on a node's advertised peer address. It identifies the dialing node by the hello that starts every peer
+// connection (see package transport). So a node that joins later gets its own links, although the membership gives all nodes
+// the same address.
 func (n *network) startGateway(slot int) (*relay.Relay, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -25,8 +25,8 @@ func (n *network) startGateway(slot int) (*relay.Relay, error) {
 
 // serve passes a connection to its link. A connection from an unknown node is closed.
 func (n *network) serve(ctx context.Context, conn net.Conn, slot int) {
-	const patience = 10 * time.Second // a paused node may be slow to say its hello
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	const helloTimeout = 10 * time.Second // a paused node may be slow to send its hello
+	if err := conn.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return
 	}
 	id, hello, err := readHello(conn)
@@ -38,7 +38,7 @@ func (n *network) serve(ctx context.Context, conn net.Conn, slot int) {
 	}
 }
 
-// readHello reads as much of a hello as tells the id of the dialler, and returns what it has read.
+// readHello reads a hello up to the dialer's ID, and also returns the bytes read.
 func readHello(r io.Reader) (id uint64, read []byte, err error) {
 	const magic, prefixBytes = "CNCTPEER", 16
 	read = make([]byte, prefixBytes+8)
@@ -46,7 +46,7 @@ func readHello(r io.Reader) (id uint64, read []byte, err error) {
 		return 0, nil, err
 	}
 	if !bytes.HasPrefix(read, []byte(magic)) {
-		return 0, nil, fmt.Errorf("a hello that begins with %q", read[:len(magic)])
+		return 0, nil, fmt.Errorf("unexpected hello prefix %q", read[:len(magic)])
 	}
 	return binary.LittleEndian.Uint64(read[prefixBytes:]), read, nil
 }

@@ -16,7 +16,7 @@ type process struct {
 	harness.Node
 
 	cluster      *cluster
-	number       int           // of the slot
+	number       int           // the slot number
 	identity     atomic.Uint64 // ID, for other goroutines; it changes while no node runs
 	admin        harness.AdminClient
 	findings     *findings
@@ -26,12 +26,12 @@ type process struct {
 
 func (p *process) id() uint64 { return p.identity.Load() }
 
-var errRuns = errors.New("the node runs already")
+var errAlreadyRunning = errors.New("the node is already running")
 
 // start starts the node. Its exit is a violation unless stop was called.
 func (p *process) start() error {
 	if p.Running() {
-		return errRuns
+		return errAlreadyRunning
 	}
 	p.exitExpected.Store(false)
 	return p.cluster.Launch(p, p.checkExit)
@@ -52,7 +52,7 @@ func (p *process) checkExit(state *os.ProcessState) {
 	case strings.Contains(last, "address already in use"):
 		p.findings.inconclusive("another program has taken a port of node %d", p.id())
 	default:
-		p.findings.violation("node %d ended by itself (%v): see %s", p.id(), state, p.Log)
+		p.findings.violation("node %d exited unexpectedly (%v): see %s", p.id(), state, p.Log)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/test/resptest"
 )
 
-// reply is an answer of the service, of either protocol.
+// reply is a response of the service in either protocol.
 type reply struct {
-	text   string // of a value, OK or an integer
+	text   string // a value, OK or an integer
 	absent bool   // null
 	failed string // the text of an error
 }

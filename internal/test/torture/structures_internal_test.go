@@ -17,7 +17,7 @@ import (
 
 var kills = flag.Int("torture.kills", 1, "how many leaders TestStructuresOutliveLeaders kills")
 
-// TestStructuresOutliveLeaders kills leaders while clients use scripts and commands that wait, and checks their histories.
+// TestStructuresOutliveLeaders kills leaders while clients use scripts and blocking commands, and checks their histories.
 func TestStructuresOutliveLeaders(t *testing.T) {
 	fulltest.Only(t)
 	f, dir := &findings{}, t.TempDir()
@@ -60,19 +60,19 @@ func TestStructuresOutliveLeaders(t *testing.T) {
 	}
 }
 
-// TestWrongStructuresAreFound has histories of one client, as "kind arguments = answer". In each the last answer is wrong.
-func TestWrongStructuresAreFound(t *testing.T) {
+// TestStructureViolationsAreDetected checks single-client histories, written as "kind arguments = reply", whose last reply is wrong.
+func TestStructureViolationsAreDetected(t *testing.T) {
 	for name, test := range map[string]struct {
 		of    int
 		steps []string
 	}{
-		"half a script":      {0, []string{"swap  a = 1", "get = a "}},
-		"a lost swap":        {0, []string{"swap  a = 1", "swap a b = 1", "swap a c = 1"}},
-		"two holders":        {1, []string{"acquire a = a 1", "acquire b = b 2"}},
-		"a script run twice": {1, []string{"acquire a = ?", "release a = 1", "acquire b = b 3"}},
-		"a lost job":         {2, []string{"push a = 1", "claim = a", "take = "}},
-		"a job taken twice":  {2, []string{"push a = 1", "take = k:jobs a", "claim = a"}},
-		"two jobs for one":   {2, []string{"push a = 1", "push b = 2", "take = ?", "take = "}},
+		"a partial script":          {0, []string{"swap  a = 1", "get = a "}},
+		"a lost swap":               {0, []string{"swap  a = 1", "swap a b = 1", "swap a c = 1"}},
+		"two holders":               {1, []string{"acquire a = a 1", "acquire b = b 2"}},
+		"a script run twice":        {1, []string{"acquire a = ?", "release a = 1", "acquire b = b 3"}},
+		"a lost job":                {2, []string{"push a = 1", "claim = a", "take = "}},
+		"a job taken twice":         {2, []string{"push a = 1", "take = k:jobs a", "claim = a"}},
+		"one take removes two jobs": {2, []string{"push a = 1", "push b = 2", "take = ?", "take = "}},
 	} {
 		k := &key{name: "k", structure: &structures[test.of]}
 		for i, step := range test.steps {

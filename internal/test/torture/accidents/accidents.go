@@ -141,11 +141,11 @@ func (r *round) play(ctx context.Context) (outcome, error) {
 		return outcome{}, harnessFailure(err)
 	}
 	end, err := r.recover(ctx)
-	if err != nil || end.refuses != "" {
+	if err != nil || end.unavailable != "" {
 		return end, err
 	}
 	r.note("healthy after %.1f s", end.took.Seconds())
-	end.renewed, err = r.renewed(ctx)
+	end.walResets, err = r.walResets(ctx)
 	return end, errors.Join(err, r.verify(ctx))
 }
 

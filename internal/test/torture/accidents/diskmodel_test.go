@@ -46,7 +46,7 @@ func newDiskModel(dir string, image *inode) *diskModel {
 }
 
 func (d *diskModel) create(path string, n *inode) {
-	if n.file != nil { // a further name of the same file
+	if n.file != nil { // another hard link to the same file
 		check(os.Link(n.file.Name(), path))
 		return
 	}

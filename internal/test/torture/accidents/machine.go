@@ -24,21 +24,21 @@ type machine struct {
 	off     int // number of accidents that keep it switched off
 	started time.Time
 
-	incarnation uint64 // of its log when the accidents began; 0 if it was no member then
-	harmed      bool   // its log has lost something since
-	said        string // what the node said last, while the cluster recovers
+	incarnation uint64 // the log's incarnation before the first fault; 0 if it was not a member then
+	lostData    bool   // the log has lost data since then
+	lastReport  string // the node's last reported state during recovery
 }
 
-// cluster is the machines and the file that their nodes share.
+// cluster holds the machines and their shared cluster file.
 type cluster struct {
 	harness.Cluster[*machine]
 	dir      string
-	host     string // a loopback address of this round alone
+	host     string // a loopback address reserved for this round
 	store    *store
-	machines []*machine // Nodes, and those that were dismissed
+	machines []*machine // Nodes, plus the removed machines
 }
 
-// newMachine adds a machine to the cluster file, and starts nothing.
+// newMachine adds a machine to the cluster file without starting it.
 func (c *cluster) newMachine(join bool) (*machine, error) {
 	number := len(c.machines)
 	m := &machine{name: string(rune('A' + number))}
@@ -57,7 +57,7 @@ func (c *cluster) newMachine(join bool) (*machine, error) {
 	return m, harnessFailure(c.WriteConfig())
 }
 
-// start starts the node of a machine that is switched on, unless it runs.
+// start starts the node of a machine that is switched on, unless it is already running.
 func (c *cluster) start(m *machine) error {
 	if m.off > 0 || m.Running() {
 		return nil
@@ -79,13 +79,13 @@ func switchOff(machines ...*machine) error {
 	return errors.Join(errs...)
 }
 
-// switchOn ends one reason for which a machine is off.
+// switchOn undoes one call of switchOff.
 func (c *cluster) switchOn(m *machine) error {
 	m.off--
 	return c.start(m)
 }
 
-// dismiss switches a machine off for good and takes it out of the file.
+// dismiss switches a machine off permanently and removes it from the cluster file.
 func (c *cluster) dismiss(m *machine) error {
 	harness.Kill(m)
 	m.off++
@@ -101,7 +101,7 @@ func (m *machine) restoreCopy(backup string) error {
 	return m.disk.sync()
 }
 
-// close ends all processes and unmounts the disks.
+// close kills all processes and unmounts the disks.
 func (c *cluster) close() error {
 	harness.Kill(c.machines...)
 	var errs []error
@@ -116,14 +116,13 @@ func (m *machine) status(ctx context.Context) (*admin.Status, error) {
 	return s, m.admin.GetJSON(ctx, "/v1/status", s)
 }
 
-// says returns the node's own account of its state: "ok", why it is not ready, or its last log line if
-// it has ended.
-func (m *machine) says(ctx context.Context) string {
+// reported returns the state that the node reports: "ok", the reason why it is not ready, or its last log line if it has exited.
+func (m *machine) reported(ctx context.Context) string {
 	switch {
 	case m.off > 0:
 		return "off"
 	case !m.Running():
-		return ended + m.lastWords()
+		return ended + m.lastLogLine()
 	}
 	if err := m.admin.Ready(ctx); err != nil {
 		return err.Error()
@@ -136,8 +135,8 @@ const (
 	ended = "ended: "
 )
 
-// lastWords is the last line of the log, without its time.
-func (m *machine) lastWords() string {
+// lastLogLine returns the last line of the log, without its timestamp.
+func (m *machine) lastLogLine() string {
 	line := harness.Tail(m.Log, 1)
 	if _, text, found := strings.Cut(line, " level="); found && strings.HasPrefix(line, "time=") {
 		line = text

@@ -10,11 +10,11 @@ import (
 
 // order is a command that the operator repeats until it succeeds.
 type order struct {
-	words []string
-	then  func() error // what the operator does after it has succeeded
-	last  string       // the error of the last attempt
-	told  string       // the last such error that the diary has
-	next  time.Time    // when to repeat it
+	words      []string
+	then       func() error // runs after the command succeeds
+	last       string       // the error of the last attempt
+	lastLogged string       // the last error that was logged
+	next       time.Time    // the time of the next retry
 }
 
 // attempt is a run of cmd/connect.
@@ -23,13 +23,13 @@ type attempt struct {
 	order *order
 }
 
-// operator runs the command line as an operator of the cluster would.
+// operator runs CLI commands against the cluster.
 type operator struct {
 	harness.CLI
-	file string // of the cluster
+	file string // the cluster file
 }
 
-// attemptMax is how long one command may try.
+// attemptMax is the timeout of one attempt.
 const attemptMax = 10 * time.Second
 
 func (o *operator) withFlags(args []string) []string {
@@ -43,7 +43,7 @@ const (
 	attempts = 6
 )
 
-// complete runs a change until it is done: on a busy machine one attempt may not be enough.
+// complete retries a change until it is done, because one attempt may time out on a busy machine.
 func (o *operator) complete(ctx context.Context, words ...string) error {
 	for range attempts - 1 {
 		if code, err := o.Run(ctx, o.withFlags(words)); code != unknown {
@@ -53,7 +53,7 @@ func (o *operator) complete(ctx context.Context, words ...string) error {
 	return o.run(ctx, words...)
 }
 
-// run runs a command to its end.
+// run runs a command to completion.
 func (o *operator) run(ctx context.Context, words ...string) error {
 	_, err := o.Run(ctx, o.withFlags(words))
 	return err

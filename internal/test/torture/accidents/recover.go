@@ -11,48 +11,47 @@ import (
 	"github.com/connectraft/connect/internal/test/torture"
 )
 
-// How long the harness waits while the nodes keep reporting the same, before it draws a conclusion.
+// Timeouts for a recovery during which the nodes' reports do not change.
 const (
-	refusalAfter  = 5 * time.Second  // then a cluster that may refuse is believed
-	standstillMax = 20 * time.Second // then a cluster that must recover has failed
-	recoveryMax   = 90 * time.Second // the same, even if the reports keep changing
+	unavailableAfter = 5 * time.Second  // a cluster that may have lost its quorum counts as unavailable
+	stallTimeout     = 20 * time.Second // a cluster that must recover counts as failed
+	recoveryMax      = 90 * time.Second // the overall limit, even if the reports keep changing
 )
 
 // outcome is how a round ended.
 type outcome struct {
-	refuses string // the cluster says that it cannot serve, and why; empty if it came back
-	took    time.Duration
-	renewed int // members that came back with a new log
+	unavailable string // the reported reason why the cluster is unavailable; empty if it recovered
+	took        time.Duration
+	walResets   int // members that rejoined with a new log
 }
 
-// recover starts every machine and finishes the interrupted changes, until the cluster is healthy or
-// keeps saying that it cannot serve. The operator does nothing about damage: members rejoin by
-// themselves. An error is a violation.
+// recover starts every machine and completes the interrupted changes, until the cluster is healthy or consistently reports
+// that it is unavailable. The operator repairs nothing, because members rejoin automatically. An error is a violation.
 func (r *round) recover(ctx context.Context) (outcome, error) {
 	begin := time.Now()
 	r.note("recovery begins")
-	var said string
+	var lastReport string
 	since := begin
 	for {
-		if err := errors.Join(r.reap(), r.startEnded()); err != nil {
+		if err := errors.Join(r.reap(), r.restartExited()); err != nil {
 			return outcome{}, harnessFailure(err)
 		}
-		says := r.words(ctx)
-		if now := strings.Join(says, "\n"); now != said {
-			said, since = now, time.Now()
+		reported := r.words(ctx)
+		if now := strings.Join(reported, "\n"); now != lastReport {
+			lastReport, since = now, time.Now()
 		}
 		err := r.health(ctx)
 		if err == nil {
 			return outcome{took: time.Since(begin)}, nil
 		}
 		still := time.Since(since)
-		stuck := time.Since(begin) > recoveryMax || still > standstillMax
-		if r.mayRefuse() && (stuck || still > refusalAfter && len(r.attempts) == 0 && namesRecover(says)) {
-			return r.refusal(ctx, says, err)
+		stuck := time.Since(begin) > recoveryMax || still > stallTimeout
+		if r.mayBeUnavailable() && (stuck || still > unavailableAfter && len(r.attempts) == 0 && suggestsRecover(reported)) {
+			return r.checkUnavailable(ctx, reported, err)
 		}
 		if stuck {
-			return outcome{}, fmt.Errorf("the cluster does not come back by itself, although a majority of the disks kept "+
-				"everything: %w\n%s", err, strings.Join(append(says, r.undone()...), "\n"))
+			return outcome{}, fmt.Errorf("the cluster did not recover automatically, although a quorum of the disks kept "+
+				"all data: %w\n%s", err, strings.Join(append(reported, r.undone()...), "\n"))
 		}
 		if err := r.operate(ctx); err != nil {
 			return outcome{}, harnessFailure(err)
@@ -74,7 +73,7 @@ func harnessFailure(err error) error {
 	return &harnessError{err}
 }
 
-// health returns nil when everything is as it should be and `connect status` says so too.
+// health returns nil if the cluster is healthy and `connect status` agrees.
 func (r *round) health(ctx context.Context) error {
 	if len(r.orders) > 0 {
 		return fmt.Errorf("not done: connect %s", strings.Join(r.orders[0].words, " "))
@@ -85,35 +84,34 @@ func (r *round) health(ctx context.Context) error {
 	return r.operator.run(ctx, "status")
 }
 
-// mayRefuse reports whether the cluster may need an operator: the members that still lack something leave no majority. A damaged one
-// that is ready, or only waits for a leader, has been repaired or has rejoined.
-func (r *round) mayRefuse() bool {
+// mayBeUnavailable reports whether the cluster may need an operator, because the intact members are not a quorum. A corrupted member
+// that is ready, or only waiting for a leader, has been repaired or has rejoined.
+func (r *round) mayBeUnavailable() bool {
 	return !r.plan.keepsMajority(func(victim int) bool {
 		m := r.first[victim]
-		return m.off == 0 && (m.said == ready || strings.HasSuffix(m.said, "no leader"))
+		return m.off == 0 && (m.lastReport == ready || strings.HasSuffix(m.lastReport, "no leader"))
 	})
 }
 
-func namesRecover(says []string) bool {
-	return slices.ContainsFunc(says, func(s string) bool { return strings.Contains(s, "connect recover") })
+func suggestsRecover(reported []string) bool {
+	return slices.ContainsFunc(reported, func(s string) bool { return strings.Contains(s, "connect recover") })
 }
 
-// refusal accepts that the cluster cannot serve. `connect status` must show that, and a node must name
-// `connect recover`.
-func (r *round) refusal(ctx context.Context, says []string, why error) (outcome, error) {
+// checkUnavailable checks an unavailable cluster: `connect status` must report the outage, and a node must suggest `connect recover`.
+func (r *round) checkUnavailable(ctx context.Context, reported []string, why error) (outcome, error) {
 	if status := r.operator.run(ctx, "status"); status == nil {
-		return outcome{}, fmt.Errorf("connect status says that all is well, but %w\n%s", why,
-			strings.Join(append(says, r.undone()...), "\n"))
+		return outcome{}, fmt.Errorf("connect status reports a healthy cluster, but %w\n%s", why,
+			strings.Join(append(reported, r.undone()...), "\n"))
 	}
-	if !namesRecover(says) {
-		return outcome{}, fmt.Errorf("the cluster needs an operator, and no node names connect recover: %w\n%s", why,
-			strings.Join(append(says, r.undone()...), "\n"))
+	if !suggestsRecover(reported) {
+		return outcome{}, fmt.Errorf("the cluster needs an operator, but no node suggests connect recover: %w\n%s", why,
+			strings.Join(append(reported, r.undone()...), "\n"))
 	}
-	return outcome{refuses: why.Error()}, nil
+	return outcome{unavailable: why.Error()}, nil
 }
 
-// startEnded starts the nodes that have ended by themselves again, as a service manager does.
-func (r *round) startEnded() error {
+// restartExited restarts the nodes that have exited, as a service manager does.
+func (r *round) restartExited() error {
 	for _, m := range r.cluster.Nodes {
 		if !m.Running() && time.Since(m.started) > time.Second {
 			if err := r.cluster.start(m); err != nil {
@@ -124,16 +122,15 @@ func (r *round) startEnded() error {
 	return nil
 }
 
-// words returns what each member says of its state. For a node in a crash loop that is its last log
-// line.
+// words returns the state that each member reports. For a node in a crash loop, that is its last log line.
 func (r *round) words(ctx context.Context) (list []string) {
 	for _, m := range r.cluster.Nodes {
-		says := m.says(ctx)
-		if strings.Contains(says, "connection refused") && strings.HasPrefix(m.said, ended) {
-			says = m.said
+		reported := m.reported(ctx)
+		if strings.Contains(reported, "connection refused") && strings.HasPrefix(m.lastReport, ended) {
+			reported = m.lastReport
 		}
-		m.said = says
-		list = append(list, fmt.Sprintf("%s (node %d): %s", m.name, m.ID, says))
+		m.lastReport = reported
+		list = append(list, fmt.Sprintf("%s (node %d): %s", m.name, m.ID, reported))
 	}
 	return list
 }
@@ -159,6 +156,6 @@ func (r *round) operate(ctx context.Context) error {
 		return nil
 	}
 	o := r.orders[i]
-	r.orders = append(slices.Delete(r.orders, i, i+1), o) // the others have their turn first
+	r.orders = append(slices.Delete(r.orders, i, i+1), o) // retry the others first
 	return r.again(ctx, o)
 }

@@ -74,7 +74,7 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	reached, leader := r.stageOf(ctx, m)
 	if reached < a.stage && time.Now().Before(deadline) {
 		r.later(stagePollInterval, func(ctx context.Context) error { return r.awaitStage(ctx, a, m, old, deadline) })
-		return r.startEnded()
+		return r.restartExited()
 	}
 	victim := m
 	if a.setback == leaderKilled && leader != nil {
@@ -87,7 +87,7 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	case oldDiskRestored:
 		err = errors.Join(err, m.restoreCopy(old))
 	case memberWiped:
-		m.harmed = true
+		m.lostData = true
 		err = errors.Join(err, os.RemoveAll(m.disk.data()), m.disk.sync())
 	}
 	r.later(a.off, r.back(0, victim).do)

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/resptest"
 )
 
-// dial connects and chooses the group.
+// dial connects and selects the group.
 func dial(address string, group uint64, limit time.Duration) (*resptest.Conn, error) {
 	c, err := resptest.DialTimeout(address, limit)
 	if err != nil {
@@ -25,22 +25,22 @@ func dial(address string, group uint64, limit time.Duration) (*resptest.Conn, er
 	return c, nil
 }
 
-// pipeline sends commands and returns their answers; nil stands for a null. It stops at the first error
-// reply, and returns the answers before it too.
+// pipeline sends commands and returns their replies; nil represents a null. It stops at the first error reply, and also
+// returns the replies before it.
 func pipeline(c *resptest.Conn, limit time.Duration, commands ...[]string) ([]any, error) {
 	if err := c.Send(limit, commands...); err != nil {
 		return nil, err
 	}
-	var answers []any
+	var replies []any
 	for i := range commands {
 		answer, err := resp.ReadReply(c.In)
 		if text, ok := answer.(resp.ErrorReply); ok {
 			err = fmt.Errorf("-%w", text)
 		}
 		if err != nil {
-			return answers, fmt.Errorf("%s: %w", strings.Join(commands[i][:min(2, len(commands[i]))], " "), err)
+			return replies, fmt.Errorf("%s: %w", strings.Join(commands[i][:min(2, len(commands[i]))], " "), err)
 		}
-		answers = append(answers, answer)
+		replies = append(replies, answer)
 	}
-	return answers, nil
+	return replies, nil
 }

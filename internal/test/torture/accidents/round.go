@@ -132,8 +132,8 @@ func (r *round) awaitHealth(ctx context.Context) error {
 func (r *round) healthy(ctx context.Context) error {
 	want := map[uint64]uint64{} // incarnations by id
 	for _, m := range r.cluster.Nodes {
-		if says := m.says(ctx); says != ready {
-			return fmt.Errorf("%s (node %d): %s", m.name, m.ID, says)
+		if reported := m.reported(ctx); reported != ready {
+			return fmt.Errorf("%s (node %d): %s", m.name, m.ID, reported)
 		}
 		s, err := m.status(ctx)
 		if err != nil {
@@ -276,7 +276,7 @@ func (r *round) damageDisk(m *machine, kind damageKind, where float64) error {
 	if errors.Is(err, errNothing) {
 		what, err = "nothing: "+err.Error(), nil
 	} else if kind != snapshotsLost && kind != snapshotsFlipped {
-		m.harmed = true
+		m.lostData = true
 	}
 	r.note("power cut and damage: %s: %s (%s)", m.name, kind, what)
 	return errors.Join(err, m.disk.sync())
@@ -301,7 +301,7 @@ func (r *round) restore(a *accident, m *machine) []step {
 		if err := switchOff(m); err != nil {
 			return err
 		}
-		m.harmed = true
+		m.lostData = true
 		return m.restoreCopy(backup)
 	}}, r.back(max(a.end, a.begin+restoreAfter+restoreOff), m)}
 }
@@ -417,9 +417,9 @@ func (r *round) again(ctx context.Context, o *order) error {
 	if slices.ContainsFunc(r.attempts, func(a *attempt) bool { return a.order == o }) {
 		return nil
 	}
-	if o.last != o.told {
+	if o.last != o.lastLogged {
 		r.note("again: connect %s: %s", strings.Join(o.words, " "), o.last)
-		o.told = o.last
+		o.lastLogged = o.last
 	}
 	return r.give(ctx, o, 0)
 }

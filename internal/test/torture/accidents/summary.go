@@ -19,7 +19,7 @@ type summary struct {
 		sync.Mutex
 		rounds, back, refused, violations, inconclusive, acknowledged int
 		seeds                                                         []string // of the violations
-		renewed                                                       int
+		walResets                                                     int
 		met                                                           stageCounts
 	}
 }
@@ -29,7 +29,7 @@ func (s *summary) add(r report) {
 	defer s.mu.Unlock()
 	s.mu.rounds++
 	s.mu.acknowledged += r.acknowledged
-	s.mu.renewed += r.outcome.renewed
+	s.mu.walResets += r.outcome.walResets
 	for _, reached := range r.met {
 		s.mu.met[reached]++
 	}
@@ -48,9 +48,9 @@ func (s *summary) add(r report) {
 	case r.inconclusive != nil:
 		s.mu.inconclusive++
 		fmt.Fprintf(s.out, "not conclusive %s %v\n", head, r.inconclusive)
-	case r.outcome.refuses != "":
+	case r.outcome.unavailable != "":
 		s.mu.refused++
-		fmt.Fprintf(s.out, "%s refuses: %s\n", head, r.outcome.refuses)
+		fmt.Fprintf(s.out, "%s refuses: %s\n", head, r.outcome.unavailable)
 	default:
 		s.mu.back++
 		fmt.Fprintf(s.out, "%s back after %.1f s with %d writes\n", head, r.outcome.took.Seconds(), r.acknowledged)
@@ -61,7 +61,7 @@ func (s *summary) add(r report) {
 func (s *summary) end(interrupted error) torture.Verdict {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fmt.Fprintf(s.out, "%d members rejoined with a new log; setbacks met them %v\n", s.mu.renewed, s.mu.met)
+	fmt.Fprintf(s.out, "%d members rejoined with a new log; setbacks met them %v\n", s.mu.walResets, s.mu.met)
 	fmt.Fprintf(s.out, "%d rounds in %.0f s, %d acknowledged writes: %d clusters came back, %d said that they "+
 		"cannot, %d violations, %d not conclusive\n", s.mu.rounds, time.Since(s.began).Seconds(), s.mu.acknowledged,
 		s.mu.back, s.mu.refused, s.mu.violations, s.mu.inconclusive)

@@ -11,9 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/test/harness"
 )
 
-// verify reads every key of every group from every member, and writes one last key to each group. It
-// reads twice, because an unanswered write may still take effect: a member that was read before that
-// shows it only the second time.
+// verify reads every key of every group from every member, and writes one last key to each group. It reads twice, because an
+// unacknowledged write may still take effect after a member was first read.
 func (r *round) verify(ctx context.Context) error {
 	r.traffic.end()
 	var errs []error
@@ -23,7 +22,7 @@ func (r *round) verify(ctx context.Context) error {
 		for i, m := range slices.Concat(r.cluster.Nodes, r.cluster.Nodes) {
 			values, err := r.read(ctx, m, group, writes)
 			if err != nil {
-				errs = append(errs, fmt.Errorf("%s (node %d) is ready and does not answer reads of group %d: %w",
+				errs = append(errs, fmt.Errorf("%s (node %d) is ready but does not serve reads of group %d: %w",
 					m.name, m.ID, group, err))
 				continue
 			}
@@ -36,7 +35,7 @@ func (r *round) verify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// read asks one member for all keys, and first writes through it.
+// read writes through one member, and then reads all keys from it.
 func (r *round) read(ctx context.Context, m *machine, group uint64, writes []write) ([]any, error) {
 	const limit = 20 * time.Second
 	c, err := dial(m.Client, group, limit)
@@ -47,8 +46,7 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	_, err = pipeline(c, limit, []string{"set", "last", m.name})
 	if err != nil && strings.Contains(err.Error(), "-UNKNOWN") {
-		// The members are still balancing leaderships, and a write that meets a change of leader may
-		// rightly end as unknown.
+		// The members are still balancing leadership, and a write during a leader change may have an unknown outcome.
 		_, err = pipeline(c, limit, []string{"set", "last", m.name})
 	}
 	if err != nil {
@@ -61,7 +59,7 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	return pipeline(c, limit, commands...)
 }
 
-// missing returns an error if a member does not have what was acknowledged.
+// missing returns an error if a member lacks an acknowledged write.
 func missing(m *machine, group uint64, writes []write, values []any) error {
 	var lost []string
 	acknowledged := 0
@@ -81,7 +79,7 @@ func missing(m *machine, group uint64, writes []write, values []any) error {
 		acknowledged, group, ends(lost))
 }
 
-// differing returns an error if a member lacks an unanswered write that another member was seen to have.
+// differing returns an error if a member lacks an unacknowledged write that another member was seen to have.
 // It adds this member's writes to seen.
 func differing(m *machine, group uint64, writes []write, values []any, seen []bool) error {
 	var keys []string
@@ -94,7 +92,7 @@ func differing(m *machine, group uint64, writes []write, values []any, seen []bo
 	if len(keys) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s (node %d) lacks %d writes of group %d without an answer, which another member has: %s",
+	return fmt.Errorf("%s (node %d) lacks %d unacknowledged writes of group %d that another member has: %s",
 		m.name, m.ID, len(keys), group, ends(keys))
 }
 
@@ -106,19 +104,19 @@ func ends(list []string) string {
 	return list[0] + " … " + list[len(list)-1]
 }
 
-// renewed counts the members that have a new log. Only a member whose log was damaged may have one: a
-// power cut, a pause or lost snapshots do not make a node forget anything that it has acknowledged.
-func (r *round) renewed(ctx context.Context) (count int, _ error) {
+// walResets counts the members that have reset their WAL. Only a corrupted WAL may be reset: a power failure, a pause or lost
+// snapshots do not lose acknowledged data.
+func (r *round) walResets(ctx context.Context) (count int, _ error) {
 	for _, m := range r.cluster.Nodes {
 		s, err := m.status(ctx)
 		if err != nil {
-			return count, fmt.Errorf("%s (node %d) was ready and does not answer: %w", m.name, m.ID, err)
+			return count, fmt.Errorf("%s (node %d) was ready but does not respond: %w", m.name, m.ID, err)
 		}
 		if m.incarnation == 0 || m.incarnation == s.Self.Incarnation {
 			continue
 		}
-		if count++; !m.harmed {
-			return count, fmt.Errorf("%s (node %d) has given up a log that had lost nothing", m.name, m.ID)
+		if count++; !m.lostData {
+			return count, fmt.Errorf("%s (node %d) has reset an intact WAL", m.name, m.ID)
 		}
 	}
 	return count, nil
@@ -131,7 +129,7 @@ func (r *round) scan() error {
 		lines, err := harness.ScanLog(m.Log)
 		errs = append(errs, err)
 		for _, line := range lines {
-			errs = append(errs, fmt.Errorf("%s says: %s", m.name, line))
+			errs = append(errs, fmt.Errorf("%s logged: %s", m.name, line))
 		}
 	}
 	return errors.Join(errs...)

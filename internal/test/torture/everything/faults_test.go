@@ -39,7 +39,7 @@ func (r *run) terminate(nodes ...*proctest.Node) {
 	}
 }
 
-// kill ends nodes with SIGKILL.
+// kill terminates nodes with SIGKILL.
 func (r *run) kill(nodes ...*proctest.Node) {
 	for _, n := range nodes {
 		r.recordPeakMemory(n)
