@@ -13,7 +13,7 @@ import (
 )
 
 func rueidisOn(n *proctest.Node) rueidis.ClientOption {
-	return patientRueidis(rueidis.ClientOption{InitAddress: []string{n.Client}, ForceSingleClient: true})
+	return withLongRueidisTimeouts(rueidis.ClientOption{InitAddress: []string{n.Client}, ForceSingleClient: true})
 }
 
 func TestRueidisCaches(t *testing.T) {
@@ -33,12 +33,12 @@ func TestRueidisCaches(t *testing.T) {
 		value, writer := fmt.Sprint(i), dbs[i%2]
 		want(t, "OK")(writer.Do(ctx, writer.B().Set().Key("k").Value(value).Build()).ToString())
 		err := waittest.Until(func() string { return "" }, func() bool {
-			answer := get()
-			got, _ := answer.ToString()
-			return got == value && answer.IsCacheHit()
+			reply := get()
+			got, _ := reply.ToString()
+			return got == value && reply.IsCacheHit()
 		})
 		if err != nil {
-			t.Fatalf("the cache has not got the value %s: %v", value, err)
+			t.Fatalf("waiting for the cached value %s: %v", value, err)
 		}
 	}
 }
@@ -59,13 +59,13 @@ func TestRueidisLock(t *testing.T) {
 	}
 	release := func() {}
 	for i := range 6 {
-		time.AfterFunc(50*time.Millisecond, release) // most likely while the other one waits
+		time.AfterFunc(50*time.Millisecond, release) // probably while the other client is waiting
 		held, next, err := lockers[i%2].WithContext(ctx, "lock")
 		if err != nil || held.Err() != nil {
 			t.Fatal(err, held)
 		}
 		if _, _, err := lockers[(i+1)%2].TryWithContext(ctx, "lock"); err == nil {
-			t.Fatal("both have the lock")
+			t.Fatal("both clients hold the lock")
 		}
 		release = next
 	}

@@ -1,4 +1,4 @@
-// Package clients tries the usual Redis clients, with their default options, on three nodes of example/kv. It also tests a
+// Package clients tests the common Redis clients, with their default options, on three nodes of example/kv. It also tests a
 // TypeScript client that is generated from /openapi.json.
 package clients
 
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	proctest.Main(m)
 }
 
-// start returns a cluster that serves and keeps its leader.
+// start returns a ready cluster with a stable leader.
 func start(t *testing.T) *proctest.Cluster {
 	t.Helper()
 	c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, "")
@@ -34,19 +34,19 @@ func start(t *testing.T) *proctest.Cluster {
 	return c
 }
 
-// patient gives go-redis time for a starved machine.
-func patient(o *redis.Options) *redis.Options {
+// withLongTimeouts raises the timeouts of go-redis for an overloaded machine.
+func withLongTimeouts(o *redis.Options) *redis.Options {
 	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = waittest.Timeout, waittest.Timeout, waittest.Timeout
 	return o
 }
 
-// patientRueidis does the same for rueidis.
-func patientRueidis(o rueidis.ClientOption) rueidis.ClientOption {
+// withLongRueidisTimeouts does the same for rueidis.
+func withLongRueidisTimeouts(o rueidis.ClientOption) rueidis.ClientOption {
 	o.Dialer.Timeout, o.ConnWriteTimeout = waittest.Timeout, waittest.Timeout
 	return o
 }
 
-// want returns a check: the client must return this value, of this type, and no error.
+// want returns a function that checks for this value, with the same type, and no error.
 func want[T any](t *testing.T, value T) func(T, error) {
 	t.Helper()
 	return func(got T, err error) {
@@ -65,7 +65,7 @@ func command(t *testing.T, name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// need skips the test if a command fails that only works where a client is installed.
+// need skips the test if a command that probes for an installed client fails.
 func need(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if err := command(t, name, args...).Run(); err != nil {
@@ -73,7 +73,7 @@ func need(t *testing.T, name string, args ...string) {
 	}
 }
 
-// run requires that a command ends with exit code 0, and returns its output.
+// run returns a command's output, and fails the test unless it exits with code 0.
 func run(t *testing.T, c *exec.Cmd) string {
 	t.Helper()
 	out, err := c.CombinedOutput()
@@ -83,7 +83,7 @@ func run(t *testing.T, c *exec.Cmd) string {
 	return string(out)
 }
 
-// options tell Redis's own programs where a node is.
+// options returns the flags that point the Redis command-line tools at a node.
 func options(t *testing.T, n *proctest.Node) []string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(n.Client)

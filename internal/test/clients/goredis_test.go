@@ -11,7 +11,7 @@ import (
 func TestGoRedis(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	db := redis.NewClient(patient(&redis.Options{Addr: start(t).Nodes[1].Client}))
+	db := redis.NewClient(withLongTimeouts(&redis.Options{Addr: start(t).Nodes[1].Client}))
 	defer db.Close()
 
 	want(t, "OK")(db.Set(ctx, "s", "v", 0).Result())
@@ -29,10 +29,10 @@ func TestGoRedis(t *testing.T) {
 	want(t, scores)(db.ZRangeWithScores(ctx, "z", 0, -1).Result())
 
 	if err := db.Get(ctx, "none").Err(); !errors.Is(err, redis.Nil) {
-		t.Errorf("GET of no key: %v", err)
+		t.Errorf("GET of a missing key = %v, want redis.Nil", err)
 	}
 	if err := db.Incr(ctx, "l").Err(); !redis.HasErrorPrefix(err, "WRONGTYPE") {
-		t.Errorf("INCR of a list: %v", err)
+		t.Errorf("INCR of a list = %v, want WRONGTYPE", err)
 	}
 
 	for _, changed := range []bool{true, false} {
@@ -44,12 +44,12 @@ func TestGoRedis(t *testing.T) {
 			return err
 		}, "s")
 		if lost := errors.Is(err, redis.TxFailedErr); lost != changed || !lost && err != nil {
-			t.Errorf("transaction, key changed before: %t, error: %v", changed, err)
+			t.Errorf("transaction (watched key changed: %t): unexpected result %v", changed, err)
 		}
 	}
 	want(t, "changed+")(db.Get(ctx, "s").Result())
 
-	answers, err := db.Pipelined(ctx, func(p redis.Pipeliner) error {
+	replies, err := db.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for range 100 {
 			p.Incr(ctx, "n")
 			p.Get(ctx, "n")
@@ -60,7 +60,7 @@ func TestGoRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 100 {
-		want(t, int64(i+1))(answers[2*i].(*redis.IntCmd).Result())
-		want(t, fmt.Sprint(i+1))(answers[2*i+1].(*redis.StringCmd).Result())
+		want(t, int64(i+1))(replies[2*i].(*redis.IntCmd).Result())
+		want(t, fmt.Sprint(i+1))(replies[2*i+1].(*redis.StringCmd).Result())
 	}
 }

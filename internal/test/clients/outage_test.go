@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// outageTime is longer than the 5 s after which go-redis gives a command up and sends it again.
+// outageTime is longer than the 5 s after which go-redis times out and retries a command.
 const outageTime = 6 * time.Second
 
 func TestGoRedisOutage(t *testing.T) {
@@ -24,14 +24,14 @@ func TestGoRedisOutage(t *testing.T) {
 	outage(t, func(t *testing.T, address string) (stop func() tally) {
 		db := redis.NewClient(&redis.Options{Addr: address})
 		ctx, cancel := context.WithCancel(t.Context())
-		var told tally
+		var outcomes tally
 		var client sync.WaitGroup
 		client.Go(func() {
 			for ctx.Err() == nil {
 				if err := db.Incr(t.Context(), "n").Err(); err == nil {
-					told.acknowledged++
+					outcomes.acknowledged++
 				} else if redis.HasErrorPrefix(err, "UNKNOWN") {
-					told.unknown++
+					outcomes.unknown++
 				}
 			}
 		})
@@ -41,7 +41,7 @@ func TestGoRedisOutage(t *testing.T) {
 			if err := db.Close(); err != nil {
 				t.Error(err)
 			}
-			return told
+			return outcomes
 		}
 	})
 }
@@ -60,24 +60,24 @@ func TestRedisPyOutage(t *testing.T) {
 		if err := client.Start(); err != nil {
 			t.Fatal(err)
 		}
-		return func() (told tally) {
-			input.Close() // which tells the client to end
+		return func() (outcomes tally) {
+			input.Close() // signals the client to exit
 			if err := client.Wait(); err != nil {
 				t.Fatalf("%v\n%s", err, out.String())
 			}
-			if _, err := fmt.Sscan(out.String(), &told.acknowledged, &told.unknown); err != nil {
+			if _, err := fmt.Sscan(out.String(), &outcomes.acknowledged, &outcomes.unknown); err != nil {
 				t.Fatalf("%v\n%s", err, out.String())
 			}
-			return told
+			return outcomes
 		}
 	})
 }
 
-// tally is what a client was told about its increments. All others were refused.
+// tally counts the outcomes of a client's increments. All other increments were rejected.
 type tally struct{ acknowledged, unknown int64 }
 
 // outage stops two of three nodes while a client of the third, which is the leader or a follower, increments the
-// key n again and again. No increment may be lost, and none applied twice.
+// key n repeatedly. No increment may be lost, and none applied twice.
 func outage(t *testing.T, begin func(t *testing.T, address string) (stop func() tally)) {
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
@@ -95,10 +95,10 @@ func outage(t *testing.T, begin func(t *testing.T, address string) (stop func() 
 			<-time.After(outageTime)
 			signalOthers(t, c, n, syscall.SIGCONT)
 			awaitIncrement(t, n)
-			told, value := stop(), counter(t, n)
-			if value < told.acknowledged || value > told.acknowledged+told.unknown {
+			outcomes, value := stop(), counter(t, n)
+			if value < outcomes.acknowledged || value > outcomes.acknowledged+outcomes.unknown {
 				t.Errorf("the counter is at %d after %d acknowledged and %d unknown increments",
-					value, told.acknowledged, told.unknown)
+					value, outcomes.acknowledged, outcomes.unknown)
 			}
 		})
 	}
@@ -123,7 +123,7 @@ func awaitIncrement(t *testing.T, n *proctest.Node) {
 	n.Await("an increment is applied", func() bool { return counter(t, n) > before })
 }
 
-// counter returns the value of the key n, as soon as the node can tell.
+// counter returns the value of the key n, as soon as the node can serve it.
 func counter(t *testing.T, n *proctest.Node) (value int64) {
 	t.Helper()
 	n.Await("the counter can be read", func() bool {
@@ -132,11 +132,11 @@ func counter(t *testing.T, n *proctest.Node) (value int64) {
 			return false
 		}
 		defer c.Close()
-		answer, err := c.Do("INCRBY n 0", waittest.Timeout)
+		reply, err := c.Do("INCRBY n 0", waittest.Timeout)
 		if err != nil {
 			return false
 		}
-		_, err = fmt.Sscanf(answer, ":%d", &value)
+		_, err = fmt.Sscanf(reply, ":%d", &value)
 		return err == nil
 	})
 	return value

@@ -10,7 +10,7 @@ import (
 func TestRueidis(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	db, err := rueidis.NewClient(patientRueidis(rueidis.ClientOption{InitAddress: []string{start(t).Nodes[1].Client}}))
+	db, err := rueidis.NewClient(withLongRueidisTimeouts(rueidis.ClientOption{InitAddress: []string{start(t).Nodes[1].Client}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,10 +30,10 @@ func TestRueidis(t *testing.T) {
 		do("ZRANGE", "z", "0", "-1", "WITHSCORES").AsZScores())
 
 	if err := do("GET", "none").Error(); !rueidis.IsRedisNil(err) {
-		t.Errorf("GET of no key: %v", err)
+		t.Errorf("GET of a missing key = %v, want a nil reply", err)
 	}
 	if e, ok := rueidis.IsRedisErr(do("INCR", "l").Error()); !ok || !strings.HasPrefix(e.Error(), "WRONGTYPE ") {
-		t.Errorf("INCR of a list: %v", e)
+		t.Errorf("INCR of a list = %v, want WRONGTYPE", e)
 	}
 
 	for _, changed := range []bool{true, false} {
@@ -42,12 +42,12 @@ func TestRueidis(t *testing.T) {
 			if changed {
 				want(t, "OK")(do("SET", "s", "changed").ToString())
 			}
-			answers := tx.DoMulti(ctx, tx.B().Multi().Build(), tx.B().Append().Key("s").Value("+").Build(),
+			replies := tx.DoMulti(ctx, tx.B().Multi().Build(), tx.B().Append().Key("s").Value("+").Build(),
 				tx.B().Exec().Build())
-			return answers[2].Error()
+			return replies[2].Error()
 		})
 		if lost := rueidis.IsRedisNil(err); lost != changed || !lost && err != nil {
-			t.Errorf("transaction, key changed before: %t, error: %v", changed, err)
+			t.Errorf("transaction (watched key changed: %t): unexpected result %v", changed, err)
 		}
 	}
 	want(t, "changed+")(do("GET", "s").ToString())
@@ -56,7 +56,7 @@ func TestRueidis(t *testing.T) {
 	for range 100 {
 		pipeline = append(pipeline, db.B().Incr().Key("n").Build(), db.B().Get().Key("n").Build())
 	}
-	for i, answer := range db.DoMulti(ctx, pipeline...) {
-		want(t, int64(i/2+1))(answer.AsInt64())
+	for i, reply := range db.DoMulti(ctx, pipeline...) {
+		want(t, int64(i/2+1))(reply.AsInt64())
 	}
 }

@@ -1,4 +1,4 @@
-// Adds to a counter through a client that is given several addresses: see several_test.go, which also explains the arguments.
+// Adds to a counter through a client that is given several addresses: see failover_test.go, which also explains the arguments.
 const { setTimeout: pause } = require("node:timers/promises");
 
 const [client, task, key, ...addresses] = process.argv.slice(2);

@@ -1,4 +1,4 @@
-"""Adds to a counter through a client that is given several addresses: see several_test.go, which also explains the arguments."""
+"""Adds to a counter through a client that is given several addresses: see failover_test.go, which also explains the arguments."""
 import logging
 import sys
 import time

@@ -12,15 +12,15 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestSubscribe has each client follow a seat of example/seats. The libraries go on after their node has restarted.
+// TestSubscribe watches a seat of example/seats with each client. The libraries resubscribe after their node restarts.
 func TestSubscribe(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "./example/seats"), 1, "")
 	c.StartAll()
 	c.Ready()
 	n := c.Nodes[0]
-	// follow expects the messages of the seat with the name of the test. next returns a message or another line.
-	follow := func(t *testing.T, reconnects bool, next func() (string, error)) {
+	// checkWatch expects the messages for the seat named after the test. next returns a message or another line of output.
+	checkWatch := func(t *testing.T, reconnects bool, next func() (string, error)) {
 		expect := func(text string) {
 			t.Helper()
 			for line, err := "", error(nil); !strings.Contains(line, text); t.Log(line) {
@@ -31,7 +31,7 @@ func TestSubscribe(t *testing.T) {
 		}
 		reserve := func(who string) {
 			t.Helper()
-			db := redis.NewClient(patient(&redis.Options{Addr: n.Client}))
+			db := redis.NewClient(withLongTimeouts(&redis.Options{Addr: n.Client}))
 			defer db.Close()
 			if err := db.Do(t.Context(), "reserve", t.Name(), who, "1ns").Err(); err != nil {
 				t.Fatal(err)
@@ -54,25 +54,25 @@ func TestSubscribe(t *testing.T) {
 		}
 	}
 	t.Run("go-redis", func(t *testing.T) {
-		db := redis.NewClient(patient(&redis.Options{Addr: n.Client}))
+		db := redis.NewClient(withLongTimeouts(&redis.Options{Addr: n.Client}))
 		defer db.Close()
 		subscription := db.Subscribe(t.Context(), "holder "+t.Name())
 		defer subscription.Close()
 		messages := subscription.Channel()
-		follow(t, true, func() (string, error) { return (<-messages).Payload, nil })
+		checkWatch(t, true, func() (string, error) { return (<-messages).Payload, nil })
 	})
 	t.Run("redis-cli", func(t *testing.T) {
 		need(t, "redis-cli", "--version")
-		follow(t, false, lines(t, command(t, "redis-cli", append(options(t, n), "subscribe", "holder "+t.Name())...)))
+		checkWatch(t, false, lines(t, command(t, "redis-cli", append(options(t, n), "subscribe", "holder "+t.Name())...)))
 	})
 	t.Run("redis-py", func(t *testing.T) {
 		need(t, python, "-c", "import redis")
-		follow(t, true, lines(t, command(t, python, "clients.py", n.Client, "subscribe", "holder "+t.Name())))
+		checkWatch(t, true, lines(t, command(t, python, "clients.py", n.Client, "subscribe", "holder "+t.Name())))
 	})
 	for _, library := range []string{"ioredis", "redis"} {
 		t.Run(library, func(t *testing.T) {
 			need(t, "node", "-e", "require('"+library+"')")
-			follow(t, true, lines(t, command(t, "node", "clients.js", library+"Subscribe", n.Client, "holder "+t.Name())))
+			checkWatch(t, true, lines(t, command(t, "node", "clients.js", library+"Subscribe", n.Client, "holder "+t.Name())))
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// startWithUsers returns a cluster that wants passwords: web may write, and reader may not. The password of each is
+// startWithUsers returns a cluster that requires passwords: web may write, and reader may not. The password of each is
 // "pass of NAME".
 func startWithUsers(t *testing.T) *proctest.Cluster {
 	t.Helper()
@@ -34,9 +34,9 @@ func startWithUsers(t *testing.T) *proctest.Cluster {
 func TestClientsWithPasswords(t *testing.T) {
 	t.Parallel()
 	ctx, address := t.Context(), startWithUsers(t).Nodes[1].Client
-	web := redis.NewClient(patient(&redis.Options{Addr: address, Username: "web", Password: "pass of web"}))
+	web := redis.NewClient(withLongTimeouts(&redis.Options{Addr: address, Username: "web", Password: "pass of web"}))
 	defer web.Close()
-	var connections sync.WaitGroup // that authenticate at once, with a password that the node has not seen yet
+	var connections sync.WaitGroup // they authenticate concurrently, with a password that the node has not seen yet
 	for i := range 50 {
 		connections.Go(func() { want(t, "OK")(web.Set(ctx, fmt.Sprint("s", i), "v", 0).Result()) })
 	}
@@ -49,9 +49,9 @@ func TestClientsWithPasswords(t *testing.T) {
 		{"", "", "NOAUTH", "NOAUTH"}, {"web", "x", "WRONGPASS", "WRONGPASS"}, {"", "pass of default", "", ""},
 		{"reader", "pass of reader", "", "NOPERM User reader has no permissions to run the 'set' command"},
 	} {
-		db := redis.NewClient(patient(&redis.Options{Addr: address, Username: c.user, Password: c.password}))
+		db := redis.NewClient(withLongTimeouts(&redis.Options{Addr: address, Username: c.user, Password: c.password}))
 		getErr, setErr := db.Get(ctx, "s1").Err(), db.Set(ctx, "s1", "w", 0).Err()
-		if !begins(getErr, c.get) || !begins(setErr, c.set) {
+		if !hasErrorPrefix(getErr, c.get) || !hasErrorPrefix(setErr, c.set) {
 			t.Errorf("as %q with %q: GET %v, SET %v", c.user, c.password, getErr, setErr)
 		}
 		if err := db.Close(); err != nil {
@@ -59,7 +59,7 @@ func TestClientsWithPasswords(t *testing.T) {
 		}
 	}
 
-	db, err := rueidis.NewClient(patientRueidis(rueidis.ClientOption{InitAddress: []string{address}, Username: "web",
+	db, err := rueidis.NewClient(withLongRueidisTimeouts(rueidis.ClientOption{InitAddress: []string{address}, Username: "web",
 		Password: "pass of web"}))
 	if err != nil {
 		t.Fatal(err)
@@ -68,8 +68,8 @@ func TestClientsWithPasswords(t *testing.T) {
 	want(t, "v")(db.Do(ctx, db.B().Get().Key("s2").Build()).ToString())
 }
 
-// begins reports whether an error begins so; there is none if it should not begin with anything.
-func begins(err error, with string) bool {
+// hasErrorPrefix reports whether an error has the given prefix. An empty prefix matches only nil.
+func hasErrorPrefix(err error, with string) bool {
 	if with == "" || err == nil {
 		return err == nil && with == ""
 	}

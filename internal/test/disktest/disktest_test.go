@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestTimes has disks of different speed.
-func TestTimes(t *testing.T) {
+// TestTimeoutsScaleWithFsyncLatency checks the timeouts for several fsync latencies.
+func TestTimeoutsScaleWithFsyncLatency(t *testing.T) {
 	measured := syncTime
 	defer func() { syncTime = measured }()
 	for takes, want := range map[time.Duration]time.Duration{
@@ -16,14 +16,14 @@ func TestTimes(t *testing.T) {
 	} {
 		syncTime = func() time.Duration { return takes }
 		if got := Tick(20 * time.Millisecond); got != want {
-			t.Errorf("with syncs of %v a tick lasts %v, want %v", takes, got, want)
+			t.Errorf("fsync latency %v: Tick = %v, want %v", takes, got, want)
 		}
 	}
 	syncTime = func() time.Duration { return 300 * time.Millisecond }
 	if got := Limit(10*time.Second, 20); got != 16*time.Second {
-		t.Errorf("20 syncs of 300 ms and 10 s are %v", got)
+		t.Errorf("Limit for 10 s and 20 fsyncs of 300 ms = %v, want 16s", got)
 	}
 	if took := measured(); took <= 0 {
-		t.Errorf("a sync takes %v", took)
+		t.Errorf("measured fsync latency = %v, want a positive duration", took)
 	}
 }

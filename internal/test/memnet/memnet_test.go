@@ -31,7 +31,7 @@ func connect(t *testing.T) (near, far net.Conn) {
 	return near, far
 }
 
-func TestBytesArriveAfterTheLatencyAndBeforeTheEnd(t *testing.T) {
+func TestDataArrivesAfterLatencyAndBeforeEOF(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := connect(t)
 		sent := time.Now()
@@ -49,7 +49,7 @@ func TestBytesArriveAfterTheLatencyAndBeforeTheEnd(t *testing.T) {
 	})
 }
 
-func TestWriteWaitsForRoomUntilItsDeadline(t *testing.T) {
+func TestWriteToFullBufferBlocksUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := connect(t)
 		near.SetDeadline(time.Now().Add(time.Second))
@@ -60,7 +60,7 @@ func TestWriteWaitsForRoomUntilItsDeadline(t *testing.T) {
 	})
 }
 
-func TestCloseEndsARead(t *testing.T) {
+func TestCloseUnblocksRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := connect(t)
 		time.AfterFunc(time.Second, func() { near.Close() })

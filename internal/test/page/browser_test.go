@@ -1,4 +1,4 @@
-// Package page looks at the page of the admin port in a real browser.
+// Package page tests the status page in a real browser.
 package page
 
 import (
@@ -30,17 +30,17 @@ func TestMain(m *testing.M) {
 	proctest.Main(m)
 }
 
-// tab is a page in a browser of its own.
+// tab is a page in a dedicated browser.
 type tab struct {
 	t   *testing.T
 	ctx context.Context
 	mu  struct {
 		sync.Mutex
-		errors []string // of the console
+		errors []string // console errors
 	}
 }
 
-// browse opens a browser of a width. It skips the test where there is none.
+// browse opens a browser window of the given width. It skips the test if no browser is installed.
 func browse(t *testing.T, url string, width int64) *tab {
 	t.Helper()
 	path := findBrowser(t)
@@ -48,7 +48,7 @@ func browse(t *testing.T, url string, width int64) *tab {
 		chromedp.IgnoreCertErrors, chromedp.UserDataDir(t.TempDir()), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("disable-component-update", true), chromedp.StartTimeout(waittest.Max))
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // Chromium does not start as root with it
+		options = append(options, chromedp.NoSandbox) // Chromium's sandbox does not work as root
 	}
 	ctx, end := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(end)
@@ -56,14 +56,14 @@ func browse(t *testing.T, url string, width int64) *tab {
 	t.Cleanup(end)
 	b := &tab{t: t, ctx: ctx}
 	b.do(chromedp.Steps())
-	if err := chromedp.Listen(ctx, b.hear); err != nil {
+	if err := chromedp.Listen(ctx, b.recordError); err != nil {
 		t.Fatal(err)
 	}
 	b.do(chromedp.EmulateViewport(width, 900), chromedp.Navigate(url))
 	return b
 }
 
-// findBrowser returns the program that $CHROMIUM names, or one that is installed.
+// findBrowser returns the executable in $CHROMIUM, or else an installed browser.
 func findBrowser(t *testing.T) string {
 	t.Helper()
 	names := []string{"chromium", "chromium-browser", "google-chrome", "google-chrome-stable"}
@@ -72,39 +72,39 @@ func findBrowser(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skipf("not installed: %s; CHROMIUM names another one", strings.Join(names, ", "))
+	t.Skipf("not installed: %s; set CHROMIUM to use another browser", strings.Join(names, ", "))
 	return ""
 }
 
-// hear keeps what the console says to be wrong, such as an exception or a breach of the Content-Security-Policy.
-func (b *tab) hear(event any) {
-	said := ""
+// recordError records console errors, such as exceptions and Content-Security-Policy violations.
+func (b *tab) recordError(event any) {
+	output := ""
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
-		said = (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error()
+		output = (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error()
 	case *runtime.EventConsoleAPICalled:
 		if e.Type == runtime.ConsoleAPICalledTypeError || e.Type == runtime.ConsoleAPICalledTypeWarning {
-			said = fmt.Sprint(e.Args)
+			output = fmt.Sprint(e.Args)
 		}
 	case *log.EventEntryAdded:
 		if e.Entry.Level == log.EntryLevelError || e.Entry.Level == log.EntryLevelWarning {
-			said = e.Entry.Text
+			output = e.Entry.Text
 		}
 	}
-	if said != "" {
+	if output != "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.mu.errors = append(b.mu.errors, said)
+		b.mu.errors = append(b.mu.errors, output)
 	}
 }
 
-// quiet requires that the console has said nothing wrong.
-func (b *tab) quiet() {
+// checkConsole fails the test if the console has logged an error.
+func (b *tab) checkConsole() {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.mu.errors) > 0 {
-		b.t.Errorf("the console says\n%s", strings.Join(b.mu.errors, "\n"))
+		b.t.Errorf("console errors:\n%s", strings.Join(b.mu.errors, "\n"))
 	}
 }
 
@@ -121,7 +121,7 @@ func (b *tab) resize(width, height int64) {
 	b.do(chromedp.EmulateViewport(width, height))
 }
 
-// dark changes between the colours of day and night.
+// dark switches between the light and dark color schemes.
 func (b *tab) dark(is bool) {
 	b.t.Helper()
 	scheme := emulation.MediaFeature{Name: "prefers-color-scheme", Value: "light"}
@@ -134,7 +134,7 @@ func (b *tab) dark(is bool) {
 	}
 }
 
-// eval returns what an expression of JavaScript is in the page.
+// eval evaluates a JavaScript expression in the page.
 func eval[T any](b *tab, expression string) T {
 	b.t.Helper()
 	value, err := chromedp.Run(b.ctx, chromedp.Evaluate[T](expression))
@@ -144,19 +144,19 @@ func eval[T any](b *tab, expression string) T {
 	return value
 }
 
-// shows waits until an element has a text.
-func (b *tab) shows(selector, text string) {
+// awaitText waits until an element contains the text.
+func (b *tab) awaitText(selector, text string) {
 	b.t.Helper()
 	has := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
 	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](fmt.Sprintf("%s.includes(%q)", has, text),
 		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waittest.Timeout)))
 	if err != nil {
-		b.t.Fatalf("%s says %q, want %q: %v", selector, eval[string](b, has), text, err)
+		b.t.Fatalf("text of %s = %q, want %q: %v", selector, eval[string](b, has), text, err)
 	}
 }
 
-// fits requires that nothing is wider than the window.
-func (b *tab) fits() {
+// checkNoOverflow requires that nothing is wider than the window.
+func (b *tab) checkNoOverflow() {
 	b.t.Helper()
 	if wide := eval[string](b, `[...document.querySelectorAll("body *")].filter((e) => !e.closest(".unseen") &&
 		e.getBoundingClientRect().right > innerWidth + 0.5).map((e) => e.outerHTML.slice(0, 80)).join("\n")`); wide != "" ||

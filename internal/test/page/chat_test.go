@@ -53,7 +53,7 @@ func TestChat(t *testing.T) {
 	b := browse(t, site.URL, 360)
 	expect := func(count int, text string) {
 		t.Helper()
-		b.shows("#messages", text)
+		b.awaitText("#messages", text)
 		if got := eval[int](b, `document.querySelectorAll("article").length`); got != count {
 			t.Fatalf("the page shows %d messages, want %d", got, count)
 		}
@@ -72,16 +72,16 @@ func TestChat(t *testing.T) {
 		fetch = async (...args) => { fetch = realFetch; await fetch(...args); throw new Error("lost"); };
 		author.value = "<b>eve</b>"; text.value = "<img src=x>"; true`)
 	click("#send")
-	b.shows("#send:enabled", "Send")
+	b.awaitText("#send:enabled", "Send")
 	post("general", "bob", "afterwards")
 	expect(28, "afterwards")
-	b.shows("#messages", "<b>eve</b>")
-	b.shows("#messages", "<img src=x>")
-	b.fits()
+	b.awaitText("#messages", "<b>eve</b>")
+	b.awaitText("#messages", "<img src=x>")
+	b.checkNoOverflow()
 
 	click(".author")
 	expect(20, "elsewhere")
-	b.quiet()
+	b.checkConsole()
 
 	c.Kill(c.Nodes[0]) // serves the watch
 	post("general", "ann", "survived")

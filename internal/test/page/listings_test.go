@@ -32,35 +32,35 @@ func TestEffectsAndTimersAreListedOnlyForAdmins(t *testing.T) {
 	})
 
 	b := browse(t, "http://root:secret@"+n.Admin+"/", 1280)
-	b.shows("#effects", "Pending effects")
-	b.shows("#timers", "Pending timers")
+	b.awaitText("#effects", "Pending effects")
+	b.awaitText("#timers", "Pending timers")
 	proctest.Within(t, waittest.Max, "a refresh that shows an error and a timer", func() bool {
 		return eval[bool](b, `["effects", "timers"].every((name) => {
 			if (document.querySelector(name === "effects" ? "#effects .why" : "#timers td")) return true;
 			document.querySelector("#" + name + " button").click();
 		})`)
 	})
-	b.shows("#effects", "tenant <img src=x>")
-	b.shows("#effects", "order key <img src=x>")
-	b.shows("#effects .why", "rejected <img src=x>")
-	b.shows("#timers", "<img src=x>19")
+	b.awaitText("#effects", "tenant <img src=x>")
+	b.awaitText("#effects", "order key <img src=x>")
+	b.awaitText("#effects .why", "rejected <img src=x>")
+	b.awaitText("#timers", "<img src=x>19")
 	if n := eval[int](b, `document.images.length`); n != 0 {
 		t.Errorf("the service's text created %d elements", n)
 	}
-	b.fits()
+	b.checkNoOverflow()
 	b.resize(360, 800)
-	b.fits()
+	b.checkNoOverflow()
 	proctest.Within(t, waittest.Max, "the second page", func() bool {
 		return eval[bool](b, `document.querySelector("#timers button + button")?.click();
 			document.querySelectorAll("#timers tbody tr").length === 5`)
 	})
-	b.shows("#timers", "<img src=x>24")
-	b.quiet()
+	b.awaitText("#timers", "<img src=x>24")
+	b.checkConsole()
 
 	b = browse(t, "http://reader:secret@"+n.Admin+"/", 1280)
-	b.shows("header", "The only member is healthy.")
+	b.awaitText("header", "The only member is healthy.")
 	if eval[bool](b, `Object.values(listings).some((l) => l.isLoading || l.page) || document.body.innerText.includes("Pending")`) {
 		t.Error("the page requests listings for the role read")
 	}
-	b.quiet()
+	b.checkConsole()
 }

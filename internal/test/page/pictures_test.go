@@ -21,13 +21,13 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var pictures = flag.Duration("pictures", 0, "make the pictures of docs/images/ after the cluster was under load for so long")
+var pictures = flag.Duration("pictures", 0, "take the screenshots for docs/images/ after running the load for this long")
 
 // pictureBytesMax keeps the repository small.
 const pictureBytesMax = 150_000
 
-// TestPictures makes the pictures that the documentation shows, from a real cluster: five nodes of example/kv with
-// several groups and clients, first healthy, then with a dead member and one that fetches what it has missed.
+// TestPictures takes the documentation's screenshots from five nodes of example/kv with several groups and clients. The
+// cluster is first healthy, and then has one dead member and one that is catching up.
 func TestPictures(t *testing.T) {
 	if *pictures == 0 {
 		t.Skip("only with -pictures=5m: it writes docs/images/page-*.png")
@@ -53,11 +53,11 @@ func TestPictures(t *testing.T) {
 	}
 	pass(t, *pictures)
 	b := browse(t, "http://"+c.Nodes[0].Admin+"/", 1200)
-	b.shows("header", "All 5 members are healthy.")
+	b.awaitText("header", "All 5 members are healthy.")
 	b.picture("page-healthy.png", 1200, 780)
 	b.picture("page-phone-healthy.png", 390, 844)
 
-	// A member that was away until the log of the others no longer has what it lacks is sent a snapshot.
+	// A member that stays down until the others have compacted their logs receives a snapshot.
 	c.Kill(c.Nodes[3])
 	for range 3 {
 		pass(t, 10*time.Second)
@@ -65,13 +65,13 @@ func TestPictures(t *testing.T) {
 	}
 	c.Kill(c.Nodes[4])
 	c.Start(c.Nodes[3])
-	b.shows("#changes", "the snapshot at")
+	b.awaitText("#changes", "the snapshot at")
 	b.picture("page-trouble.png", 1200, 860)
 	b.dark(true)
 	b.picture("page-phone-trouble.png", 390, 844)
 }
 
-// pass lets clients work for some time.
+// pass waits while the clients generate load.
 func pass(t *testing.T, d time.Duration) {
 	t.Helper()
 	select {
@@ -81,7 +81,7 @@ func pass(t *testing.T, d time.Duration) {
 	}
 }
 
-// load writes and reads in several groups, at a pace that changes, until ctx ends. A node that is away is waited for.
+// load writes and reads in several groups at a varying rate, until ctx is done. It retries while a node is down.
 func load(ctx context.Context, address string, seed int) {
 	value := strings.Repeat("x", 500)
 	for ctx.Err() == nil {
@@ -111,12 +111,12 @@ func load(ctx context.Context, address string, seed int) {
 	}
 }
 
-// picture writes what a window of this size shows.
+// picture saves a screenshot of a window of the given size.
 func (b *tab) picture(name string, width, height int64) {
 	b.t.Helper()
 	b.resize(width, height)
-	pass(b.t, 3*time.Second) // an answer, drawn
-	b.fits()
+	pass(b.t, 3*time.Second) // long enough to fetch and render an update
+	b.checkNoOverflow()
 	png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 	if err != nil {
 		b.t.Fatal(err)

@@ -24,28 +24,28 @@ func TestPlacementOfShards(t *testing.T) {
 		}
 	}
 	common.Shards[0].Learners = []uint64{4}
-	answers := []overview.Response{{Member: m.Voters[5], Err: errors.New("connection refused")}}
+	responses := []overview.Response{{Member: m.Voters[5], Err: errors.New("connection refused")}}
 	for _, member := range m.Voters[:5] {
 		view := common
 		view.Stored = stored[member.ID]
-		answers = append(answers, overview.Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing,
+		responses = append(responses, overview.Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing,
 			Sharding: &view, Groups: []admin.Group{{Group: 1, Role: "follower", Leader: 1, Term: 2, Membership: m}}}})
 	}
-	answers[1].Group(1).Role = "leader"
+	responses[1].Group(1).Role = "leader"
 
-	b := browse(t, fakeNode(t, answers), 1280)
-	b.shows("header", "a shard may lose quorum")
-	b.shows("#shards", "Shard 2: moving a replica to member 4")
-	b.shows("#shards", "up to 120")
+	b := browse(t, fakeNode(t, responses), 1280)
+	b.awaitText("header", "a shard may lose quorum")
+	b.awaitText("#shards", "Shard 2: moving a replica to member 4")
+	b.awaitText("#shards", "up to 120")
 	for role, want := range map[string]int{"leader": 24, "voter": 36, "missing": 12, "learner": 1, "stray": 1} {
 		if got := eval[int](b, `document.querySelectorAll(".placement .`+role+`").length`); got != want {
 			t.Errorf("%d replicas are drawn as %s, want %d", got, role, want)
 		}
 	}
-	b.fits()
+	b.checkNoOverflow()
 	b.resize(360, 800)
 	if eval[bool](b, `document.documentElement.scrollWidth > innerWidth`) {
 		t.Error("on a phone the page scrolls sideways, and not only the grid")
 	}
-	b.quiet()
+	b.checkConsole()
 }

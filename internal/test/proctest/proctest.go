@@ -21,8 +21,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// Cluster is a cluster of processes on loopback. Its methods are for one goroutine, except where
-// they say otherwise.
+// Cluster is a cluster of processes on loopback. Its methods are not safe for concurrent use, unless noted otherwise.
 type Cluster struct {
 	harness.Cluster[*Node] // Nodes[i] has id i+1, unless Become or Forget was called
 	Dir                    string
@@ -54,7 +53,7 @@ func reserve(t testing.TB, size int) (members []harness.Member) {
 	return members
 }
 
-// NewWith is New for a cluster of the given id with the addresses of the given members.
+// NewWith is like New, with the given cluster ID and member addresses.
 func NewWith(t testing.TB, binary, id string, members []harness.Member, extra string) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, Dir: t.TempDir()}
@@ -75,7 +74,7 @@ func NewWith(t testing.TB, binary, id string, members []harness.Member, extra st
 	return c
 }
 
-// Add writes nodes into the configuration that are to join the cluster. Nothing is started.
+// Add adds joining nodes to the configuration without starting them.
 func (c *Cluster) Add(size int) []*Node {
 	c.t.Helper()
 	for _, m := range reserve(c.t, size) {
@@ -86,7 +85,7 @@ func (c *Cluster) Add(size int) []*Node {
 	return c.Nodes[len(c.Nodes)-size:]
 }
 
-// Forget ends nodes and takes them out of the configuration.
+// Forget kills nodes and removes them from the configuration.
 func (c *Cluster) Forget(nodes ...*Node) {
 	c.t.Helper()
 	for _, n := range nodes {
@@ -116,22 +115,21 @@ func (c *Cluster) append(m harness.Member) {
 // zeros, and with segments of 64 MiB a short test would do little else.
 const smallLog = "[log]\nsegment = \"2MiB\"\n"
 
-// DefaultTimeout is a piece of configuration for tests of the default request timeout.
+// DefaultTimeout is a configuration snippet for tests of the default request timeout.
 const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
 
-// patient is the default for clusters that set no request timeout. A node that waits for the processor
-// or the disk may answer late, and by default the outcome of a command is unknown after 2.5 s. The
-// timeout is below waittest.Timeout, so a client gets an answer.
-const patient = "[limits]\nrequest_timeout = \"50s\"\n"
+// longTimeout is the default for clusters that set no request timeout. A node on an overloaded machine may respond late, and
+// by default a command's outcome is unknown after 2.5 s. It is below waittest.Timeout, so clients get a response.
+const longTimeout = "[limits]\nrequest_timeout = \"50s\"\n"
 
 // withDefaults adds smallLog and patient to a configuration.
 func withDefaults(tables string) string {
 	switch {
 	case strings.Contains(tables, "request_timeout"):
 	case strings.Contains(tables, "[limits]\n"):
-		tables = strings.Replace(tables, "[limits]\n", patient, 1)
+		tables = strings.Replace(tables, "[limits]\n", longTimeout, 1)
 	default:
-		tables = patient + tables
+		tables = longTimeout + tables
 	}
 	if !strings.Contains(tables, "[log]") {
 		tables += smallLog
@@ -156,7 +154,7 @@ func (c *Cluster) Start(n *Node) {
 	n.running = true
 }
 
-// StartAll starts every node that does not run.
+// StartAll starts every node that is not running.
 func (c *Cluster) StartAll() {
 	for _, n := range c.Nodes {
 		if !n.Running() {
@@ -165,10 +163,10 @@ func (c *Cluster) StartAll() {
 	}
 }
 
-// Running reports whether the node was started and not ended by this package.
+// Running reports whether the node was started and has not been stopped by this package.
 func (n *Node) Running() bool { return n.running }
 
-// Kill ends a node with SIGKILL and waits until it is gone.
+// Kill sends SIGKILL to a node and waits for it to exit.
 func (c *Cluster) Kill(n *Node) {
 	n.Kill()
 	n.running = false
@@ -185,7 +183,7 @@ func ExitCode(err error) int {
 	return -1
 }
 
-// Lines returns a function that reads the next line without its end.
+// Lines returns a function that reads the next line without its terminator.
 func Lines(r io.Reader) func() (string, error) {
 	buffered := bufio.NewReaderSize(r, 64<<10)
 	return func() (string, error) {
@@ -194,7 +192,7 @@ func Lines(r io.Reader) func() (string, error) {
 	}
 }
 
-// Get asks the admin listener; the code is 0 when there is no answer. A node that the test has stopped is not waited for.
+// Get sends a request to the admin port. The code is 0 if there is no response. It does not wait for a paused node.
 func (n *Node) Get(path string) (code int, body []byte) {
 	if n.Paused() {
 		return 0, nil
@@ -204,7 +202,7 @@ func (n *Node) Get(path string) (code int, body []byte) {
 	return code, body
 }
 
-// Status is the part of /status that tests look at.
+// Status is the part of /status that tests use.
 type Status struct {
 	ID            uint64 `json:"id"`
 	Role          string `json:"role"`
@@ -216,13 +214,13 @@ type Status struct {
 	SnapshotIndex uint64 `json:"snapshot_index"`
 }
 
-// Status asks a node; ok is false when it does not answer.
+// Status returns a node's status; ok is false if it does not respond.
 func (n *Node) Status() (s Status, ok bool) {
 	code, body := n.Get("/status")
 	return s, code == http.StatusOK && json.Unmarshal(body, &s) == nil
 }
 
-// Leader returns the running node that leads, nil when there is none.
+// Leader returns the running leader, or nil if there is none.
 func (c *Cluster) Leader() *Node {
 	for _, n := range c.Nodes {
 		if !n.Running() {

@@ -62,8 +62,8 @@ func TestBackupCommands(t *testing.T) {
 	}
 	expect := func(code int, want string, args ...string) {
 		t.Helper()
-		if got, said := o.Try(args...); got != code || !strings.Contains(said, want) {
-			t.Fatalf("%v: exit code %d, want %d and %q:\n%s", args, got, code, want, said)
+		if got, output := o.Try(args...); got != code || !strings.Contains(output, want) {
+			t.Fatalf("%v: exit code %d, want %d and %q:\n%s", args, got, code, want, output)
 		}
 	}
 

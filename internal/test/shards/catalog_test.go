@@ -77,7 +77,7 @@ func TestNodeWithWrongShardCountStops(t *testing.T) {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := servertest.Start(t, counterService(), 3, withShardCount(test.created))
 			incrementWhenReady(t, c.Servers[0], "key", 1)
-			for round := range 3 { // the node learns the truth from its log, from its snapshot, and from the leader's snapshot
+			for round := range 3 { // the node learns the correct count from its log, from its snapshot, and from the leader's snapshot
 				if round == 2 {
 					c.Dirs[0] = t.TempDir()
 				}
@@ -123,7 +123,7 @@ func TestUpgradeCanAddKeysButNotMoveThem(t *testing.T) {
 		incrementWhenReady(t, c.Servers[1], "key", 1)
 		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("To"), 2), `command "move" as "field 2", but the cluster has recorded "field 1"`)
 		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("From"), 4), "has [shards] count = 4")
-		c.Restart(0) // a rollback to a program without the command
+		c.Restart(0) // a rollback to a binary without the command
 		incrementWhenReady(t, c.Servers[0], "key", 2)
 	})
 }
@@ -149,7 +149,7 @@ func TestServingWithoutTheQuorumOfGroup1(t *testing.T) {
 	})
 }
 
-func TestRequestsThatAShardedClusterRefuses(t *testing.T) {
+func TestShardedClusterRejectsUnsupportedRequests(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c, ctx := start(t, counterService(), 3, 1), t.Context()
 		n := c.Servers[c.Servers[0].Node().Group(1).Leader()%3].Node() // a follower

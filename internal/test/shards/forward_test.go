@@ -64,7 +64,7 @@ func (c forwarding) incrementOverHTTP(i int, key string, header ...string) (int,
 	return strconv.Atoi(strings.TrimSpace(string(body)))
 }
 
-// first returns the first answer of a new watch.
+// first returns the first result of a new watch.
 func (c forwarding) first(read *statemachine.Command[*counters, string, int], i int, key string) (int, error) {
 	for n, err := range read.Watch(c.t.Context(), c.Servers[i], key) {
 		return n, err
@@ -135,12 +135,12 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 			t.Errorf("panicking read: %v; watched: %v", readErr, err)
 		}
 
-		// Four watchers on the outsider share the last subscription that the leader has room for.
+		// Four watchers on the outsider share the last subscription that the leader has capacity for.
 		watching, stopWatching := context.WithCancel(ctx)
 		defer stopWatching()
 		for range 4 {
 			local, proxied := c.watch(watching, c.Servers[leader], "k"), c.watch(watching, outsider, "k")
-			c.await("the first answers", func() bool { return local.Load() == 1 && proxied.Load() == 1 })
+			c.await("the first results", func() bool { return local.Load() == 1 && proxied.Load() == 1 })
 		}
 		if _, err := c.first(get, c.outsider, "other"); !errors.Is(err, statemachine.ErrWatchLimit) {
 			t.Errorf("watch beyond the leader's limit: %v", err)

@@ -47,7 +47,7 @@ type watchTrial struct {
 type trialWatcher struct {
 	node   int
 	cancel context.CancelFunc
-	// value is the latest answer, or -1 before the first one.
+	// value is the latest result, or -1 before the first one.
 	value atomic.Int64
 }
 
@@ -115,7 +115,7 @@ func (w *watchTrial) replaceWatcher(position int) {
 	w.watchers[position] = w.startWatcher(old.node)
 }
 
-// startWatcher starts a watch whose first answer must include all that was acknowledged or watched before.
+// startWatcher starts a watch whose first result must include everything that was acknowledged or watched before.
 func (w *watchTrial) startWatcher(i int) *trialWatcher {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	watcher := &trialWatcher{node: i, cancel: cancel}

@@ -42,18 +42,18 @@ func accessRows() []row {
 			command: "connect cert --renew"},
 		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", says: `8 of them from "127.0.0.1"`,
 			cause: func(d *drill) {
-				d.meanwhile = func() {
+				d.beforePoll = func() {
 					conn, err := net.Dial("tcp", d.Nodes[0].Client)
 					d.must(err)
 					leaked = append(leaked, conn)
 				}
-				d.await("member 1 logs that it refuses clients", func() bool {
-					d.meanwhile()
+				d.await("member 1 logs that it rejects clients", func() bool {
+					d.beforePoll()
 					return strings.Contains(read(d.t, d.Nodes[0].Log), "rejecting new client connections")
 				})
 			},
 			byHand: func(d *drill) {
-				d.meanwhile = nil
+				d.beforePoll = nil
 				for _, conn := range leaked {
 					d.must(conn.Close())
 				}
@@ -66,7 +66,7 @@ func accessRows() []row {
 				}
 			},
 			byHand: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
-		{situation: overview.LoginNeeded, variant: "and the token is refused", secure: true, says: "Locked out",
+		{situation: overview.LoginNeeded, variant: "and the token is rejected", secure: true, says: "Locked out",
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
 			byHand: func(d *drill) {
 				d.must(os.Remove(d.file("token")))
@@ -96,21 +96,21 @@ func halfReplaceCA(d *drill) {
 	d.StartAll()
 }
 
-// dropAddress has member 3 offer its clients a certificate for other addresses, as after a move.
+// dropAddress makes member 3 present a certificate for other addresses to its clients, as after a move.
 func dropAddress(d *drill) {
 	n := d.Nodes[2]
 	d.Kill(n)
 	d.edit(n, `clients = "off"`, `clients = "optional"`)
 	d.resign(n, func(c *x509.Certificate) { c.IPAddresses = nil })
 	d.StartAll()
-	d.connect("status --wait --timeout " + waittest.Max.String()) // it is healthy all the same
+	d.connect("status --wait --timeout " + waittest.Max.String()) // the cluster is still healthy
 }
 
-// expireMajority lets the certificates of two members expire, and ends the third. connect recover must not take the two for lost.
+// expireMajority lets the certificates of two members expire, and kills the third. connect recover must not treat the two as lost.
 func expireMajority(d *drill) {
 	d.Kill(d.Nodes[0])
 	for _, n := range d.Nodes[1:] {
-		// A node takes no certificate that has expired already, so its validity has to outlast the start, however long that takes.
+		// A node rejects an expired certificate at startup, so the validity must outlast the startup, however slow it is.
 		for validity := time.Second; !d.startsWithin(n, validity); validity *= 2 {
 		}
 	}
@@ -118,7 +118,7 @@ func expireMajority(d *drill) {
 	d.advised(overview.CertificateExpired, "Member 3")
 	if code := d.try("connect recover " + overview.ShellQuote(d.Nodes[0].Dir) + d.flags); code != 1 || strings.Contains(d.shown, "--apply") ||
 		!strings.Contains(d.shown, "expired") {
-		d.t.Errorf("connect recover ends with %d:\n%s", code, d.shown)
+		d.t.Errorf("connect recover exited with code %d:\n%s", code, d.shown)
 	}
 }
 
@@ -129,14 +129,14 @@ func (d *drill) startsWithin(n *proctest.Node, validity time.Duration) (isUp boo
 	d.resign(n, func(c *x509.Certificate) { c.NotAfter = end })
 	d.Start(n)
 	d.await("the node is up, or its certificate has expired", func() bool {
-		code, _ := n.Get("/healthz") // without TLS, which a node that is up refuses
+		code, _ := n.Get("/healthz") // a running node rejects this request, which lacks TLS
 		isUp = code == 400
 		return isUp || time.Now().After(end)
 	})
 	return isUp
 }
 
-// resign changes the certificate of a node, and has the CA sign it again.
+// resign modifies a node's certificate, and signs it again with the CA.
 func (d *drill) resign(n *proctest.Node, change func(*x509.Certificate)) {
 	name := d.file(fmt.Sprint("node-", n.ID))
 	ca, err := tls.LoadX509KeyPair(d.file("ca.crt"), d.file("ca.key"))

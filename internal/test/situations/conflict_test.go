@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// bootstrapAlone reinstalls the third node with a file that names no other member, and lets it take a write while the others are down.
+// bootstrapAlone reinstalls the third node with a file that names no other member, and lets it accept a write while the others are down.
 func bootstrapAlone(d *drill) {
 	kill(1, 2, 3)(d)
 	text, err := os.ReadFile(d.Config)

@@ -18,23 +18,23 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// drill is a cluster of processes, and an operator with a shell. The operator's paths all need quotes, and the shell runs in
-// an empty directory, so a command works only if it names everything.
+// drill is a cluster of processes and an operator's shell. All paths need quoting, and the shell runs in an empty directory,
+// so a command works only if its arguments are complete.
 type drill struct {
 	*proctest.Cluster
 	t      *testing.T
 	home   string // the operator's files
-	flags  string // with which the operator reaches the cluster
+	flags  string // CLI flags for connecting to the cluster
 	secure bool
-	shown  string // what the last command has printed
-	// meanwhile keeps up a cause that would pass, before each look for the advice; nil = none.
-	meanwhile func()
+	shown  string // output of the last command
+	// beforePoll, if set, runs before each poll for advice, to sustain a transient fault.
+	beforePoll func()
 }
 
 // smallSegments is for rows without a configuration of their own. A node fills four segments with zeros when it starts.
 const smallSegments = "[log]\nsegment = \"256KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n"
 
-// newDrill starts a cluster, and returns when it has acknowledged one write and knows the directories of its members.
+// newDrill starts a cluster, and returns when it has acknowledged one write and registered the directories of its members.
 func newDrill(t *testing.T, r *row) *drill {
 	d := &drill{t: t, secure: r.secure, home: filepath.Join(t.TempDir(), "Ann's files")}
 	d.must(os.MkdirAll(filepath.Join(d.home, "bin"), 0o700))
@@ -57,7 +57,7 @@ func newDrill(t *testing.T, r *row) *drill {
 	d.StartAll()
 	d.connect("status --wait --timeout " + waittest.Max.String())
 	if r.secure {
-		d.Await("the cluster knows the directories", func() bool {
+		d.Await("the directories are registered", func() bool {
 			return d.try("connect member list --json"+d.flags) == 0 && strings.Count(d.shown, `"incarnation"`) == len(d.Nodes)
 		})
 	} else {
@@ -76,7 +76,7 @@ func (d *drill) must(err error) {
 	}
 }
 
-// try gives a line to a shell, and returns its exit code.
+// try runs a shell command, and returns its exit code.
 func (d *drill) try(line string) int {
 	shell := exec.CommandContext(d.t.Context(), "/bin/sh", "-c", line)
 	shell.Dir, shell.Env = d.file("bin"), []string{"PATH=" + d.file("bin"), "GOMAXPROCS=1"}
@@ -85,7 +85,7 @@ func (d *drill) try(line string) int {
 	return proctest.ExitCode(err)
 }
 
-// paste gives a line to a shell, and fails the test unless it succeeds.
+// paste runs a shell command, and fails the test unless it succeeds.
 func (d *drill) paste(line string) {
 	d.t.Helper()
 	code := d.try(line)
@@ -95,13 +95,13 @@ func (d *drill) paste(line string) {
 	}
 }
 
-// connect runs a command of the operator's own on the cluster.
+// connect runs a connect subcommand against the cluster.
 func (d *drill) connect(words string) {
 	d.t.Helper()
 	d.paste("connect " + words + d.flags)
 }
 
-// printed returns the line of the last output that begins with some words.
+// printed returns the line of the last output that has the given prefix.
 func (d *drill) printed(begin string) string {
 	d.t.Helper()
 	for line := range strings.Lines(d.shown) {
@@ -113,30 +113,30 @@ func (d *drill) printed(begin string) string {
 	return ""
 }
 
-// await waits for a condition, and shows the output of the last command if that is in vain.
+// await waits for a condition. On failure it logs the output of the last command.
 func (d *drill) await(what string, condition func() bool) {
 	d.t.Helper()
 	held := false
 	defer func() {
 		if !held {
-			d.t.Logf("last shown:\n%s", d.shown)
+			d.t.Logf("last output:\n%s", d.shown)
 		}
 	}()
 	d.Await(what, func() bool {
 		if held = condition(); !held {
-			time.Sleep(100 * time.Millisecond) // the pace of the poll: each one starts a process
+			time.Sleep(100 * time.Millisecond) // poll slowly, because each poll starts a process
 		}
 		return held
 	})
 }
 
-// advised waits until connect status names a situation with some words, and returns its command.
+// advised waits until connect status reports a situation with the given text, and returns the suggested command.
 func (d *drill) advised(s overview.Situation, words string) (command string) {
 	d.t.Helper()
 	advice := regexp.MustCompile(`(?m)^  \[` + string(s) + `\] .*` + regexp.QuoteMeta(words) + `.*\n(?:    (.*)\n)?`)
-	d.await(fmt.Sprintf("connect status names %s with %q", s, words), func() bool {
-		if d.meanwhile != nil {
-			d.meanwhile()
+	d.await(fmt.Sprintf("connect status reports %s with %q", s, words), func() bool {
+		if d.beforePoll != nil {
+			d.beforePoll()
 		}
 		d.try("connect status" + d.flags)
 		return advice.MatchString(d.shown)
@@ -145,16 +145,16 @@ func (d *drill) advised(s overview.Situation, words string) (command string) {
 	return advice.FindStringSubmatch(d.shown)[1]
 }
 
-// awaitWell waits until connect status has nothing to say, and checks that the cluster has its first write and takes another.
-func (d *drill) awaitWell() {
+// awaitHealthy waits until connect status reports no problems, and checks that the cluster kept its first write and accepts another.
+func (d *drill) awaitHealthy() {
 	d.t.Helper()
-	d.await("the cluster is well", func() bool { return d.try("connect status"+d.flags) == 0 && !strings.Contains(d.shown, "\n  [") })
+	d.await("the cluster is healthy", func() bool { return d.try("connect status"+d.flags) == 0 && !strings.Contains(d.shown, "\n  [") })
 	if count := d.write(); count < 2 {
-		d.t.Errorf("the counter is at %d: an acknowledged write is lost", count)
+		d.t.Errorf("counter = %d: an acknowledged write was lost", count)
 	}
 }
 
-// write has a running node increment the counter, and returns its value. A cluster in trouble may refuse that for a while.
+// write increments the counter through a running node, and returns its value. It retries while the cluster rejects the write.
 func (d *drill) write() (count int) {
 	d.t.Helper()
 	d.await("a write is acknowledged", func() bool {
@@ -168,7 +168,7 @@ func (d *drill) write() (count int) {
 	return count
 }
 
-// send gives a command to a node, and returns the reply, or "" if there is none.
+// send sends a command to a node, and returns the reply, or "" if there is none.
 func (d *drill) send(n *proctest.Node, command string) string {
 	conn, err := resptest.Dial(n.Client)
 	if err != nil {

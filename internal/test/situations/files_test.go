@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// deleteUnder deletes a part of the data directories of running nodes; "" = all of it.
+// deleteUnder deletes a path in the data directories of running nodes. An empty path deletes the entire directory.
 func deleteUnder(part string, ids ...int) func(*drill) {
 	return func(d *drill) {
 		for _, id := range ids {
@@ -46,7 +46,7 @@ func fileRows() []row {
 			}},
 		{situation: overview.SnapshotsDenied, says: "not a directory", byHand: deleteUnder("snap", 3), cause: func(d *drill) {
 			deleteUnder("snap", 3)(d)
-			d.must(os.WriteFile(filepath.Join(d.Nodes[2].Dir, "snap"), nil, 0o600)) // unlike a mode, this also stops root
+			d.must(os.WriteFile(filepath.Join(d.Nodes[2].Dir, "snap"), nil, 0o600)) // unlike permissions, this also blocks root
 			d.try("connect snapshot 3" + d.flags)
 		}},
 		{situation: overview.LearnerDown, says: "remove it", command: "connect member remove 4", cause: func(d *drill) {

@@ -13,16 +13,16 @@ import (
 
 func fullDiskRows() []row {
 	const config = "[log]\nsegment = \"1MiB\"\n[limits]\nentry = \"64KiB\"\ncommand = \"64KiB\"\n"
-	makeRoom := func(d *drill) { d.must(os.RemoveAll(fillerOf(d.Nodes[2]))) }
+	freeSpace := func(d *drill) { d.must(os.RemoveAll(fillerOf(d.Nodes[2]))) }
 	return []row{
-		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), says: "free up space", byHand: makeRoom},
-		{situation: overview.NoInodes, config: config, cause: fillDisk(0), says: "delete unrelated files", byHand: makeRoom},
+		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), says: "free up space", byHand: freeSpace},
+		{situation: overview.NoInodes, config: config, cause: fillDisk(0), says: "delete unrelated files", byHand: freeSpace},
 	}
 }
 
 func fillerOf(n *proctest.Node) string { return filepath.Join(n.Dir, "..", "filler") }
 
-// fillDisk moves the third node to a small file system, and keeps filling that with files of a size and with writes.
+// fillDisk moves the third node to a small file system, and keeps filling it with writes and files of the given size.
 func fillDisk(size int) func(*drill) {
 	return func(d *drill) {
 		n := d.moveToSmallDisk("size=64m,nr_inodes=256")
@@ -30,7 +30,7 @@ func fillDisk(size int) func(*drill) {
 		d.Ready()
 		d.must(os.Mkdir(fillerOf(n), 0o700))
 		files := 0
-		d.meanwhile = func() { // the node frees files of its own, which must not end the situation before it is seen
+		d.beforePoll = func() { // the node deletes its own files, which must not resolve the situation before it is reported
 			for end := files + 256; os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil; {
 				if files++; files > end {
 					d.t.Skip("this system ignores the limits of a tmpfs")
@@ -44,14 +44,14 @@ func fillDisk(size int) func(*drill) {
 	}
 }
 
-// moveToSmallDisk ends the third node, and moves its directory to a tmpfs. It skips the test where none can be mounted.
+// moveToSmallDisk kills the third node, and moves its directory to a tmpfs. It skips the test where none can be mounted.
 func (d *drill) moveToSmallDisk(options string) *proctest.Node {
 	n, disk := d.Nodes[2], d.t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", options, "connect-test", disk).CombinedOutput(); err != nil {
 		d.t.Skipf("a small file system needs root on Linux to mount it: %v: %s", err, out)
 	}
 	d.t.Cleanup(func() {
-		d.Kill(n) // or it could write below the mount point while that is removed
+		d.Kill(n) // otherwise it could write under the mount point during the cleanup
 		d.must(exec.Command("umount", "-l", disk).Run())
 	})
 	d.Kill(n)

@@ -45,7 +45,7 @@ func generationRows() []row {
 			d.restore(1, 1, 2, 3)
 			d.StartAll()
 			d.AwaitVoters()
-			d.connect("snapshot 3") // so it knows the directories of the others from its start on, and never hears their leader
+			d.connect("snapshot 3") // so it has the others' incarnations at startup, and never accepts their leader's messages
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
@@ -57,19 +57,19 @@ func generationRows() []row {
 			},
 			then: func(d *drill) {
 				if d.try("connect status"+d.flags) != 1 {
-					d.t.Errorf("connect status does not fail:\n%s", d.shown)
+					d.t.Errorf("connect status did not exit with code 1:\n%s", d.shown)
 				}
 				if d.paste("connect backup verify split-3.backup"); !strings.Contains(d.shown, "from member 3") {
-					d.t.Errorf("the backup is not of the recovered side:\n%s", d.shown)
+					d.t.Errorf("the backup is not from the recovered side:\n%s", d.shown)
 				}
 				emptyDisk(3)(d)
 			}},
-		{situation: overview.AheadOfLeader, cause: setBackMajority, says: "start it with an empty directory", byHand: emptyDisk(3)},
+		{situation: overview.AheadOfLeader, cause: rollBackMajority, says: "start it with an empty directory", byHand: emptyDisk(3)},
 	}
 }
 
-// setBackMajority starts the first two nodes on older copies of their directories, and the third when they have a later term.
-func setBackMajority(d *drill) {
+// rollBackMajority starts the first two nodes on older copies of their directories, and the third when they have a later term.
+func rollBackMajority(d *drill) {
 	for _, n := range d.Nodes[:2] {
 		d.Kill(n)
 		d.must(os.CopyFS(n.Dir+otherDir, os.DirFS(n.Dir)))
@@ -78,7 +78,7 @@ func setBackMajority(d *drill) {
 	}
 	d.write()
 	d.write()
-	d.connect("snapshot 3") // so it still knows after a restart that entries are committed
+	d.connect("snapshot 3") // so its commit index survives a restart
 	kill(1, 2)(d)
 	own, _ := d.Nodes[2].Status()
 	kill(3)(d)
@@ -97,7 +97,7 @@ func setBackMajority(d *drill) {
 
 func (d *drill) backUp() { d.connect("backup --output " + overview.ShellQuote(d.file("backup"))) }
 
-// restore ends all nodes, and replaces the directories of those with some ids by the backup.
+// restore kills all nodes, and restores those with the given IDs from the backup.
 func (d *drill) restore(attempt int, ids ...int) {
 	kill(1, 2, 3)(d)
 	for _, id := range ids {
@@ -107,7 +107,7 @@ func (d *drill) restore(attempt int, ids ...int) {
 	}
 }
 
-// startMajorityFirst starts the third node when the others serve.
+// startMajorityFirst starts the third node once the others are ready.
 func (d *drill) startMajorityFirst() {
 	d.Start(d.Nodes[0])
 	d.Start(d.Nodes[1])

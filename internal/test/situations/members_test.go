@@ -14,7 +14,7 @@ const waits = "connect status --wait"
 
 func startAll(d *drill) { d.StartAll() }
 
-// kill ends the nodes with some ids.
+// kill kills the nodes with the given IDs.
 func kill(ids ...int) func(*drill) {
 	return func(d *drill) {
 		for _, id := range ids {
@@ -29,7 +29,7 @@ func memberRows() []row {
 			command: waits},
 		{situation: overview.NoQuorum, cause: kill(2, 3), says: "start the missing members", byHand: startAll},
 		{situation: overview.NoResponse, cause: kill(1, 2, 3), says: "start the missing members", byHand: startAll},
-		{situation: overview.NoLeader, cause: deafen(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
+		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
 		{situation: overview.Partitioned, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
 		{situation: overview.NotAdded, says: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
@@ -51,7 +51,7 @@ func memberRows() []row {
 	}
 }
 
-// edit gives a node a cluster file of its own, in which some texts are replaced. It counts from the node's next start.
+// edit gives a node its own copy of the cluster file, with the given replacements. It takes effect at the node's next start.
 func (d *drill) edit(n *proctest.Node, oldAndNew ...string) {
 	text, err := os.ReadFile(d.Config)
 	d.must(err)
@@ -69,7 +69,7 @@ func (d *drill) restartEmpty(n *proctest.Node, oldAndNew ...string) {
 
 const otherDir = "-other"
 
-// restoreFiles restarts the nodes that have edited files, with the common one and on their own directories.
+// restoreFiles restarts the nodes that have edited files, with the shared file and their original directories.
 func restoreFiles(d *drill) {
 	for _, n := range d.Nodes {
 		if n.Config != "" {
@@ -80,8 +80,8 @@ func restoreFiles(d *drill) {
 	d.StartAll()
 }
 
-// deafen restarts the nodes with some ids so that they listen for peers at ports that no member dials.
-func deafen(ids ...int) func(*drill) {
+// blockPeers restarts the given nodes with peer ports that no member dials.
+func blockPeers(ids ...int) func(*drill) {
 	return func(d *drill) {
 		for _, id := range ids {
 			n := d.Nodes[id-1]
@@ -93,13 +93,13 @@ func deafen(ids ...int) func(*drill) {
 	}
 }
 
-// cutOff deafens the third node, and waits until it has given up on a leader.
+// cutOff makes the third node unreachable for its peers, and waits until it reports no leader.
 func cutOff(d *drill) {
-	deafen(3)(d)
+	blockPeers(3)(d)
 	d.Nodes[2].AwaitNotReady("no leader")
 }
 
-// copyFile starts an empty node 3 at other addresses, with a file that still names the first two members, and asks that node.
+// copyFile starts an empty node 3 at other addresses, with a file that still names the first two members, and queries that node.
 func copyFile(d *drill) {
 	n, a := d.Nodes[2], porttest.Addresses(d.t, 3)
 	d.restartEmpty(n, n.Peer, a[0], n.Client, a[1], n.Admin, a[2])

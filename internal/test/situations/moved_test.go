@@ -12,7 +12,7 @@ func movedRows() []row {
 	var copied proctest.Node
 	return []row{
 		{situation: overview.MemberMoved, says: "update its addresses", command: "connect member readdress ", cause: func(d *drill) {
-			kill(1, 2, 3)(d) // members that keep running follow it by themselves
+			kill(1, 2, 3)(d) // running members would pick up the new address automatically
 			d.move(d.Nodes[2])
 			d.StartAll()
 		}},
@@ -30,7 +30,7 @@ func movedRows() []row {
 	}
 }
 
-// move gives a stopped node new addresses in a file of its own, which the operator uses from now on.
+// move gives a stopped node new addresses in a separate cluster file, which the operator uses from now on.
 func (d *drill) move(n *proctest.Node) {
 	a := porttest.Addresses(d.t, 3)
 	d.edit(n, n.Peer, a[0], n.Client, a[1], n.Admin, a[2])

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// emptyDisk restarts the nodes with some ids on empty directories.
+// emptyDisk restarts the nodes with the given IDs on empty directories.
 func emptyDisk(ids ...int) func(*drill) {
 	return func(d *drill) {
 		for _, id := range ids {
@@ -19,7 +19,7 @@ func emptyDisk(ids ...int) func(*drill) {
 func newDiskRows() []row {
 	return []row{
 		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), says: "will rejoin automatically", command: waits,
-			byHand: func(d *drill) { // in place of the hour: a short wait could be over before connect status has run
+			byHand: func(d *drill) { // skips the hour; a short replace_after could expire before connect status runs
 				d.Kill(d.Nodes[2])
 				d.edit(d.Nodes[2], `"1h"`, `"1s"`)
 				d.StartAll()
@@ -70,6 +70,6 @@ func loseTwoLogs(d *drill) {
 	d.StartAll()
 	d.advised(overview.LogsLost, "")
 	if strings.Contains(d.shown, "--attempt") {
-		d.t.Errorf("a node gives advice of its own:\n%s", d.shown)
+		d.t.Errorf("a node reports its own advice:\n%s", d.shown)
 	}
 }

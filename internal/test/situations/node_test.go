@@ -10,22 +10,22 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// The command at /readyz of a node that waits is the one of connect status, and can be pasted.
-func TestReadyzHasTheNextStep(t *testing.T) {
+// A waiting node's /readyz suggests the same command as connect status, and the command works as printed.
+func TestReadyzReportsNextStep(t *testing.T) {
 	t.Parallel()
 	d := newDrill(t, &row{replaceAfter: "never"})
 	emptyDisk(3)(d)
 	d.shown = d.Nodes[2].AwaitNotReady("[new-disk-waits] Member 3 has lost its log")
 	d.paste(d.printed("connect member replace 3="))
-	d.awaitWell()
-	d.await("/readyz has forgotten it", func() bool {
+	d.awaitHealthy()
+	d.await("/readyz no longer reports the situation", func() bool {
 		code, body := d.Nodes[2].Get("/readyz")
 		return code == http.StatusOK && string(body) == "ok\n"
 	})
 }
 
-// With TLS the command in the log names the certificates. The token is the operator's own.
-func TestLogHasTheNextStep(t *testing.T) {
+// With TLS, the logged command includes the certificate paths. The operator supplies the token.
+func TestLogReportsNextStep(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	d := newDrill(t, &row{replaceAfter: "never", secure: true})
@@ -35,11 +35,11 @@ func TestLogHasTheNextStep(t *testing.T) {
 	command, err := strconv.Unquote(step.FindStringSubmatch(read(t, d.Nodes[2].Log))[1])
 	d.must(err)
 	d.paste("CONNECT_TOKEN=" + secret + " " + command)
-	d.awaitWell()
+	d.awaitHealthy()
 }
 
-// Probes need no login, so they are told nothing about other members where the status needs one.
-func TestReadyzKeepsTheClusterToItself(t *testing.T) {
+// Probes are unauthenticated, so they must not reveal other members if the status requires authentication.
+func TestReadyzHidesClusterDetails(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	d := newDrill(t, &row{secure: true})
@@ -54,6 +54,6 @@ func TestReadyzKeepsTheClusterToItself(t *testing.T) {
 	})
 	if strings.Contains(string(body), "majority") || strings.Contains(string(body), "No quorum") ||
 		!strings.Contains(read(t, n.Log), "situation=no-majority") {
-		t.Errorf("the advice belongs in the log only, and /readyz says: %s", body)
+		t.Errorf("/readyz = %s, want the advice only in the log", body)
 	}
 }

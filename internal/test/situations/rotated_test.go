@@ -17,7 +17,7 @@ func (d *drill) logFiles(pattern string) (paths []string) {
 	return paths
 }
 
-// rotateLogs does to all segments what logrotate does to text files, and starts the nodes on the empty ones.
+// rotateLogs rotates all WAL segments as logrotate would, and starts the nodes on the empty files.
 func rotateLogs(d *drill) {
 	kill(1, 2, 3)(d)
 	for _, path := range d.logFiles("*.wal") {
@@ -27,8 +27,8 @@ func rotateLogs(d *drill) {
 	d.StartAll()
 }
 
-// putSegmentsBack also checks that the tools name the files first.
-func putSegmentsBack(d *drill) {
+// restoreSegments checks that the tools report the rotated files, and then restores their names.
+func restoreSegments(d *drill) {
 	kill(1, 2, 3)(d)
 	for _, command := range []string{"connect wal verify", "connect recover --apply" + d.flags} {
 		if d.try(command+" "+overview.ShellQuote(d.Nodes[0].Dir)) != 1 || !strings.Contains(d.shown, "0000000000000001.wal.1") {
@@ -43,7 +43,7 @@ func putSegmentsBack(d *drill) {
 
 func rotatedRows() []row {
 	return []row{
-		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, says: "restore their original names", byHand: putSegmentsBack,
+		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, says: "restore their original names", byHand: restoreSegments,
 			command: waits},
 	}
 }

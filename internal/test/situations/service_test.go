@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestMain makes the test binary the program of the nodes.
+// TestMain lets the test binary also run as a node.
 func TestMain(m *testing.M) {
 	proctest.RunMainIfChild(func() {
 		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Write("pad", 2), server.Read("get", 1)))
@@ -37,15 +37,15 @@ const (
 	users  = "[[user]]\nname = \"ann\"\nrole = \"admin\"\npassword = \"env:CONNECT_TOKEN\"\ntoken = \"env:CONNECT_TOKEN\"\n"
 )
 
-// The mistakes that a node's program can have. Each is turned on by a file: the path of the data directory with this suffix.
+// Bugs that can be injected into a node's service. Each is enabled by a file: the path of the data directory with this suffix.
 const (
 	panics         = ".panics"
 	hangs          = ".hangs"
 	miscounts      = ".miscounts"
 	failsSnapshots = ".fails-snapshots"
-	stopsEarly     = ".stops-early" // its Restore does not read what bloats adds
-	bloats         = ".bloats"      // its snapshots have 3.5 MiB more
-	hoards         = ".hoards"      // each write leaves it with 750 MiB of live heap, which is never touched
+	stopsEarly     = ".stops-early" // Restore does not read the padding that bloats adds
+	bloats         = ".bloats"      // snapshots have 3.5 MiB of padding
+	hoards         = ".hoards"      // each write leaves 750 MiB of live heap, which is never touched
 )
 
 func has(mistake string) bool {

@@ -2,5 +2,5 @@
 
 package situations
 
-// slowRows has none here: a process cannot be paused with a signal.
+// slowRows returns no rows, because this platform cannot pause a process with a signal.
 func slowRows() []row { return nil }

@@ -11,14 +11,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// slowRows starves a follower. A leader is named only for the moment before it hands over.
+// slowRows throttles a follower, because a slow leader is reported only briefly before it transfers leadership.
 func slowRows() []row {
 	var lift func()
 	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { lift = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
 		says: "CPU scheduling delay", byHand: func(*drill) { lift() }}}
 }
 
-// throttle gives a process a tenth of the time, as the quota of a container does. The periods are far longer than those of a
+// throttle limits a process to 10 % of the time, like a container's CPU quota. The periods are far longer than those of a
 // quota, so that the process is clearly slower than the others on a loaded machine too.
 func throttle(d *drill, pid int) (lift func()) {
 	ctx, cancel := context.WithCancel(context.Background())

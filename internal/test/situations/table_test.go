@@ -11,21 +11,21 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// row brings a situation about in a healthy cluster, and gets out of it by doing what connect status says and nothing else.
+// row is a test case that causes a situation in a healthy cluster, and resolves it using only the advice of connect status.
 type row struct {
 	situation overview.Situation
-	variant   string // tells the rows of one situation apart
+	variant   string // distinguishes rows with the same situation
 
-	nodes        int    // 0 = three
-	replaceAfter string // "" = a second
-	config       string // more of the cluster file, beginning in the table [raft]
-	secure       bool   // TLS and users. The methods of proctest that ask an admin port do not work then
+	nodes        int    // defaults to three
+	replaceAfter string // defaults to one second
+	config       string // appended to the cluster file, starting inside the [raft] table
+	secure       bool   // enables TLS and users; proctest's admin requests then do not work
 
 	cause   func(*drill)
-	says    string       // a part of the advice
-	byHand  func(*drill) // what the words ask for; nil = nothing
-	command string       // how the printed command begins; "" = there is none. It is pasted after byHand, and must succeed
-	then    func(*drill) // the steps that the command, or connect status, names next; nil = none
+	says    string       // a substring of the expected advice
+	byHand  func(*drill) // optional manual steps that the advice describes
+	command string       // prefix of the suggested command, if any; it runs after byHand, and must succeed
+	then    func(*drill) // optional follow-up steps that the command or connect status prints
 }
 
 func table() []row {
@@ -87,7 +87,7 @@ func runRows(t *testing.T, rows []row) {
 			r.cause(d)
 			command := d.advised(r.situation, r.says)
 			if !strings.HasPrefix(command, r.command) || (command == "") != (r.command == "") {
-				t.Fatalf("the command is %q, want %q", command, r.command)
+				t.Fatalf("command = %q, want %q", command, r.command)
 			}
 			if r.byHand != nil {
 				r.byHand(d)
@@ -98,7 +98,7 @@ func runRows(t *testing.T, rows []row) {
 			if r.then != nil {
 				r.then(d)
 			}
-			d.awaitWell()
+			d.awaitHealthy()
 		})
 	}
 }

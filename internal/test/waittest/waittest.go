@@ -38,9 +38,9 @@ func Until(progress func() string, done func() bool) error {
 		lastSample = time.Now()
 		switch stalled := lastSample.Sub(lastProgress); {
 		case stalled >= Timeout && stalledSamples >= minStalledSamples:
-			return fmt.Errorf("nothing has moved for %v:\n%s", stalled.Round(time.Second), state)
+			return fmt.Errorf("no progress for %v:\n%s", stalled.Round(time.Second), state)
 		case lastSample.Sub(start) >= Max:
-			return fmt.Errorf("not after %v, although something still moves:\n%s", Max, state)
+			return fmt.Errorf("timed out after %v despite progress:\n%s", Max, state)
 		}
 	}
 	return nil

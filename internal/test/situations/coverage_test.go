@@ -18,7 +18,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// The situations are taken from the source of package overview, so that there is no list to forget.
+// The situations are parsed from the source of package overview, so no separate list needs maintenance.
 func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../operate/overview/*.go")
@@ -31,7 +31,7 @@ func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		source := read(t, file)
 		if advice := unnamed.FindString(source); advice != "" {
-			t.Errorf("%s: an advice does not begin with its situation: %s", file, advice)
+			t.Errorf("%s: advice does not start with its situation: %s", file, advice)
 		}
 		for _, match := range declared.FindAllStringSubmatch(source, -1) {
 			name := match[1]
@@ -51,8 +51,8 @@ func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 	}
 }
 
-// An alert sees single metrics, and a layer below overview sees one node. Neither can know whether a change of members, a restore
-// or a recovery would help, so neither names one.
+// An alert covers single metrics, and packages below overview cover one node. Neither can determine whether a membership
+// change, restore or recovery would help, so neither may suggest one.
 func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 	t.Parallel()
 	changes := regexp.MustCompile(`(?m)^[^/\n]*"[^"\n]*(connect (member|recover|restore)|--attempt|or replace it).*`)
@@ -63,7 +63,7 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 			t.Fatalf("%s: %d files, %v", pattern, len(files), err)
 		}
 		for _, file := range files {
-			source := strings.ReplaceAll(read(t, file), "the same connect restore command", "") // one node can know that it was interrupted
+			source := strings.ReplaceAll(read(t, file), "the same connect restore command", "") // one node can detect that it was interrupted
 			if line := changes.FindString(source); line != "" && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s: %s", file, strings.TrimSpace(line))
 			}

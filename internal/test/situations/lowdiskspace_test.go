@@ -16,7 +16,7 @@ func shortDiskRows() []row {
 		}}}
 }
 
-// outgrowDisk moves the third node to a file system that has room for one snapshot of its bloated state, and not for the next.
+// outgrowDisk moves the third node to a file system that has space for only one snapshot of its padded state.
 func outgrowDisk(d *drill) {
 	n := d.moveToSmallDisk("size=8m")
 	d.must(os.WriteFile(n.Dir+bloats, nil, 0o600))

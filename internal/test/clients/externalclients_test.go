@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// python is Debian's, which finds the package python3-redis.
+// python is Debian's interpreter, which can import the package python3-redis.
 const python = "/usr/bin/python3"
 
 func TestRedisPy(t *testing.T) {
@@ -27,7 +27,7 @@ func TestNodeRedis(t *testing.T) {
 	run(t, command(t, "node", "clients.js", "redis", start(t).Nodes[1].Client))
 }
 
-// session has commands for redis-cli, each with the answer that it shows.
+// session lists commands for redis-cli, each with its expected output.
 const session = `
 SET s v                     | OK
 GET s                       | "v"
@@ -56,22 +56,22 @@ EXEC                        | 1) OK 2) "won"
 func TestRedisCLI(t *testing.T) {
 	t.Parallel()
 	need(t, "redis-cli", "--version")
-	var commands, answers strings.Builder
+	var commands, replies strings.Builder
 	for line := range strings.Lines(strings.TrimSpace(session)) {
-		words, answer, _ := strings.Cut(line, "|")
+		words, reply, _ := strings.Cut(line, "|")
 		commands.WriteString(words + "\n")
-		answers.WriteString(answer)
+		replies.WriteString(reply)
 	}
-	// Without a terminal it shows no types unless it is told to.
+	// Without a terminal, redis-cli omits types by default.
 	cli := command(t, "redis-cli", append(options(t, start(t).Nodes[1]), "--no-raw")...)
 	cli.Stdin = strings.NewReader(commands.String())
 	out := run(t, cli)
-	if got, want := strings.Fields(out), strings.Fields(answers.String()); !slices.Equal(got, want) {
-		t.Errorf("redis-cli shows\n%s\nwant\n%s", out, answers.String())
+	if got, want := strings.Fields(out), strings.Fields(replies.String()); !slices.Equal(got, want) {
+		t.Errorf("redis-cli printed\n%s\nwant\n%s", out, replies.String())
 	}
 }
 
-// TestRedisBenchmark runs all tests of redis-benchmark, which ends at the first error. It does not measure, so it
+// TestRedisBenchmark runs all tests of redis-benchmark, which exits at the first error. It checks only compatibility, so it
 // sends few requests.
 func TestRedisBenchmark(t *testing.T) {
 	t.Parallel()

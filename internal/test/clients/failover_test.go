@@ -23,7 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// The tasks of a client. It increments a key, and goes on after errors.
+// The tasks of a client. It increments a key, and continues after errors.
 const (
 	forever          = "forever"
 	once             = "once"
@@ -35,11 +35,11 @@ const clusterKey = "[redis]\ncluster = true\n"
 // mode is a row of the table in docs/redis.md: a way to give several addresses to a library.
 type mode struct {
 	name          string
-	needsKey      bool   // clusterKey
-	program       string // that runs several.js or several.py; "" = see connectInGo
-	repeats       bool   // an INCR whose reply was lost
-	alwaysRepeats bool   // no option turns that off
-	staysDown     bool   // the tested release cannot go on when its node is gone, on any server
+	needsKey      bool   // requires clusterKey
+	program       string // interpreter for several.js or several.py; if empty, see connectInGo
+	repeats       bool   // retries an INCR whose reply was lost
+	alwaysRepeats bool   // retries cannot be disabled
+	staysDown     bool   // the tested release cannot fail over, with any server
 }
 
 var modes = []mode{
@@ -56,7 +56,7 @@ var modes = []mode{
 	{name: "redis-py RedisCluster", program: python, needsKey: true, repeats: true, alwaysRepeats: true, staysDown: true},
 }
 
-// installedModes calls test for a cluster without clusterKey and for one with it, with the modes that are to be tried there.
+// installedModes calls test for a cluster without clusterKey and for one with it, with the modes that apply to each.
 func installedModes(t *testing.T, test func(t *testing.T, configuration string, modes []mode)) {
 	isInstalled := map[string]bool{"": true,
 		"node": command(t, "node", "-e", "require('ioredis'), require('redis')").Run() == nil,
@@ -74,7 +74,7 @@ func installedModes(t *testing.T, test func(t *testing.T, configuration string, 
 	}
 }
 
-// run does a task, until it is done or ctx ends.
+// run runs a task until it completes or ctx is done.
 func (m mode) run(ctx context.Context, t *testing.T, task, key string, addresses ...string) {
 	if m.program != "" {
 		script := map[string]string{"node": "several.js", python: "several.py"}[m.program]
@@ -91,7 +91,7 @@ func (m mode) run(ctx context.Context, t *testing.T, task, key string, addresses
 	}
 	defer end()
 	for increment(ctx, key); task == forever && ctx.Err() == nil; increment(ctx, key) {
-		<-time.After(20 * time.Millisecond) // leaves the processors to the nodes
+		<-time.After(20 * time.Millisecond) // leaves CPU time for the nodes
 	}
 }
 
@@ -107,7 +107,7 @@ func (m mode) connectInGo(task string, addresses []string) (increment func(conte
 		db := redis.NewUniversalClient(o)
 		return func(ctx context.Context, key string) { db.Incr(ctx, key) }, func() { _ = db.Close() }, nil
 	}
-	o := patientRueidis(rueidis.ClientOption{InitAddress: slices.Clone(addresses)})
+	o := withLongRueidisTimeouts(rueidis.ClientOption{InitAddress: slices.Clone(addresses)})
 	if o.ClusterOption.PreferClusterShards = m.name == "rueidis PreferClusterShards"; m.name == "rueidis MasterSet" {
 		o.Sentinel.MasterSet = "mymaster"
 	}
@@ -118,20 +118,20 @@ func (m mode) connectInGo(task string, addresses []string) (increment func(conte
 	return func(ctx context.Context, key string) { db.Do(ctx, db.B().Incr().Key(key).Build()) }, db.Close, nil
 }
 
-// valueOf returns a counter, or 0 if the node cannot tell now.
+// valueOf returns a counter, or 0 if the node is unavailable.
 func valueOf(n *proctest.Node, key string) (value int64) {
 	c, err := resptest.Dial(n.Client)
 	if err != nil {
 		return 0
 	}
 	defer c.Close()
-	answer, _ := c.Do("INCRBY "+key+" 0", waittest.Timeout)
-	_, _ = fmt.Sscanf(answer, ":%d", &value)
+	reply, _ := c.Do("INCRBY "+key+" 0", waittest.Timeout)
+	_, _ = fmt.Sscanf(reply, ":%d", &value)
 	return value
 }
 
-// TestSeveralAddresses kills every node in turn, so each client loses the node that it uses, whichever that is. All of them have to
-// go on before that node is back.
+// TestSeveralAddresses kills every node in turn, so each client loses its node at some point. All clients must fail over
+// before that node restarts.
 func TestSeveralAddresses(t *testing.T) {
 	t.Parallel()
 	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
@@ -152,15 +152,15 @@ func TestSeveralAddresses(t *testing.T) {
 		}
 		awaitAll := func(n *proctest.Node, when string) {
 			for i, m := range modes {
-				begun, before := time.Now(), int64(0)
-				proctest.Within(t, waittest.Timeout, m.name+" goes on "+when, func() bool {
+				started, before := time.Now(), int64(0)
+				proctest.Within(t, waittest.Timeout, m.name+" makes progress "+when, func() bool {
 					value := valueOf(n, fmt.Sprint("n", i))
 					if before == 0 {
 						before = value
 					}
 					return value > before+1 // the dead node may have forwarded one
 				})
-				t.Logf("%s %s: %v", m.name, when, time.Since(begun).Round(time.Millisecond))
+				t.Logf("%s %s: %v", m.name, when, time.Since(started).Round(time.Millisecond))
 			}
 		}
 		awaitAll(leader, "at first")
@@ -199,7 +199,7 @@ func TestLostReply(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 				m.run(ctx, t, task, key, n.Client)
 				if got := valueOf(n, key); got != want || losesReply.Load() || ctx.Err() != nil {
-					t.Errorf("%s, %s: the counter is at %d, want %d; %v", m.name, task, got, want, ctx.Err())
+					t.Errorf("%s, %s: counter = %d, want %d; %v", m.name, task, got, want, ctx.Err())
 				}
 				cancel()
 			}
@@ -207,7 +207,7 @@ func TestLostReply(t *testing.T) {
 	})
 }
 
-// startRelay passes connections on. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
+// startRelay forwards connections. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
 func startRelay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
 	losesReply = new(atomic.Bool)
 	replies := func(_ context.Context, client io.Writer, node io.Reader) {
@@ -223,8 +223,9 @@ func startRelay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
 	return losesReply
 }
 
-// TestOneAddressIsOneServer has rueidis, which asks every server for slots, stay out of its cluster mode under any name.
-func TestOneAddressIsOneServer(t *testing.T) {
+// TestSingleAddressDisablesClusterMode checks that rueidis, which queries every server for slots, does not enter cluster mode under any
+// host name.
+func TestSingleAddressDisablesClusterMode(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "./example/kv"), 1, "")
 	c.StartAll()
@@ -232,7 +233,7 @@ func TestOneAddressIsOneServer(t *testing.T) {
 	for _, o := range []rueidis.ClientOption{{}, {ClientSetInfo: []string{"mine", "1"}}, {ClientSetInfo: rueidis.DisableClientSetInfo},
 		{ClientSetInfo: rueidis.DisableClientSetInfo, AlwaysRESP2: true, DisableCache: true}} {
 		o.InitAddress = []string{c.Nodes[0].Client}
-		db, err := rueidis.NewClient(patientRueidis(o))
+		db, err := rueidis.NewClient(withLongRueidisTimeouts(o))
 		if err != nil {
 			t.Fatal(err)
 		}

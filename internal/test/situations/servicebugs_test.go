@@ -26,7 +26,7 @@ func serviceRows() []row {
 					if n.Report().Stop != nil {
 						stopped++
 					} else if conn, err := resptest.Dial(n.Client); err == nil {
-						_, _ = conn.Write([]byte("incr\r\n")) // there will be no answer
+						_, _ = conn.Write([]byte("incr\r\n")) // no reply is expected
 						d.t.Cleanup(func() { _ = conn.Close() })
 					}
 				}
@@ -46,9 +46,9 @@ func serviceRows() []row {
 				for _, n := range d.Nodes {
 					d.spoil(n, hangs)
 				}
-				d.await("the members are in a command", func() bool {
+				d.await("the members are blocked in a command", func() bool {
 					if conn, err := resptest.Dial(d.Nodes[0].Client); err == nil {
-						_, _ = conn.Do("incr", time.Second) // no reply comes
+						_, _ = conn.Do("incr", time.Second) // no reply is expected
 						conn.Close()
 					}
 					d.try("connect status" + d.flags)
@@ -81,7 +81,7 @@ func serviceRows() []row {
 		}},
 		{situation: overview.MembersDiverged, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
 			d.spoil(d.Nodes[2], miscounts)
-			d.await("the members notice", func() bool {
+			d.await("the members detect the divergence", func() bool {
 				d.write()
 				return len(d.Nodes[2].Report().Differing) > 0
 			})
@@ -95,12 +95,12 @@ func (d *drill) wantFailure(command string) {
 	}
 }
 
-// spoil gives the program of a node a mistake.
+// spoil enables a bug in a node's service.
 func (d *drill) spoil(n *proctest.Node, mistake string) {
 	d.must(os.WriteFile(n.Dir+mistake, nil, 0o600))
 }
 
-// correct restarts the nodes that have a mistake with a program without it.
+// correct disables a bug, and restarts the nodes that had it.
 func correct(mistake string) func(*drill) {
 	return func(d *drill) {
 		for _, n := range d.Nodes {
