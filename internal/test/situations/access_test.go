@@ -42,18 +42,18 @@ func accessRows() []row {
 			command: "connect cert --renew"},
 		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", says: `8 of them from "127.0.0.1"`,
 			cause: func(d *drill) {
-				d.beforePoll = func() {
+				d.meanwhile = func() {
 					conn, err := net.Dial("tcp", d.Nodes[0].Client)
 					d.must(err)
 					leaked = append(leaked, conn)
 				}
 				d.await("member 1 logs that it rejects clients", func() bool {
-					d.beforePoll()
+					d.meanwhile()
 					return strings.Contains(read(d.t, d.Nodes[0].Log), "rejecting new client connections")
 				})
 			},
 			byHand: func(d *drill) {
-				d.beforePoll = nil
+				d.meanwhile = nil
 				for _, conn := range leaked {
 					d.must(conn.Close())
 				}

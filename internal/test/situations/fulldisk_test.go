@@ -30,7 +30,7 @@ func fillDisk(size int) func(*drill) {
 		d.Ready()
 		d.must(os.Mkdir(fillerOf(n), 0o700))
 		files := 0
-		d.beforePoll = func() { // the node deletes its own files, which must not resolve the situation before it is reported
+		d.meanwhile = func() { // the node deletes its own files, which must not resolve the situation before it is reported
 			for end := files + 256; os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil; {
 				if files++; files > end {
 					d.t.Skip("this system ignores the limits of a tmpfs")
