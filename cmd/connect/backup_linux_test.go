@@ -14,12 +14,12 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// A backup must not take the place of a device or a pipe, such as /dev/null, which root may rename.
-func TestBackupLeavesADeviceAlone(t *testing.T) {
+// A backup must not replace a pipe or a device such as /dev/null, although root has permission to.
+func TestBackupDoesNotReplaceADevice(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole := smallBackup(t)
-	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(whole) } })
+	content := smallBackup(t)
+	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -31,11 +31,11 @@ func TestBackupLeavesADeviceAlone(t *testing.T) {
 	defer both.Close()
 	r := expect(t, 1, "backup", "--output", pipe, "--admin", f.address(1))
 	if info, err := os.Lstat(pipe); err != nil || info.Mode()&os.ModeNamedPipe == 0 || !strings.Contains(r.stderr, "refusing to overwrite") {
-		t.Errorf("it says %q, and the pipe is %v, %v", r.stderr, info, err)
+		t.Errorf("stderr = %q, Lstat = %v, %v; want an error and an unchanged pipe", r.stderr, info, err)
 	}
 }
 
-// A restore is killed while it still reads the backup, which may take minutes. The node must not begin an empty cluster then.
+// A restore is killed while it reads the backup, which may take minutes. The node must not then bootstrap an empty cluster.
 func TestNoNodeStartsWhileARestoreReads(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -60,17 +60,17 @@ func TestNoNodeStartsWhileARestoreReads(t *testing.T) {
 	if _, err := generation.Read(data); !errors.Is(before, generation.ErrRestoring) || !errors.Is(err, generation.ErrRestoring) {
 		t.Errorf("a node may start on the directory: %v, then %v", before, err)
 	}
-	whole := filepath.Join(dir, "all.backup")
-	restorable(t, whole)
-	expect(t, 0, "restore", whole, "--config", config, "--id", "1", "--data", data)
+	content := filepath.Join(dir, "all.backup")
+	restorable(t, content)
+	expect(t, 0, "restore", content, "--config", config, "--id", "1", "--data", data)
 }
 
-// A link, such as /dev/stdout, goes on to lead where it did: the backup is there.
+// A symbolic link such as /dev/stdout is preserved, and the backup is written to its target.
 func TestBackupFollowsALink(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole := smallBackup(t)
-	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(whole) } })
+	content := smallBackup(t)
+	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
 	file, link := filepath.Join(t.TempDir(), "file"), filepath.Join(t.TempDir(), "link")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -80,36 +80,36 @@ func TestBackupFollowsALink(t *testing.T) {
 	}
 	expect(t, 0, "backup", "--output", link, "--admin", f.address(1))
 	if to, err := os.Readlink(link); to != file || err != nil {
-		t.Errorf("the link leads to %q, %v", to, err)
+		t.Errorf("Readlink = %q, %v; want the original target", to, err)
 	}
-	if b, err := os.ReadFile(file); string(b) != string(whole) || err != nil {
+	if b, err := os.ReadFile(file); string(b) != string(content) || err != nil {
 		t.Errorf("the file has %d bytes, %v", len(b), err)
 	}
 }
 
-// TestBackupWithoutRoom limits the size of files, as a full disk does. No other member can help then, and each would write a
-// snapshot for nothing.
-func TestBackupWithoutRoom(t *testing.T) {
+// TestBackupToFullDisk simulates a full disk with a file size limit. Retrying on other members would only make each write a useless
+// snapshot.
+func TestBackupToFullDisk(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole, asked := smallBackup(t), 0
+	content, requests := smallBackup(t), 0
 	f.set(func() {
 		f.backup = func(_ uint64, w io.Writer) {
-			asked++
-			_, _ = w.Write(whole)
+			requests++
+			_, _ = w.Write(content)
 		}
 	})
 	dir := t.TempDir()
-	said, err := exec.Command("sh", "-c", `ulimit -f 0 && exec "$0" "$@"`, proctest.Self(t), "backup", "--output",
+	output, err := exec.Command("sh", "-c", `ulimit -f 0 && exec "$0" "$@"`, proctest.Self(t), "backup", "--output",
 		filepath.Join(dir, "all.backup"), "--admin", f.address(1)).CombinedOutput()
 	left, _ := os.ReadDir(dir)
-	if code := proctest.ExitCode(err); code != 1 || !strings.Contains(string(said), "file too large") ||
-		strings.Contains(string(said), ".part") || len(left) > 0 {
-		t.Errorf("exit code %d, with %v in the directory: %s", code, left, said)
+	if code := proctest.ExitCode(err); code != 1 || !strings.Contains(string(output), "file too large") ||
+		strings.Contains(string(output), ".part") || len(left) > 0 {
+		t.Errorf("exit code %d, with %v in the directory: %s", code, left, output)
 	}
 	f.set(func() {
-		if asked != 1 {
-			t.Errorf("%d members were asked, want 1", asked)
+		if requests != 1 {
+			t.Errorf("got %d backup requests, want 1", requests)
 		}
 	})
 }

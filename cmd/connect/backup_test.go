@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-// smallBackup makes a backup of two groups, each with a frame of data.
+// smallBackup returns a backup of two groups, each with one data frame.
 func smallBackup(t *testing.T) []byte {
 	t.Helper()
 	var file bytes.Buffer
@@ -30,49 +30,49 @@ func smallBackup(t *testing.T) []byte {
 	return file.Bytes()
 }
 
-// A file gets its name when the backup is whole: from whichever member, and never a part of one.
-func TestBackupFromMembersThatBreakOff(t *testing.T) {
+// An interrupted transfer is retried on another member. The file gets its final name only when the backup is complete.
+func TestBackupRetriesInterruptedTransfers(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole := smallBackup(t)
+	content := smallBackup(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "all.backup")
-	var asked []uint64
-	// breakOff has the next members that are asked break off, so many of them, and returns who was asked before.
-	breakOff := func(members int) (before []uint64) {
+	var contacted []uint64
+	// truncateNext makes the given number of members truncate their responses. It returns the members contacted since the last call.
+	truncateNext := func(members int) (before []uint64) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		before, asked = asked, nil
+		before, contacted = contacted, nil
 		f.backup = func(member uint64, w io.Writer) {
-			if asked = append(asked, member); len(asked) <= members {
-				_, _ = w.Write(whole[:len(whole)*len(asked)/4])
+			if contacted = append(contacted, member); len(contacted) <= members {
+				_, _ = w.Write(content[:len(content)*len(contacted)/4])
 				return
 			}
-			_, _ = w.Write(whole)
+			_, _ = w.Write(content)
 		}
 		return before
 	}
-	breakOff(2)
+	truncateNext(2)
 	expect(t, 0, "backup", "--output", file, "--admin", f.address(1))
-	before := breakOff(3)
-	if b, err := os.ReadFile(file); err != nil || !bytes.Equal(b, whole) || len(before) != 3 || before[2] != 1 {
-		t.Errorf("the file has %d bytes, %v, want %d; asked were %v, want the leader, 1, as the last one", len(b), err,
-			len(whole), before)
+	before := truncateNext(3)
+	if b, err := os.ReadFile(file); err != nil || !bytes.Equal(b, content) || len(before) != 3 || before[2] != 1 {
+		t.Errorf("the file has %d bytes, %v, want %d; contacted %v, want leader 1 last", len(b), err,
+			len(content), before)
 	}
 
 	r := expect(t, 1, "backup", "--output", file, "--admin", f.address(1))
 	if !strings.Contains(r.stderr, "member 3") {
-		t.Errorf("it says %q, want what each member did", r.stderr)
+		t.Errorf("stderr = %q, want each member's error", r.stderr)
 	}
 	entries, err := os.ReadDir(dir)
-	if b, _ := os.ReadFile(file); err != nil || !bytes.Equal(b, whole) || len(entries) != 1 {
-		t.Errorf("the backup before has %d bytes, want %d, beside %v, %v", len(b), len(whole), entries, err)
+	if b, _ := os.ReadFile(file); err != nil || !bytes.Equal(b, content) || len(entries) != 1 {
+		t.Errorf("the previous backup has %d bytes, want %d; ReadDir = %v, %v", len(b), len(content), entries, err)
 	}
 
-	breakOff(0)
+	truncateNext(0)
 	r = expect(t, 0, "backup", "--admin", f.address(1))
-	if r.stdout != string(whole) || !strings.Contains(r.stderr, "intact") || strings.Contains(r.stderr, "warning") {
-		t.Errorf("standard output has %d bytes, want %d; stderr has %q", len(r.stdout), len(whole), r.stderr)
+	if r.stdout != string(content) || !strings.Contains(r.stderr, "intact") || strings.Contains(r.stderr, "warning") {
+		t.Errorf("standard output has %d bytes, want %d; stderr has %q", len(r.stdout), len(content), r.stderr)
 	}
 	notes := filepath.Join(dir, "notes")
 	if err := os.WriteFile(notes, []byte("mine"), 0o600); err != nil {
@@ -80,43 +80,43 @@ func TestBackupFromMembersThatBreakOff(t *testing.T) {
 	}
 	expect(t, 1, "backup", "--output", notes, "--admin", f.address(1))
 	if b, err := os.ReadFile(notes); string(b) != "mine" {
-		t.Errorf("a file that is no backup has %q now, %v", b, err)
+		t.Errorf("an unrelated file was overwritten: %q, %v", b, err)
 	}
 }
 
-// TestBackupIsOfTheLatestGeneration has members of the old generation come back after a recovery. They still serve the old
-// state, so the backup must come from the recovered cluster.
-func TestBackupIsOfTheLatestGeneration(t *testing.T) {
+// Members of the old generation restart after a recovery. They still serve the old state, so the backup must come from the recovered
+// cluster.
+func TestBackupUsesLatestGeneration(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole := smallBackup(t)
-	var asked []uint64
+	content := smallBackup(t)
+	var contacted []uint64
 	f.set(func() {
 		f.nodes[1].generation = "20261222063105-0123456789abcdef"
 		f.backup = func(member uint64, w io.Writer) {
-			asked = append(asked, member)
-			_, _ = w.Write(whole)
+			contacted = append(contacted, member)
+			_, _ = w.Write(content)
 		}
 	})
 	file := filepath.Join(t.TempDir(), "all.backup")
 	r := expect(t, 0, "backup", "--output", file, "--admin", f.address(2))
 	if want := "warning: this backup does not include writes to members 2 3,"; !strings.Contains(r.stderr, want) {
-		t.Errorf("it says %q, want %q", r.stderr, want)
+		t.Errorf("stderr = %q, want %q", r.stderr, want)
 	}
-	if !slices.Equal(asked, []uint64{1}) {
-		t.Errorf("asked members %v, want only member 1, which has the latest generation", asked)
+	if !slices.Equal(contacted, []uint64{1}) {
+		t.Errorf("contacted members %v, want only member 1, which has the latest generation", contacted)
 	}
 }
 
-// Package backup has a test for every bit and every length. Here it matters that nothing is made of a damaged one.
-func TestDamagedBackupIsRefused(t *testing.T) {
+// Package backup tests every bit flip and truncation. This test checks that restoring a corrupted backup creates no files.
+func TestCorruptedBackupIsRejected(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
-	whole := smallBackup(t)
+	content := smallBackup(t)
 	flipped := func(at int) []byte {
-		b := bytes.Clone(whole)
+		b := bytes.Clone(content)
 		b[at] ^= 4
 		return b
 	}
@@ -126,13 +126,13 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 		code int
 	}{
 		{"a flipped bit in the header", flipped(30), 1},
-		{"a flipped bit in the state", flipped(bytes.Index(whole, []byte("the state"))), 1},
-		{"a flipped bit in the end", flipped(len(whole) - 10), 1},
-		{"a missing end", whole[:len(whole)-1], 1},
-		{"a missing half", whole[:len(whole)/2], 1},
-		{"nothing but the beginning", whole[:10], 1},
+		{"a flipped bit in the state", flipped(bytes.Index(content, []byte("the state"))), 1},
+		{"a flipped bit in the trailer", flipped(len(content) - 10), 1},
+		{"a missing last byte", content[:len(content)-1], 1},
+		{"a missing half", content[:len(content)/2], 1},
+		{"a truncated header", content[:10], 1},
 		{"an empty file", nil, 2},
-		{"something else", []byte("[cluster]\n"), 2},
+		{"another file type", []byte("[cluster]\n"), 2},
 	} {
 		if err := os.WriteFile(file, test.file, 0o600); err != nil {
 			t.Fatal(err)
@@ -145,8 +145,8 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 	}
 }
 
-// TestDamagedPartOfTheLog damages the last file of a directory, and does what the message says.
-func TestDamagedPartOfTheLog(t *testing.T) {
+// TestVerifyCorruptedLogBackup truncates the last file of a directory, and follows the advice in the error message.
+func TestVerifyCorruptedLogBackup(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	last := filepath.Join(dir, backup.FileName(2, false))
@@ -155,7 +155,7 @@ func TestDamagedPartOfTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := expect(t, 1, "backup", "verify", dir); !strings.Contains(r.stderr, "copy the directory, omitting this file") {
-		t.Errorf("it does not say what to do: %s", r.stderr)
+		t.Errorf("stderr has no repair advice: %s", r.stderr)
 	}
 	if err := os.Remove(last); err != nil {
 		t.Fatal(err)

@@ -17,31 +17,31 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-func TestOldBackupsSaySo(t *testing.T) {
+func TestOldBackupsReportTheirAge(t *testing.T) {
 	t.Parallel()
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
 	file := followedFile(t, dir, 1, map[uint64]uint64{1: 10})
 	for path, want := range map[string]string{file: "days old, although the file is dated", dir: "--follow has not kept this directory"} {
 		for _, command := range [][]string{{"backup", "verify", path}, {"restore", path, "--config", config, "--data", t.TempDir()}} {
-			if said := expect(t, 0, command...).stdout; !strings.Contains(said, want) {
-				t.Errorf("%v: want %q in:\n%s", command, want, said)
+			if printed := expect(t, 0, command...).stdout; !strings.Contains(printed, want) {
+				t.Errorf("%v: want %q in:\n%s", command, want, printed)
 			}
 		}
-		if said := expect(t, 1, "backup", "verify", path, "--max-age", "2d").stderr; !strings.Contains(said, "TOO OLD") {
-			t.Errorf("with --max-age: %s", said)
+		if printed := expect(t, 1, "backup", "verify", path, "--max-age", "2d").stderr; !strings.Contains(printed, "TOO OLD") {
+			t.Errorf("with --max-age: %s", printed)
 		}
 	}
 	restorable(t, file)
-	if said := expect(t, 0, "backup", "verify", file, "--max-age", "2d").stdout; strings.Contains(said, " old") {
-		t.Errorf("a new backup: %s", said)
+	if printed := expect(t, 0, "backup", "verify", file, "--max-age", "2d").stdout; strings.Contains(printed, " old") {
+		t.Errorf("a new backup: %s", printed)
 	}
 	expect(t, 2, "restore", file, "--config", config, "--data", t.TempDir(), "--until", "2026-03-01T01:00Z")
 	expect(t, 2, "restore", dir, "--config", config, "--data", t.TempDir(), "--until", "")
 }
 
-// The member that is asked first lags and has no news. Its answers must not date the directory.
-func TestFollowLeavesAMemberThatLags(t *testing.T) {
+// The first member contacted is lagging and has no new entries. Its responses must not advance the directory's timestamp.
+func TestFollowSkipsLaggingMember(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	f, dir := newFake(t, 2, 1), t.TempDir()
@@ -49,12 +49,12 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 	f.set(func() {
 		f.backup = func(member uint64, w io.Writer) {
 			b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now(), Lagging: member != 1})
-			_ = b.Close() // the caller may have ended
+			_ = b.Close() // the command may have exited
 		}
 	})
-	var said bytes.Buffer
+	var printed bytes.Buffer
 	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--whole", "1000000h", "--admin", f.address(1))
-	follower.Stderr = &said
+	follower.Stderr = &printed
 	if err := follower.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -68,8 +68,8 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := "member 2 is lagging or partitioned, so writes after 2026-03-01T01:00:00Z may be missing"; checked.Member != 1 ||
-		!strings.Contains(said.String(), want) {
-		t.Errorf("checked with member %d, want 1, and %q in: %s", checked.Member, want, &said)
+		!strings.Contains(printed.String(), want) {
+		t.Errorf("checked with member %d, want 1, and %q in: %s", checked.Member, want, &printed)
 	}
 	var shown struct {
 		AsOf time.Time `json:"as_of"`
@@ -79,8 +79,8 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 	}
 }
 
-// After an interruption a whole backup is due. Its snapshots let the member truncate the log that the directory still lacks.
-func TestFollowFetchesTheLogBeforeAWholeBackup(t *testing.T) {
+// After an interruption a full backup is due. Its snapshots let the member truncate the log that the directory still lacks.
+func TestFollowFetchesLogBeforeFullBackup(t *testing.T) {
 	t.Parallel()
 	f, dir := newFake(t, 1, 1), t.TempDir()
 	content, err := os.ReadFile(followedFile(t, dir, 1, map[uint64]uint64{1: 10}))

@@ -148,7 +148,7 @@ func TestFollowSavesKeepOnlyForTheSameCluster(t *testing.T) {
 	}
 }
 
-// The follower also has to outlive the reader of its output: it reports the first whole backup before it writes the log.
+// The follower must also survive a closed stdout: it reports the first full backup before it writes the log.
 func TestFollowRemovesOnlyItsOwnFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -211,11 +211,11 @@ func TestBackupToAPipe(t *testing.T) {
 		t.Errorf("/dev/stdout has %q", r.stdout)
 	}
 
-	var said strings.Builder
+	var output strings.Builder
 	cmd := exec.Command(proctest.Self(t), "backup", "--admin", address)
-	cmd.Stdout, cmd.Stderr = closedPipe(t), &said
-	if code := proctest.ExitCode(cmd.Run()); code != 1 || !strings.Contains(said.String(), "broken pipe") {
-		t.Errorf("a closed pipe: exit code %d: %s", code, &said)
+	cmd.Stdout, cmd.Stderr = closedPipe(t), &output
+	if code := proctest.ExitCode(cmd.Run()); code != 1 || !strings.Contains(output.String(), "broken pipe") {
+		t.Errorf("a closed pipe: exit code %d: %s", code, &output)
 	}
 
 	// The reader stalls after one byte of a backup that is larger than a pipe's buffer.
@@ -255,8 +255,8 @@ func TestRestoreFromAPipe(t *testing.T) {
 	}
 
 	first := stalled()
-	if said, err := restore("/dev/stdin").CombinedOutput(); !bytes.Contains(said, []byte("another connect restore")) {
-		t.Errorf("a concurrent restore: %v: %s", err, said)
+	if output, err := restore("/dev/stdin").CombinedOutput(); !bytes.Contains(output, []byte("another connect restore")) {
+		t.Errorf("a concurrent restore: %v: %s", err, output)
 	}
 	if code, left := signalAndWait(first, syscall.SIGTERM), namesMatching(temp, "*"); code != 1 || len(left) > 0 {
 		t.Errorf("interrupted: exit code %d, with %v left", code, left)
@@ -266,13 +266,13 @@ func TestRestoreFromAPipe(t *testing.T) {
 	}
 
 	signalAndWait(stalled(), syscall.SIGKILL)
-	said, err := restore("/dev/stdin").CombinedOutput()
-	if left := namesMatching(temp, "*"); err != nil || bytes.Count(said, []byte("is ready to start")) != 3 || len(left) > 0 {
-		t.Errorf("%v, with %v left: %s", err, left, said)
+	output, err := restore("/dev/stdin").CombinedOutput()
+	if left := namesMatching(temp, "*"); err != nil || bytes.Count(output, []byte("is ready to start")) != 3 || len(left) > 0 {
+		t.Errorf("%v, with %v left: %s", err, left, output)
 	}
 }
 
-// A follower replaces the files with a new whole backup after the restore has listed them.
+// A follower replaces the files with a new full backup after the restore has listed them.
 func TestRestoreWhileTheDirectoryChanges(t *testing.T) {
 	t.Parallel()
 	dir, config, content := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml"), restorableContent(t)
@@ -294,11 +294,11 @@ func TestBackupReportsALostQuorum(t *testing.T) {
 	f.set(func() { f.leader, f.nodes[1].state, f.nodes[1].reason = 0, admin.StateNotReady, "no leader" })
 	f.nodes[2].server.Close()
 	f.nodes[3].server.Close()
-	if said := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(said, "no quorum") {
-		t.Errorf("without a quorum: %s", said)
+	if output := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(output, "no quorum") {
+		t.Errorf("without a quorum: %s", output)
 	}
 	f.set(func() { f.leader = 2 })
-	if said := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(said, "no member is ready") {
-		t.Errorf("with a leader that is unreachable from here: %s", said)
+	if output := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(output, "no member is ready") {
+		t.Errorf("with a leader that is unreachable from here: %s", output)
 	}
 }

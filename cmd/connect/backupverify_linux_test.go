@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// Monitoring verifies a directory while it is followed. Reading a large whole backup takes minutes, and what the follower
-// does meanwhile must not raise an alarm.
+// Monitoring verifies a directory while backup --follow writes to it. Reading a large full backup takes minutes, and concurrent
+// changes must not cause a false alarm.
 func TestVerifyWhileTheDirectoryChanges(t *testing.T) {
 	t.Parallel()
 	check := func(t *testing.T, dir string, last uint64) {
@@ -24,13 +24,13 @@ func TestVerifyWhileTheDirectoryChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, meanwhile := range map[string]func(t *testing.T, dir string){
+	for name, change := range map[string]func(t *testing.T, dir string){
 		"an idle cluster gets a write": func(t *testing.T, dir string) {
 			followedFile(t, dir, 3, map[uint64]uint64{3: 1})
 			check(t, dir, 3)
 		},
-		"a whole backup replaces the files": func(t *testing.T, dir string) {
-			path := func(number uint64, isWhole bool) string { return filepath.Join(dir, backup.FileName(number, isWhole)) }
+		"a full backup replaces the files": func(t *testing.T, dir string) {
+			path := func(number uint64, isFull bool) string { return filepath.Join(dir, backup.FileName(number, isFull)) }
 			if err := errors.Join(os.Rename(path(1, true), path(3, true)), os.Remove(path(2, false))); err != nil {
 				t.Fatal(err)
 			}
@@ -39,28 +39,28 @@ func TestVerifyWhileTheDirectoryChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			whole := followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+			full := followedFile(t, dir, 1, map[uint64]uint64{1: 10})
 			followedFile(t, dir, 2, map[uint64]uint64{2: 1})
 			check(t, dir, 2)
-			content, err := os.ReadFile(whole)
-			if err = errors.Join(err, os.Rename(whole, whole+".aside"), syscall.Mkfifo(whole, 0o600)); err != nil {
+			content, err := os.ReadFile(full)
+			if err = errors.Join(err, os.Rename(full, full+".aside"), syscall.Mkfifo(full, 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			var said bytes.Buffer
+			var output bytes.Buffer
 			verify := exec.Command(proctest.Self(t), "backup", "verify", dir, "--max-age", "1d")
-			verify.Stdout, verify.Stderr = &said, &said
+			verify.Stdout, verify.Stderr = &output, &output
 			if err := verify.Start(); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = verify.Process.Kill() })
-			pipe, err := os.OpenFile(whole, os.O_WRONLY, 0) // returns when the command has listed the files, and reads this one
-			if err = errors.Join(err, os.Rename(whole+".aside", whole)); err != nil {
+			pipe, err := os.OpenFile(full, os.O_WRONLY, 0) // returns when the command has listed the files, and reads this one
+			if err = errors.Join(err, os.Rename(full+".aside", full)); err != nil {
 				t.Fatal(err)
 			}
-			meanwhile(t, dir)
+			change(t, dir)
 			_, err = pipe.Write(content)
 			if err = errors.Join(err, pipe.Close(), verify.Wait()); err != nil {
-				t.Errorf("%v: %s", err, &said)
+				t.Errorf("%v: %s", err, &output)
 			}
 		})
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// measured is what the tests read of bench --json.
-type measured struct {
+// benchOutput has the fields of bench --json that the tests check.
+type benchOutput struct {
 	Clients       int
 	Reads, Writes struct{ Count uint64 }
 	Failures      []struct{ Kind string }
@@ -36,29 +36,29 @@ func TestBench(t *testing.T) {
 		{"--protocol=resp", "--rate=100", "--clients=7"},
 	} {
 		r := bench(0, append(args, "--json", "--write=incr", "--read=get")...)
-		m := decode[measured](t, strings.TrimSpace(r.stdout))
+		m := decode[benchOutput](t, strings.TrimSpace(r.stdout))
 		if m.Reads.Count+m.Writes.Count == 0 || len(m.Failures) > 0 || m.Clients == 0 {
-			t.Errorf("%q prints %s", args, r.stdout)
+			t.Errorf("%q printed %s", args, r.stdout)
 		}
 	}
 	if r := bench(0, "--write=incr", "--reads=0"); !strings.Contains(r.stdout, " requests per second for ") ||
 		strings.Contains(r.stdout, "reads") || !strings.Contains(r.stderr, "with prefix connect-bench:") {
-		t.Errorf("bench prints %q and says %q", r.stdout, r.stderr)
+		t.Errorf("stdout = %q, stderr = %q", r.stdout, r.stderr)
 	}
 	if r := bench(0, "--write=", "--read=get", "--reads=100"); strings.Contains(r.stderr, "writing") {
-		t.Errorf("a load that writes nothing says %q", r.stderr)
+		t.Errorf("read-only load: stderr = %q, want no mention of writing", r.stderr)
 	}
 	for _, protocol := range []string{"native", "resp"} {
 		r := bench(1, "--protocol", protocol)
 		if !strings.Contains(r.stderr, "set") || !strings.Contains(r.stderr, "--write") || r.stdout != "" {
-			t.Errorf("a service without set leads to %q", r.stderr)
+			t.Errorf("service without set: stderr = %q, want a hint about --write", r.stderr)
 		}
 	}
 }
 
 func TestBenchUsage(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct{ flag, say string }{
+	for _, test := range []struct{ flag, want string }{
 		{"--protocol=http", "want native or resp"},
 		{"--prefix=", "application keys"},
 		{"--reads=101", "want 0 to 100"},
@@ -69,16 +69,16 @@ func TestBenchUsage(t *testing.T) {
 		{"--write=", "empty command"},
 		{`--read=get "x`, "unbalanced quotes"},
 	} {
-		if r := expect(t, 2, "bench", "--admin=127.0.0.1:1", test.flag); !strings.Contains(r.stderr, test.say) {
-			t.Errorf("%s says %q", test.flag, r.stderr)
+		if r := expect(t, 2, "bench", "--admin=127.0.0.1:1", test.flag); !strings.Contains(r.stderr, test.want) {
+			t.Errorf("%s printed %q", test.flag, r.stderr)
 		}
 	}
 }
 
-// What helps depends on why the first request is refused.
-func TestBenchThatIsRefused(t *testing.T) {
+// The hint depends on why the first request is rejected.
+func TestBenchHintsAfterRejection(t *testing.T) {
 	t.Parallel()
-	for answer, help := range map[string]string{
+	for response, help := range map[string]string{
 		"-NOAUTH Authentication required.": "\nnothing was measured; $CONNECT_USER and $CONNECT_PASSWORD set the credentials\n",
 		"-ERR unknown command 'set'":       "\nnothing was measured; if the service has no such command, specify its commands with --write and --read\n",
 		"-DISKFULL no room":                "\nnothing was measured\n",
@@ -96,14 +96,14 @@ func TestBenchThatIsRefused(t *testing.T) {
 					return
 				}
 				_, _ = conn.Read(make([]byte, 4<<10))
-				_, _ = io.WriteString(conn, answer+"\r\n")
+				_, _ = io.WriteString(conn, response+"\r\n")
 				_ = conn.Close()
 			}
 		}()
 		f.set(func() { f.groups[1].Voters[0].Client = clients.Addr().String() })
 		r := expect(t, 1, "bench", "--protocol=resp", "--admin="+f.address(1))
-		if !strings.Contains(r.stderr, "connect bench: "+answer[1:]+help) {
-			t.Errorf("after %q bench says %q", answer, r.stderr)
+		if !strings.Contains(r.stderr, "connect bench: "+response[1:]+help) {
+			t.Errorf("after %q bench printed %q", response, r.stderr)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Requests that wait for a dead leader and fail are the slowest ones. Without them the table alone would look too good.
+// Requests that wait for a dead leader and then fail are the slowest. Omitting them would understate the latency.
 func TestPrintLoadWithFailures(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
@@ -22,6 +22,6 @@ func TestPrintLoadWithFailures(t *testing.T) {
 	if err != nil || !strings.HasSuffix(out.String(), "100 requests per second for 8.0 s\n"+
 		"300 failed: outcome unknown (the node is silent)\n"+
 		"the table excludes failed requests; their median latency was 1500.00 ms, maximum 2000.00 ms\n") {
-		t.Errorf("%v, and the result is\n%s", err, out.String())
+		t.Errorf("printLoad = %v, output:\n%s", err, out.String())
 	}
 }

@@ -26,7 +26,7 @@ func appendTo(t *testing.T, file, text string) {
 	}
 }
 
-// read returns the files of a directory by their names.
+// read returns the contents of a directory's files, by name.
 func read(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -44,13 +44,13 @@ func read(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// TestCertificatesOfACluster makes those of two members, then of a third, and then new ones of all.
-func TestCertificatesOfACluster(t *testing.T) {
+// TestCertIssuesAndRenews issues certificates for two members, adds one for a third, and then renews all of them.
+func TestCertIssuesAndRenews(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "--cluster", "main", "127.0.0.1", "db-2.example.com"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
-	made := func(args ...string) (stdout string, files map[string]string) {
+	issue := func(args ...string) (stdout string, files map[string]string) {
 		t.Helper()
 		code, stdout, stderr := runIn(t, dir, append([]string{"cert"}, args...)...)
 		if code != cli.ExitOK {
@@ -64,9 +64,9 @@ func TestCertificatesOfACluster(t *testing.T) {
 		}
 		return stdout, read(t, "certs")
 	}
-	table, first := made()
+	table, first := issue()
 	if len(first) != 2*5 {
-		t.Errorf("%d files", len(first))
+		t.Errorf("got %d files, want 10", len(first))
 	}
 	for name := range first {
 		info, err := os.Stat(filepath.Join("certs", name))
@@ -79,16 +79,16 @@ func TestCertificatesOfACluster(t *testing.T) {
 	}
 	appendTo(t, "cluster.toml", table)
 	appendTo(t, "cluster.toml", "[[member]]\nid = 3\npeer = \"c:1\"\nclient = \"c:2\"\nadmin = \"c:3\"\njoin = true\n")
-	again, second := made()
+	again, second := issue()
 	if again != "" || len(second) != len(first)+2 || second["node-3.crt"] == "" {
-		t.Errorf("the second time %d files, and %q", len(second), again)
+		t.Errorf("second run: got %d files and stdout %q, want 12 files and no output", len(second), again)
 	}
 	for name, text := range first {
 		if second[name] != text {
 			t.Errorf("%s has changed", name)
 		}
 	}
-	_, third := made("--renew")
+	_, third := issue("--renew")
 	for name, text := range second {
 		if isCA := strings.HasPrefix(name, "ca."); isCA != (third[name] == text) {
 			t.Errorf("renewed: %s has changed: %v", name, third[name] != text)
@@ -96,8 +96,8 @@ func TestCertificatesOfACluster(t *testing.T) {
 	}
 }
 
-// TestHalfOfACAIsNone has cert refuse to make another CA beside a certificate or a key that is there.
-func TestHalfOfACAIsNone(t *testing.T) {
+// TestCertRejectsIncompleteCA checks that cert does not create a new CA if only the old one's certificate or key is missing.
+func TestCertRejectsIncompleteCA(t *testing.T) {
 	for _, lost := range []string{"ca.crt", "ca.key"} {
 		dir := t.TempDir()
 		runIn(t, dir, "init", "127.0.0.1")
@@ -114,8 +114,8 @@ func TestHalfOfACAIsNone(t *testing.T) {
 	}
 }
 
-// TestStatusOfAMemberWithoutTLS asks a member that was not restarted after [tls] was added to its cluster file. The advice must
-// not be to start or replace it, because it runs.
+// TestStatusOfAMemberWithoutTLS queries a member that was not restarted after [tls] was added to its cluster file. The member is
+// running, so the advice must not be to start or replace it.
 func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
@@ -135,7 +135,7 @@ func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 	}
 }
 
-// A key may be only on the machine of its node. If it is lost, the command says how to make a new one.
+// A key may exist only on its node's machine. If it is missing, the command explains how to regenerate it.
 func TestCertWithoutItsKey(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
@@ -147,6 +147,6 @@ func TestCertWithoutItsKey(t *testing.T) {
 	}
 	want := remote.CertFile("certs", "node-1") + " was not replaced, but its key is missing; to regenerate it with a new key, remove it first\n"
 	if code, _, stderr := runIn(t, dir, "cert"); code != cli.ExitOK || stderr != want {
-		t.Errorf("exit code %d; it says %q, want %q", code, stderr, want)
+		t.Errorf("exit code %d; stderr = %q, want %q", code, stderr, want)
 	}
 }

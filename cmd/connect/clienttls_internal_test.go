@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// A command that names a member does not read the cluster file, and needs the certificates that this one has found there.
-func TestAdviceNamesTheCertificates(t *testing.T) {
+// A suggested command with --admin does not read the cluster file, so it needs an explicit --certs flag.
+func TestAdviceIncludesCertsFlag(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
 		t.Fatal(stderr)
@@ -32,13 +32,13 @@ func TestAdviceNamesTheCertificates(t *testing.T) {
 	}
 }
 
-// TestClientTLS finds what connect cert has made, by the cluster file.
+// TestClientTLS checks that the files from connect cert are located through the cluster file.
 func TestClientTLS(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {
 		t.Fatal(stderr)
 	}
-	of := func() *remote.Cluster {
+	locate := func() *remote.Cluster {
 		t.Helper()
 		c := &remote.Cluster{Command: new(cobra.Command)}
 		if err := c.Locate(); err != nil {
@@ -46,7 +46,7 @@ func TestClientTLS(t *testing.T) {
 		}
 		return c
 	}
-	if plain, err := of().ClientTLS(); plain != nil || err != nil {
+	if plain, err := locate().ClientTLS(); plain != nil || err != nil {
 		t.Errorf("without [tls]: %v, %v", plain, err)
 	}
 	_, table, stderr := runIn(t, dir, "cert")
@@ -54,17 +54,17 @@ func TestClientTLS(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	appendTo(t, "cluster.toml", table)
-	if secure, err := of().ClientTLS(); err != nil || secure.RootCAs == nil || len(secure.Certificates) != 1 {
+	if secure, err := locate().ClientTLS(); err != nil || secure.RootCAs == nil || len(secure.Certificates) != 1 {
 		t.Errorf("with [tls]: %v, %v", secure, err)
 	}
 	if err := os.Remove(filepath.Join("certs", "client.crt")); err != nil {
 		t.Fatal(err)
 	}
-	if secure, err := of().ClientTLS(); err != nil || secure.RootCAs == nil || len(secure.Certificates) != 0 {
-		t.Errorf("without a certificate of its own: %v, %v", secure, err)
+	if secure, err := locate().ClientTLS(); err != nil || secure.RootCAs == nil || len(secure.Certificates) != 0 {
+		t.Errorf("without a client certificate: %v, %v", secure, err)
 	}
 	appendTo(t, "cluster.toml", "clients = \"off\"\n")
-	if plain, err := of().ClientTLS(); plain != nil || err != nil {
+	if plain, err := locate().ClientTLS(); plain != nil || err != nil {
 		t.Errorf("with clients = off: %v, %v", plain, err)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/connectraft/connect/config"
 )
 
-// The same command gives each cluster another id, unless it names one.
-func TestEachClusterHasAnIDOfItsOwn(t *testing.T) {
-	t.Setenv("PATH", "") // connect new writes its files before it runs go, which is of no use here
+// Each run generates a different cluster ID, unless --cluster sets one.
+func TestGeneratedClusterIDsAreUnique(t *testing.T) {
+	t.Setenv("PATH", "") // connect new writes its files before it runs go, which this test does not need
 	idOf := func(subdir string, args ...string) string {
 		t.Helper()
 		dir := t.TempDir()
@@ -28,6 +28,6 @@ func TestEachClusterHasAnIDOfItsOwn(t *testing.T) {
 		}
 	}
 	if id := idOf("", "init", "--cluster", "shop", "127.0.0.1"); id != "shop" {
-		t.Errorf("--cluster shop gives the id %q", id)
+		t.Errorf("cluster ID = %q, want shop", id)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestDevRefuses what it cannot run.
-func TestDevRefuses(t *testing.T) {
+// TestDevReportsStartupErrors covers programs that are missing, do not build or exit at startup, and invalid arguments.
+func TestDevReportsStartupErrors(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	f := newDevFolder(t, 1, 0)
@@ -54,12 +54,12 @@ func TestDevRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, stderr := connect("dev", "fails"); code != cli.ExitFailed || strings.Contains(stderr, "the port is in use") {
-		t.Errorf("a program that says nothing: exit code %d, and what the one before has said: %s", code, stderr)
+		t.Errorf("a program without output: exit code %d, want a failure without the previous run's output: %s", code, stderr)
 	}
 }
 
-// TestDevKeepsProgramsApart refuses a program where another one has left its data, and takes a new version of that one.
-func TestDevKeepsProgramsApart(t *testing.T) {
+// TestDevRejectsDataOfAnotherProgram checks that a data directory can be reused only by the program that created it.
+func TestDevRejectsDataOfAnotherProgram(t *testing.T) {
 	fulltest.Only(t)
 	t.Chdir(newDevFolder(t, 1, 0).dir)
 	for _, name := range []string{"seats", "queue"} {
@@ -76,10 +76,10 @@ func TestDevKeepsProgramsApart(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		errs := new(bytes.Buffer)
-		code = run(ctx, []string{"dev", program}, &untilSaid{text: "started as process", end: cancel}, errs)
+		code = run(ctx, []string{"dev", program}, &cancelingWriter{text: "started as process", end: cancel}, errs)
 		return code, errs.String()
 	}
-	good := func(program, when string) {
+	mustStart := func(program, when string) {
 		t.Helper()
 		if code, stderr := dev(program); code != cli.ExitOK {
 			t.Errorf("%s %s: exit code %d: %s", program, when, code, stderr)
@@ -89,17 +89,17 @@ func TestDevKeepsProgramsApart(t *testing.T) {
 	if err := os.MkdirAll(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	good("queue", "with the data of an earlier release, which does not say whose they are")
-	good("seats", "after that")
+	mustStart("queue", "with the data of an earlier release, which does not record its program")
+	mustStart("seats", "after that")
 	if err := os.RemoveAll(data); err != nil {
 		t.Fatal(err)
 	}
-	good("queue", "without data")
-	good("seats", "after a program that has left no data")
+	mustStart("queue", "without data")
+	mustStart("seats", "after a program that has left no data")
 	if err := os.MkdirAll(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	good("seats", "with its data")
+	mustStart("seats", "with its data")
 	if code, stderr := dev("queue"); code != cli.ExitFailed || !strings.Contains(stderr, "contains data of seats") {
 		t.Errorf("another program: exit code %d: %s", code, stderr)
 	}
@@ -111,14 +111,14 @@ func TestDevKeepsProgramsApart(t *testing.T) {
 	}
 }
 
-// untilSaid ends a command when it has written a text.
-type untilSaid struct {
+// cancelingWriter calls end once the output contains text.
+type cancelingWriter struct {
 	bytes.Buffer
 	text string
 	end  func()
 }
 
-func (u *untilSaid) Write(b []byte) (int, error) {
+func (u *cancelingWriter) Write(b []byte) (int, error) {
 	n, err := u.Buffer.Write(b)
 	if strings.Contains(u.String(), u.text) {
 		u.end()
@@ -126,7 +126,7 @@ func (u *untilSaid) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// TestDevIsInterrupted before its program is built.
+// TestDevIsInterrupted cancels connect dev before the program is built.
 func TestDevIsInterrupted(t *testing.T) {
 	t.Chdir(newDevFolder(t, 1, 0).dir)
 	ctx, cancel := context.WithCancel(t.Context())

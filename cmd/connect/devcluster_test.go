@@ -15,28 +15,28 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-const greeted = "Ctrl-C to stop the cluster"
+const readyMessage = "Ctrl-C to stop the cluster"
 
-// TestDevFollowsEdits makes the mistakes of an afternoon, and keeps its data through all of them.
-func TestDevFollowsEdits(t *testing.T) {
+// TestDevReloadsAfterEdits makes a series of faulty edits, and checks that the data survives all of them.
+func TestDevReloadsAfterEdits(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	f := newDevFolder(t, 3, 0)
 	source, nodes := f.writeService(), f.members("cluster.toml")
 	edit := func(pairs ...string) { f.write("main.go", strings.NewReplacer(pairs...).Replace(source)) }
 	dev := f.dev()
-	dev.await(greeted)
+	dev.await(readyMessage)
 	f.call(nodes[0], "push", "1")
 
 	edit(`"job"`, "job")
-	if said := dev.await("failed to build", "undefined: job", "the nodes keep"); strings.Contains(said, "started as process") {
-		t.Errorf("a failed build has restarted a node:\n%s", said)
+	if output := dev.await("failed to build", "undefined: job", "the nodes keep"); strings.Contains(output, "started as process") {
+		t.Errorf("a failed build has restarted a node:\n%s", output)
 	}
 
 	edit("func main() {", `func main() { panic("at the start")`+"\n")
-	said := dev.await("node 1 failed with the new binary", "panic: at the start", "rolled back to the previous binary")
-	if strings.Contains(said, "node 2 started") || strings.Contains(said, "--fresh") {
-		t.Errorf("want node 2 left alone, and no --fresh, which does not help:\n%s", said)
+	output := dev.await("node 1 failed with the new binary", "panic: at the start", "rolled back to the previous binary")
+	if strings.Contains(output, "node 2 started") || strings.Contains(output, "--fresh") {
+		t.Errorf("want no restart of node 2, and no suggestion of --fresh:\n%s", output)
 	}
 
 	edit(`"push"`, `"add"`) // the log has a push
@@ -58,7 +58,7 @@ func TestDevFollowsEdits(t *testing.T) {
 	dev.await("warning: main.go:21: a read changes the state")
 }
 
-// TestDevMovesToFreePorts runs two copies of a folder, so even the cluster id does not tell the services apart.
+// TestDevMovesToFreePorts runs two copies of a folder, so both services even have the same cluster ID.
 func TestDevMovesToFreePorts(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -68,10 +68,10 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	other.write("cluster.toml", file)
 
 	dev := f.dev(program)
-	if said := dev.await(greeted); strings.Contains(said, "  node 3: ") {
-		t.Errorf("node 3 is no member yet:\n%s", said)
+	if output := dev.await(readyMessage); strings.Contains(output, "  node 3: ") {
+		t.Errorf("node 3 is listed before it is a member:\n%s", output)
 	}
-	f.connect(cli.ExitOK, "", "member", "add", nodes[2].Admin) // the cluster remembers the address of this one
+	f.connect(cli.ExitOK, "", "member", "add", nodes[2].Admin) // the cluster stores this member's address
 	dev.await("  node 3: redis-cli")
 	f.connect(cli.ExitOK, "", "status", "--wait")
 	f.call(nodes[0], "push", "1")
@@ -79,14 +79,14 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	dev.stop()
 
 	first := other.dev(program)
-	first.await(greeted)
+	first.await(readyMessage)
 	dev = f.dev(program)
-	dev.await("is in use", greeted)
+	dev.await("is in use", readyMessage)
 	moved := f.members(clusterfile.MovedFile)
 	for _, args := range [][]string{{"status", "--wait"}, {"member", "list"}, {"member", "list", "--config", "./cluster.toml"}} {
 		out := f.connect(cli.ExitOK, moved[2].Admin, args...)
 		if slices.ContainsFunc(nodes, func(m config.Member) bool {
-			return strings.Contains(out, m.Admin) || strings.Contains(out, m.Client) // where clients are sent
+			return strings.Contains(out, m.Admin) || strings.Contains(out, m.Client) // the redirect address
 		}) {
 			t.Errorf("%v names the other service:\n%s", args, out)
 		}
@@ -94,10 +94,10 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	f.call(moved[2], "push", "2")
 	other.call(nodes[0], "size", "0")
 	dev.stop()
-	f.connect(cli.ExitOK, nodes[0].Admin, "member", "list") // the cluster file means what it says again
+	f.connect(cli.ExitOK, nodes[0].Admin, "member", "list") // the cluster file's original ports apply again
 	first.stop()
 
-	f.dev(program).await(greeted)
+	f.dev(program).await(readyMessage)
 	f.connect(cli.ExitOK, nodes[2].Admin, "status", "--wait")
 	f.call(nodes[2], "size", "2")
 	if f.read("cluster.toml") != file {
@@ -105,19 +105,19 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	}
 }
 
-// TestDevGoesOnWithoutANode whose data it cannot use, and --fresh removes the data of all nodes and nothing else.
-func TestDevGoesOnWithoutANode(t *testing.T) {
+// TestDevContinuesWithoutFailedNode locks one node's data. It also checks that --fresh removes the data of all nodes and nothing else.
+func TestDevContinuesWithoutFailedNode(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	program := proctest.Build(t, "./testdata/devservice")
 	f := newDevFolder(t, 3, 0)
 	nodes := f.members("cluster.toml")
 	dev := f.dev("--watch=false", program)
-	dev.await(greeted)
+	dev.await(readyMessage)
 	f.call(nodes[0], "push", "1")
 	dev.stop()
 
-	lock, err := wal.Lock(vfs.OS{}, filepath.Join(f.dir, clusterfile.DevDir+"/1", "wal")) // as a node that was started by hand
+	lock, err := wal.Lock(vfs.OS{}, filepath.Join(f.dir, clusterfile.DevDir+"/1", "wal")) // like a manually started node
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 	dev = f.dev("--watch=false", program)
 	dev.await("node 1 failed to start", "keeps trying")
 	dev.seen = 0
-	dev.await(greeted)
+	dev.await(readyMessage)
 	f.call(nodes[1], "size", "1")
 	dev.stop()
 	if err := lock.Close(); err != nil {
@@ -133,10 +133,10 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 	}
 
 	others := []string{clusterfile.DevDir + "/notes", clusterfile.DevDir + "/2026/notes", "data/1/wal/lock"}
-	for _, name := range append(others, clusterfile.DevDir+"/9.log", clusterfile.DevDir+"/9/wal/lock") { // 9 was a member once
+	for _, name := range append(others, clusterfile.DevDir+"/9.log", clusterfile.DevDir+"/9/wal/lock") { // 9 is a former member
 		f.write(name, "")
 	}
-	f.dev("--fresh", program).await(greeted)
+	f.dev("--fresh", program).await(readyMessage)
 	f.call(nodes[0], "size", "0")
 	for _, name := range others {
 		f.read(name)

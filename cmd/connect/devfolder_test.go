@@ -28,15 +28,15 @@ type devFolder struct {
 	dir string
 }
 
-// newDevFolder writes a cluster file with some first members, and some with join = true. Its ports are below those that the
-// kernel hands out, so that nodes which move up take no port that another test has reserved.
-func newDevFolder(t *testing.T, first, joining int) *devFolder {
+// newDevFolder writes a cluster file with initial and joining members. Its ports are below the ephemeral range, so that nodes that
+// move to higher ports do not take one that another test has reserved.
+func newDevFolder(t *testing.T, initial, joining int) *devFolder {
 	f := &devFolder{T: t, dir: t.TempDir()}
 	for {
 		base := 10_000 + 200*rand.N(50)
 		text := "[cluster]\nid = \"test\"\n[raft]\nelection_ticks = 20\n[limits]\nrequest_timeout = \"1m\"\n[log]\nsegment = \"2MiB\"\n"
-		for id := 1; id <= first+joining; id++ {
-			text += fmt.Sprintf("[[member]]\nid = %d\njoin = %v\n", id, id > first)
+		for id := 1; id <= initial+joining; id++ {
+			text += fmt.Sprintf("[[member]]\nid = %d\njoin = %v\n", id, id > initial)
 			for i, key := range []string{"client", "peer", "admin", "http"} {
 				text += fmt.Sprintf("%s = \"127.0.0.1:%d\"\n", key, base+40*i+id)
 			}
@@ -105,7 +105,7 @@ func (f *devFolder) command(args ...string) *exec.Cmd {
 	return command
 }
 
-// connect runs a command in the folder, and fails the test on another exit code or if the output lacks a text.
+// connect runs a command in the folder, and checks its exit code and that its output contains want.
 func (f *devFolder) connect(code int, want string, args ...string) string {
 	f.Helper()
 	out, err := f.command(args...).CombinedOutput()
@@ -115,7 +115,7 @@ func (f *devFolder) connect(code int, want string, args ...string) string {
 	return string(out)
 }
 
-// call sends a command of the service to a node, and fails the test if the answer lacks a text.
+// call sends a service command to a node, and checks that the response equals want, unless want is empty.
 func (f *devFolder) call(m config.Member, command, want string) {
 	f.Helper()
 	response, err := remote.PlainTransport().HTTP.Post("http://"+m.HTTP+"/"+command, "application/json", http.NoBody)
@@ -132,9 +132,9 @@ func (f *devFolder) call(m config.Member, command, want string) {
 // devRun is a process of connect dev.
 type devRun struct {
 	*devFolder
-	output string // the file
-	work   string // the directory in which its go commands have files while they run
-	seen   int    // bytes of it that await has passed
+	output string // path of the output file
+	work   string // GOTMPDIR of its go commands
+	seen   int    // bytes of output that await has consumed
 	stop   func()
 }
 
@@ -155,7 +155,7 @@ func (f *devFolder) dev(args ...string) *devRun {
 	}
 	r.stop = sync.OnceFunc(func() {
 		defer starter.Close()
-		_ = command.Process.Signal(os.Interrupt) // Wait tells if it has ended before
+		_ = command.Process.Signal(os.Interrupt) // Wait reports an earlier exit
 		if err := command.Wait(); err != nil || f.Failed() || testing.Verbose() {
 			f.Logf("connect dev %v:\n%s", args, f.read(r.output))
 			if err != nil {
@@ -180,13 +180,13 @@ func (r *devRun) await(texts ...string) string {
 			return i >= 0
 		})
 		if err != nil {
-			r.Fatalf("connect dev does not print %q: %v", text, err)
+			r.Fatalf("connect dev did not print %q: %v", text, err)
 		}
 	}
 	return r.read(r.output)[from:r.seen]
 }
 
-// progress changes when connect dev prints something, and all the time during a build, which prints nothing.
+// progress returns a value that changes with each output of connect dev, and continuously during a build, which is silent.
 func (r *devRun) progress() string {
 	if files, err := os.ReadDir(r.work); err == nil && len(files) > 0 {
 		return fmt.Sprint("building at ", time.Now())

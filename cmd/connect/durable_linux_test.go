@@ -11,9 +11,9 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestFilesOutliveAPowerCut traces the commands that write files. Each file must be synced, and so must the directory after a
-// name in it was made or replaced.
-func TestFilesOutliveAPowerCut(t *testing.T) {
+// TestCommandsFsyncTheirFiles traces the commands that write files. Each file must be fsynced, and so must its directory after an
+// entry is created or replaced.
+func TestCommandsFsyncTheirFiles(t *testing.T) {
 	t.Parallel()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -52,8 +52,8 @@ func TestFilesOutliveAPowerCut(t *testing.T) {
 	}
 }
 
-// syncedAfterChange tells for each file and directory that traced calls have changed whether it was synced afterwards. It
-// looks at relative names only, which are those under dir.
+// syncedAfterChange reports, for each file and directory that the traced calls modified, whether it was fsynced afterwards. It
+// considers only relative paths, which are under dir.
 func syncedAfterChange(dir, calls string) map[string]bool {
 	named, sync := regexp.MustCompile(`(openat|mkdirat|renameat2?)\(.*"([^/"][^"]*)"`), regexp.MustCompile(`fsync\(\d+<([^>]*)>`)
 	synced := map[string]bool{}

@@ -22,7 +22,7 @@ func TestEffectsInStatusAndResume(t *testing.T) {
 		}
 	}
 	expect(t, 0, "effects", "resume", two)
-	if asked := f.changes(); !slices.Equal(asked, []string{"resume effects"}) {
-		t.Errorf("asked for %q", asked)
+	if requests := f.changes(); !slices.Equal(requests, []string{"resume effects"}) {
+		t.Errorf("requests = %q, want only resume effects", requests)
 	}
 }

@@ -30,7 +30,7 @@ func TestLogLevel(t *testing.T) {
 		{[]string{"info"}, "member 1: info\nmember 2: info\nmember 3: info\n"},
 	} {
 		if r := expect(t, 0, append([]string{"log", "level", one}, step.args...)...); r.stdout != step.want {
-			t.Errorf("log level %v prints %q, want %q", step.args, r.stdout, step.want)
+			t.Errorf("log level %v printed %q, want %q", step.args, r.stdout, step.want)
 		}
 	}
 	expect(t, 2, "log", "level", "loud", one)

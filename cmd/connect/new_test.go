@@ -23,12 +23,12 @@ func runIn(t *testing.T, dir string, args ...string) (code int, stdout, stderr s
 	return code, out.String(), errors.String()
 }
 
-// TestInit writes cluster files that can be used, and never over one that is there.
+// TestInit checks that init writes valid cluster files, and never overwrites an existing one.
 func TestInit(t *testing.T) {
 	for _, test := range []struct {
 		hosts    []string
 		isPublic bool
-		client   string // of the last member
+		client   string // the last member's client address
 	}{
 		{[]string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, false, "127.0.0.1:7003"},
 		{[]string{"10.0.0.1", "10.0.0.2", "10.0.0.1"}, true, "10.0.0.1:7002"},
@@ -65,8 +65,8 @@ func TestInit(t *testing.T) {
 	}
 }
 
-// TestNewRefuses names that cannot be those of a package, and directories that are there.
-func TestNewRefuses(t *testing.T) {
+// TestNewRejectsInvalidNames covers invalid package names and existing directories.
+func TestNewRejectsInvalidNames(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o755); err != nil {
 		t.Fatal(err)
@@ -80,14 +80,14 @@ func TestNewRefuses(t *testing.T) {
 		}
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
-		t.Errorf("%v, %v, want nothing but what was there", files, err)
+		t.Errorf("ReadDir = %v, %v; want no new files", files, err)
 	}
 }
 
-// TestNewKeepsSecretsOut of the repository of a service: its directory is where people run connect cert and connect user.
-func TestNewKeepsSecretsOut(t *testing.T) {
+// Users run connect cert and connect user in the service's directory, so Git must ignore the secrets that they create.
+func TestNewAddsSecretsToGitignore(t *testing.T) {
 	dir := t.TempDir()
-	runIn(t, dir, "new", "queue") // which writes its files before it looks for modules
+	runIn(t, dir, "new", "queue") // writes its files before it resolves modules
 	text, err := os.ReadFile(filepath.Join(dir, "queue", ".gitignore"))
 	if err != nil {
 		t.Fatal(err)

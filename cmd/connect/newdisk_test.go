@@ -28,18 +28,18 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// site is a cluster of real servers in this process, which the command line operates. It keeps all that people get to see.
+// site is a cluster of real in-process servers, operated through the command line. It records all user-visible output.
 type site struct {
 	t        *testing.T
 	dir      string
-	head     string // of the cluster file, without the members
+	head     string // the cluster file without its members
 	members  map[uint64]string
 	servers  map[uint64]*server.Server
-	replicas []uint64 // later ones that were seen on the disks
-	seats    []string // that were reserved
+	replicas []uint64 // IDs of the rejoined replicas found on disk
+	seats    []string // the reserved seats
 
-	mu    sync.Mutex
-	shown bytes.Buffer
+	mu     sync.Mutex
+	output bytes.Buffer
 }
 
 func newSite(t *testing.T, size uint64, replaceAfter string) *site {
@@ -53,7 +53,7 @@ func newSite(t *testing.T, size uint64, replaceAfter string) *site {
 		for id := range s.servers {
 			s.stop(id)
 		}
-		s.checkShown()
+		s.checkOutput()
 	})
 	return s
 }
@@ -86,7 +86,7 @@ func (s *site) must(err error) {
 func (s *site) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.shown.Write(p)
+	return s.output.Write(p)
 }
 
 func (s *site) config(id uint64) *config.Config {
@@ -107,7 +107,7 @@ func (s *site) start(ids ...uint64) {
 	}
 }
 
-// stop ends servers, and notes which replicas their logs have.
+// stop closes servers, and records the IDs of rejoined replicas in their logs.
 func (s *site) stop(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
@@ -120,7 +120,7 @@ func (s *site) stop(ids ...uint64) {
 	}
 }
 
-// loseDisk starts a member again with the same file and an empty directory.
+// loseDisk restarts a member with the same cluster file and an empty directory.
 func (s *site) loseDisk(id uint64) {
 	s.t.Helper()
 	s.stop(id)
@@ -128,8 +128,8 @@ func (s *site) loseDisk(id uint64) {
 	s.start(id)
 }
 
-// loseEnd zeroes the log of a stopped member from the last reservation on.
-func (s *site) loseEnd(id uint64) {
+// loseLogTail zeroes the log of a stopped member from the last reservation on.
+func (s *site) loseLogTail(id uint64) {
 	s.t.Helper()
 	dir := filepath.Join(s.data(id), "wal")
 	files := filesOf(s.t, dir)
@@ -170,17 +170,17 @@ func (s *site) get(id uint64, path string) string {
 	return string(body)
 }
 
-// says waits until /readyz of a node has a text.
-func (s *site) says(id uint64, text string) {
+// awaitReadyz waits until a node's /readyz response contains text.
+func (s *site) awaitReadyz(id uint64, text string) {
 	s.t.Helper()
-	proctest.Within(s.t, waittest.Max, fmt.Sprintf("node %d says %q", id, text), func() bool {
-		s.must(s.servers[id].Err()) // a node that has stopped would say the same for minutes
+	proctest.Within(s.t, waittest.Max, fmt.Sprintf("node %d reports %q", id, text), func() bool {
+		s.must(s.servers[id].Err()) // fail early if the node has stopped
 		return strings.Contains(s.get(id, "/readyz"), text)
 	})
 }
 
-// look fetches all that the admin ports show.
-func (s *site) look() {
+// fetchAdminPages requests the admin endpoints of all nodes, so that their output is recorded.
+func (s *site) fetchAdminPages() {
 	s.t.Helper()
 	for id := range s.servers {
 		for _, path := range []string{"/readyz", "/status", "/metrics", "/v1/cluster", "/v1/status?recent=true", "/v1/members"} {
@@ -189,10 +189,10 @@ func (s *site) look() {
 	}
 }
 
-// has checks that a node has all seats that were reserved.
-func (s *site) has(id uint64) {
+// checkSeats checks that a node has all seats that were reserved.
+func (s *site) checkSeats(id uint64) {
 	s.t.Helper()
-	s.says(id, "ok\n")
+	s.awaitReadyz(id, "ok\n")
 	for _, seat := range s.seats {
 		if h, err := seats.Holder.Call(s.t.Context(), s.servers[id], seat); err != nil || h.Who != "ann" {
 			s.t.Fatalf("node %d, seat %s: %+v, %v", id, seat, h, err)
@@ -200,39 +200,39 @@ func (s *site) has(id uint64) {
 	}
 }
 
-// serves also reserves another seat.
-func (s *site) serves(id uint64) {
+// checkServing calls checkSeats, and then reserves another seat.
+func (s *site) checkServing(id uint64) {
 	s.t.Helper()
-	s.has(id)
+	s.checkSeats(id)
 	seat := fmt.Sprint(len(s.seats))
 	_, err := seats.Reserve.Call(s.t.Context(), s.servers[id], seats.ReserveArgs{Seat: seat, Who: "ann", For: 24 * time.Hour})
 	s.must(err)
 	s.seats = append(s.seats, seat)
 }
 
-// begin starts the first members of a new cluster, and waits until it knows their directories.
-func (s *site) begin(ids ...uint64) {
+// bootstrap starts the initial members of a new cluster, and waits until their incarnations are recorded.
+func (s *site) bootstrap(ids ...uint64) {
 	s.t.Helper()
 	s.start(ids...)
 	s.run("status", "--wait")
-	s.serves(ids[0])
+	s.checkServing(ids[0])
 	if len(ids) > 1 {
-		s.knowDirectories(ids...)
+		s.awaitIncarnations(ids...)
 	}
 }
 
-// knowDirectories waits until the members know each other's directories. A learner that loses its directory earlier is not refused: it
-// starts, finds that it lacks entries, and has to be started again.
-func (s *site) knowDirectories(members ...uint64) {
+// awaitIncarnations waits until every member has recorded the incarnations of all data directories. A learner that loses its directory
+// earlier is not rejected: it starts, detects missing entries, and must be restarted.
+func (s *site) awaitIncarnations(members ...uint64) {
 	s.t.Helper()
 	for _, id := range members {
-		proctest.Within(s.t, waittest.Max, "the cluster knows the directories", func() bool {
+		proctest.Within(s.t, waittest.Max, "all incarnations are recorded", func() bool {
 			return strings.Count(s.get(id, "/v1/members"), `"incarnation"`) == len(members)
 		})
 	}
 }
 
-func (s *site) hasVoters(want string) {
+func (s *site) checkVoters(want string) {
 	s.t.Helper()
 	s.run("status", "--wait")
 	var voters []string
@@ -246,10 +246,10 @@ func (s *site) hasVoters(want string) {
 	}
 }
 
-// checkShown looks for the ids of rejoined replicas in all that was printed, served and logged.
-func (s *site) checkShown() {
+// checkOutput checks that the IDs of rejoined replicas do not appear in any output, response or log.
+func (s *site) checkOutput() {
 	if s.t.Failed() {
-		s.t.Logf("the end of what was shown:\n%s", s.shown.Bytes()[max(0, s.shown.Len()-16<<10):])
+		s.t.Logf("end of the output:\n%s", s.output.Bytes()[max(0, s.output.Len()-16<<10):])
 		return
 	}
 	if len(s.replicas) == 0 {
@@ -260,9 +260,9 @@ func (s *site) checkShown() {
 		forms = append(forms, fmt.Sprint(id), fmt.Sprintf("%x", id), regexp.QuoteMeta(fmt.Sprint(float64(id))))
 	}
 	long := regexp.MustCompile(`.{0,200}(` + strings.Join(forms, "|") + `).{0,100}`)
-	for line := range strings.Lines(s.shown.String()) {
+	for line := range strings.Lines(s.output.String()) {
 		if slices.ContainsFunc(forms, func(f string) bool { return strings.Contains(line, strings.ReplaceAll(f, `\`, "")) }) {
-			s.t.Errorf("the id of a replica is shown: %s", long.FindString(line))
+			s.t.Errorf("the output contains a replica ID: %s", long.FindString(line))
 		}
 	}
 }
@@ -274,31 +274,31 @@ func TestMembersRejoinWithNewDisks(t *testing.T) {
 	s := newSite(t, 3, "1s")
 	s.head += s.run("cert", "--dir", filepath.Join(s.dir, "certs")) + "clients = \"off\"\noperators = \"off\"\n"
 	s.write()
-	s.begin(1, 2, 3)
+	s.bootstrap(1, 2, 3)
 	backup := filepath.Join(s.dir, "backup")
 	s.run("backup", "--output", backup)
 	for _, id := range []uint64{2, 3, 1} {
 		s.loseDisk(id)
-		s.look()
-		s.serves(id)
-		s.hasVoters("1 2 3")
-		s.look()
+		s.fetchAdminPages()
+		s.checkServing(id)
+		s.checkVoters("1 2 3")
+		s.fetchAdminPages()
 	}
 	s.run("transfer", "2")
-	s.look()
+	s.fetchAdminPages()
 	s.run("drain", "2")
 	s.run("snapshot", "2")
 	s.run("group", "list")
 	s.run("backup", "--output", backup) // it is still the same cluster
 
 	s.run("member", "remove", "3")
-	s.hasVoters("1 2")
+	s.checkVoters("1 2")
 	s.loseDisk(3)
-	s.says(3, "connect member add")
+	s.awaitReadyz(3, "connect member add")
 	s.run("member", "add", "--learner", s.admin(3))
-	s.hasVoters("1 2")
+	s.checkVoters("1 2")
 	s.run("member", "promote", "3")
-	s.hasVoters("1 2 3")
+	s.checkVoters("1 2 3")
 
 	s.stop(1, 2, 3)
 	for _, words := range [][]string{{"stat"}, {"stat", "--json"}, {"verify", "--json"}, {"dump"}, {"dump", "--json"}} {
@@ -307,8 +307,8 @@ func TestMembersRejoinWithNewDisks(t *testing.T) {
 	s.must(os.RemoveAll(filepath.Join(s.dir, "data")))
 	s.run("restore", backup, "--data", filepath.Join(s.dir, "data"))
 	s.start(1, 2, 3)
-	s.hasVoters("1 2 3")
-	s.serves(3)
+	s.checkVoters("1 2 3")
+	s.checkServing(3)
 }
 
 // With replace_after = "never" the node prints a command, and that command works. So does a new node with a new id.
@@ -316,13 +316,13 @@ func TestOperatorReplacesADisk(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	s := newSite(t, 3, "never")
-	s.begin(1, 2, 3)
+	s.bootstrap(1, 2, 3)
 	s.run("group", "create", "2")
 	for range 2 { // an initial replica, then a later one
 		s.loseDisk(2)
 		command := "connect member replace 2=" + s.admin(2)
-		s.says(2, command)
-		s.look()
+		s.awaitReadyz(2, command)
+		s.fetchAdminPages()
 		if r := s.try("status"); r.code != 1 || !strings.Contains(r.stderr, command) ||
 			!strings.Contains(r.stdout, "member 2 (new disk, not admitted yet)\n") {
 			t.Errorf("status: exit code %d\n%s%s", r.code, r.stdout, r.stderr)
@@ -331,77 +331,77 @@ func TestOperatorReplacesADisk(t *testing.T) {
 			t.Errorf("member add: exit code %d\n%s", r.code, r.stderr)
 		}
 		s.run(strings.Fields(command)[1:]...)
-		s.hasVoters("1 2 3")
-		s.serves(2)
+		s.checkVoters("1 2 3")
+		s.checkServing(2)
 	}
 	s.stop(2)
 	s.name(4, "join = true\n")
 	s.start(4)
 	s.run("member", "replace", "2="+s.admin(4))
-	s.hasVoters("1 3 4")
-	s.serves(4)
+	s.checkVoters("1 3 4")
+	s.checkServing(4)
 
 	s.name(5, "join = true\n")
 	s.start(5)
 	s.run("member", "add", "--learner", s.admin(5))
-	s.serves(5)
-	s.knowDirectories(1, 3, 4, 5)
+	s.checkServing(5)
+	s.awaitIncarnations(1, 3, 4, 5)
 	s.loseDisk(5)
-	s.says(5, "connect member replace 5=")
+	s.awaitReadyz(5, "connect member replace 5=")
 	s.run("member", "replace", "5="+s.admin(5))
-	s.hasVoters("1 3 4") // a learner stays one
-	s.serves(5)
+	s.checkVoters("1 3 4") // the learner is not promoted
+	s.checkServing(5)
 }
 
-// A member loses the end of its log and rejoins. Then the two others lose theirs, so that only the rejoined replica is whole. They come
-// back with the same file.
+// A member loses the tail of its log and rejoins. Then the other two lose theirs, so only the rejoined replica is intact. They restart
+// with the same cluster file.
 func TestRecoverFromARejoinedReplica(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	s := newSite(t, 3, "1s")
-	s.begin(1, 2, 3)
+	s.bootstrap(1, 2, 3)
 	s.run("group", "create", "2")
 	s.run("status", "--wait", "--group=2")
-	s.serves(2)
+	s.checkServing(2)
 	s.stop(2)
-	s.loseEnd(2)
+	s.loseLogTail(2)
 	s.start(2)
-	s.serves(2)
+	s.checkServing(2)
 	for _, id := range []uint64{1, 2, 3} {
-		s.has(id)
+		s.checkSeats(id)
 	}
 	if _, err := os.Stat(filepath.Join(s.data(2), "wal.ended")); err != nil {
 		t.Error(err)
 	}
 	s.stop(1, 2, 3)
-	s.loseEnd(1)
-	s.loseEnd(3)
+	s.loseLogTail(1)
+	s.loseLogTail(3)
 	s.start(1, 2, 3)
 	proctest.Within(t, waittest.Max, "status names connect recover", func() bool {
 		return strings.Contains(s.try("status").stderr, "\n    connect recover")
 	})
-	s.look()
+	s.fetchAdminPages()
 	s.stop(2)
 	if r := s.try("recover", "--apply", s.data(2)); r.code != 1 || !strings.Contains(r.stderr, "has a corrupted log: stop it") {
-		t.Errorf("recover beside running members: exit code %d\n%s", r.code, r.stderr)
+		t.Errorf("recover with running members: exit code %d\n%s", r.code, r.stderr)
 	}
 	s.stop(1, 3)
 	if out := s.run("recover", "--apply", s.data(1), s.data(2), s.data(3)); !strings.Contains(out, "member 2 is now the only member") {
-		t.Fatalf("recover prints %q", out)
+		t.Fatalf("recover printed %q", out)
 	}
 	s.start(1, 2, 3)
-	s.serves(2)
+	s.checkServing(2)
 	s.run("member", "add", s.admin(1), s.admin(3))
-	s.hasVoters("1 2 3")
-	s.serves(1)
+	s.checkVoters("1 2 3")
+	s.checkServing(1)
 }
 
-// Real nodes find nothing to do in a command that is given again.
-func TestChangesAreRepeated(t *testing.T) {
+// Repeating a membership command has no effect on real nodes.
+func TestMembershipChangesAreIdempotent(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	s := newSite(t, 3, "never")
-	s.begin(1, 2, 3)
+	s.bootstrap(1, 2, 3)
 	s.run("group", "create", "2")
 	twice := func(args ...string) {
 		t.Helper()
@@ -412,13 +412,13 @@ func TestChangesAreRepeated(t *testing.T) {
 			}
 		}
 	}
-	// The file of a first member already shows its new address, which the group has yet to store.
+	// The cluster file already has an initial member's new address, which the group has not stored yet.
 	peer := s.config(1).Self().Peer
 	s.stop(1)
 	s.members[1] = strings.Replace(s.members[1], peer, porttest.Address(t), 1)
 	s.write()
 	s.start(1)
-	s.serves(1)
+	s.checkServing(1)
 	twice("readdress", s.admin(1))
 
 	s.name(4, "join = true\n")
@@ -430,32 +430,32 @@ func TestChangesAreRepeated(t *testing.T) {
 	twice("remove", "4")
 	s.stop(2, 4)
 	s.loseDisk(3)
-	s.says(3, "connect member replace 3=")
+	s.awaitReadyz(3, "connect member replace 3=")
 	s.run("member", "replace", "3="+s.admin(3))
-	s.hasVoters("1 3 5")
-	s.serves(5)
+	s.checkVoters("1 3 5")
+	s.checkServing(5)
 }
 
-// A cluster of one grows by two more members in its file.
+// A single-node cluster grows after two members are added to its cluster file.
 func TestOneNodeBecomesThree(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, "1s")
-	s.begin(1)
+	s.bootstrap(1)
 	s.stop(1)
 	s.name(2, "")
 	s.name(3, "")
 	s.start(1, 2, 3)
 	for _, id := range []uint64{2, 3} {
 		proctest.Within(t, waittest.Max, "the node waits to be added", func() bool {
-			why := s.get(id, "/readyz")
-			// The advice about another member that responds late has the word too.
-			if strings.Contains(strings.ReplaceAll(why, "unless it was removed", ""), "removed") {
-				t.Fatalf("node %d never was a member, and says: %s", id, why)
+			reason := s.get(id, "/readyz")
+			// The advice about a slow peer also contains the word "removed".
+			if strings.Contains(strings.ReplaceAll(reason, "unless it was removed", ""), "removed") {
+				t.Fatalf("node %d was never a member, but reports: %s", id, reason)
 			}
-			return strings.Contains(why, "connect member add "+s.admin(id))
+			return strings.Contains(reason, "connect member add "+s.admin(id))
 		})
 	}
 	s.run("member", "add", s.admin(2), s.admin(3))
-	s.hasVoters("1 2 3")
-	s.serves(3)
+	s.checkVoters("1 2 3")
+	s.checkServing(3)
 }

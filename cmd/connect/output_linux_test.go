@@ -18,31 +18,31 @@ func connectInto(t *testing.T, device string, args ...string) (code int, stderr 
 		t.Fatal(err)
 	}
 	defer out.Close()
-	var said strings.Builder
+	var output strings.Builder
 	cmd := exec.Command(proctest.Self(t), args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), out, &said
-	return proctest.ExitCode(cmd.Run()), said.String()
+	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), out, &output
+	return proctest.ExitCode(cmd.Run()), output.String()
 }
 
-// What was asked may be done when its output cannot be written, and the command line was not wrong.
-func TestOutputThatCannotBeWritten(t *testing.T) {
+// A command whose output cannot be written may still have taken effect, so it exits with code 3, not with a usage error.
+func TestUnwritableOutput(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	for _, args := range [][]string{{"drain", "1"}, {"status"}, {"member", "list", "--json"}, {"events"}} {
-		code, said := connectInto(t, "/dev/full", append(args, "--admin", f.address(1))...)
-		if code != 3 || strings.Count(said, "no space left on device") != 1 {
-			t.Errorf("%q: exit code %d, want 3; it says %q", args, code, said)
+		code, output := connectInto(t, "/dev/full", append(args, "--admin", f.address(1))...)
+		if code != 3 || strings.Count(output, "no space left on device") != 1 {
+			t.Errorf("%q: exit code %d, want 3; stderr = %q", args, code, output)
 		}
 	}
 }
 
-// Standard output that is a device is no terminal yet.
-func TestBackupToNothing(t *testing.T) {
+// A device on standard output is not necessarily a terminal.
+func TestBackupToDevNull(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	whole := smallBackup(t)
-	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(whole) } })
-	if code, said := connectInto(t, os.DevNull, "backup", "--admin", f.address(1)); code != 0 {
-		t.Errorf("exit code %d; it says %q", code, said)
+	content := smallBackup(t)
+	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
+	if code, output := connectInto(t, os.DevNull, "backup", "--admin", f.address(1)); code != 0 {
+		t.Errorf("exit code %d; stderr = %q", code, output)
 	}
 }

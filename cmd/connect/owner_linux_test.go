@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestOfflineCommandsKeepTheOwner has root write to the data directory of a node that runs as another user.
+// TestOfflineCommandsKeepTheOwner runs commands as root on the data directory of a node that runs as another user.
 func TestOfflineCommandsKeepTheOwner(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -18,7 +18,7 @@ func TestOfflineCommandsKeepTheOwner(t *testing.T) {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if os.Chown(data, 65532, 65532) == nil { // only root can
+	if os.Chown(data, 65532, 65532) == nil { // requires root
 		owner = 65532
 	}
 	f := newFake(t, 1)
@@ -32,7 +32,7 @@ func TestOfflineCommandsKeepTheOwner(t *testing.T) {
 		expect(t, 0, command...)
 		err := filepath.Walk(data, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != owner {
-				return errors.New(path + " has another owner than the data directory")
+				return errors.New(path + " has a different owner from the data directory")
 			}
 			return err
 		})

@@ -14,7 +14,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	remote.RequestTimeout, twiceTime = waittest.Timeout, waittest.Max // a starved machine exceeds the real ones
+	remote.RequestTimeout, twiceTime = waittest.Timeout, waittest.Max // an overloaded machine exceeds the defaults
 	dev.StartTimeout, dev.MinUptime = waittest.Timeout, waittest.Timeout
 	proctest.RunMainIfChild(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {

@@ -17,38 +17,38 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// The members that run are asked, also when no directory is at hand.
-func TestRecoverLeavesALivingClusterAlone(t *testing.T) {
+// Running members are queried even if no data directory is given.
+func TestRecoverRejectsLiveCluster(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	one := "--admin=" + f.address(1)
 	for _, apply := range []string{"--apply", "--apply=false"} {
 		r := expect(t, 1, "recover", apply, one)
 		if !strings.Contains(r.stderr, "nothing was changed: group 1 has a leader") {
-			t.Errorf("recover says %q", r.stderr)
+			t.Errorf("recover printed %q", r.stderr)
 		}
 	}
 	f.set(func() { f.leader = 0 })
 	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "a quorum has survived: start members 1 2 3") {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
 	f.nodes[2].server.Close()
 	f.nodes[3].server.Close()
 	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "member 1, running at "+f.address(1)) {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
-	shy := httptest.NewServer(http.NotFoundHandler())
-	defer shy.Close()
-	r := expect(t, 1, "recover", one+","+shy.Listener.Addr().String())
+	noStatus := httptest.NewServer(http.NotFoundHandler())
+	defer noStatus.Close()
+	r := expect(t, 1, "recover", one+","+noStatus.Listener.Addr().String())
 	if !strings.Contains(r.stderr, "did not report its status") {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
 	expect(t, 1, "recover", one, t.TempDir())
 	expect(t, 2, "recover")
 }
 
-// After a recovery the same command finds that it is done: it may have been given again because the first one was interrupted.
-func TestRecoverThatIsRepeated(t *testing.T) {
+// Repeating a completed recovery succeeds, because the operator may rerun a command that was interrupted.
+func TestRecoverIsIdempotent(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1)
 	f.nodes[1].server.Close()
@@ -58,16 +58,16 @@ func TestRecoverThatIsRepeated(t *testing.T) {
 	command := []string{"recover", "--apply", "--abandon-living", "--admin=" + f.address(1), one, three + "/"}
 	for range 3 {
 		if r := expect(t, 0, command...); !strings.Contains(r.stdout, "member 1 is now the only member") {
-			t.Errorf("recover prints %q", r.stdout)
+			t.Errorf("recover printed %q", r.stdout)
 		}
 	}
 	if r := expect(t, 1, append(command, three+"3")...); !strings.Contains(r.stderr, "no write-ahead log found") {
-		t.Errorf("recover says %q of a directory that never was", r.stderr)
+		t.Errorf("nonexistent directory: stderr = %q", r.stderr)
 	}
 }
 
-// TestRecoverHasToAskAll checks that a member does not count as lost when the time ran out before it was asked.
-func TestRecoverHasToAskAll(t *testing.T) {
+// TestRecoverMustQueryAllMembers checks that a member does not count as lost if the timeout expired before it was queried.
+func TestRecoverMustQueryAllMembers(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	dir := t.TempDir()
@@ -75,28 +75,28 @@ func TestRecoverHasToAskAll(t *testing.T) {
 	f.nodes[3].server.Close()
 	r := expect(t, 1, "recover", "--apply", "--timeout=1ns", "--admin="+f.address(1), dir)
 	if !strings.Contains(r.stderr, "nothing was changed") {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
 }
 
-// TestRecoverKeepsASilentNode checks that a locked directory counts as a running node, also if that node hangs or its address is
-// unknown.
-func TestRecoverKeepsASilentNode(t *testing.T) {
+// TestRecoverDetectsUnresponsiveNode checks that a locked directory counts as a running node, even if that node hangs or its address
+// is unknown.
+func TestRecoverDetectsUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	stopped, runs := t.TempDir(), t.TempDir()
+	stopped, running := t.TempDir(), t.TempDir()
 	leave(t, stopped, 1, 1)
-	leave(t, runs, 2, 1)
+	leave(t, running, 2, 1)
 	for _, n := range f.nodes {
 		n.server.Close()
 	}
-	lock, err := wal.Lock(vfs.OS{}, filepath.Join(runs, "wal"))
+	lock, err := wal.Lock(vfs.OS{}, filepath.Join(running, "wal"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := expect(t, 1, "recover", "--apply", "--admin="+f.address(1), stopped, runs)
-	if want := "the node using " + runs + " did not report its status"; !strings.Contains(r.stderr, want) {
-		t.Errorf("recover says %q, want %q", r.stderr, want)
+	r := expect(t, 1, "recover", "--apply", "--admin="+f.address(1), stopped, running)
+	if want := "the node using " + running + " did not report its status"; !strings.Contains(r.stderr, want) {
+		t.Errorf("recover printed %q, want %q", r.stderr, want)
 	}
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
@@ -124,23 +124,23 @@ func leave(t *testing.T, dir string, id uint64, ends ...uint64) {
 
 func TestRecoverComparesABackup(t *testing.T) {
 	t.Parallel()
-	f := newFake(t, 1, 1) // which ends at entry 12 of term 7
+	f := newFake(t, 1, 1) // its log ends at index 12, term 7
 	for at, want := range map[backup.Position]string{
 		{Index: 13, Term: 7}: "ahead of all survivors in group 1: it ends at index 13, the survivors at 12",
 		{Index: 99, Term: 6}: "the survivors have everything",
 	} {
 		path := save(t, "test", backup.Group{ID: 1, Position: at})
 		if r := expect(t, 1, "recover", "--backup", path, "--admin="+f.address(1)); !strings.Contains(r.stderr, want) {
-			t.Errorf("recover says %q, want %q", r.stderr, want)
+			t.Errorf("recover printed %q, want %q", r.stderr, want)
 		}
 	}
 	if r := expect(t, 1, "recover", "--backup", save(t, "other", backup.Group{ID: 1}),
 		"--admin="+f.address(1)); !strings.Contains(r.stderr, `the backup is from cluster "other"`) {
-		t.Errorf("recover says %q of a backup of another cluster", r.stderr)
+		t.Errorf("backup of another cluster: stderr = %q", r.stderr)
 	}
 }
 
-// TestRecoverFindsALostGroupInABackup has a log of group 2 that begins after a lost snapshot, so only the backup has the group.
+// The log of group 2 starts after a lost snapshot, so only the backup contains the group.
 func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1)
@@ -154,7 +154,7 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	r := expect(t, 0, "recover", "--backup", path, "--admin="+f.address(1), dir)
 	if !strings.Contains(r.stderr, "the backup contains group 2, which cannot be recovered from any survivor") ||
 		!strings.Contains(r.stderr, "connect restore '"+path+"' --id 1 --data ") {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
 }
 
@@ -181,7 +181,7 @@ func save(t *testing.T, cluster string, groups ...backup.Group) string {
 	return path
 }
 
-// Without a directory on the command line those in the data directory of the cluster file count, but for renamed ones.
+// Without directory arguments, recover uses those under the cluster file's data directory, except for renamed ones.
 func TestRecoverFindsTheDirectories(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -201,12 +201,13 @@ func TestRecoverFindsTheDirectories(t *testing.T) {
 	out := expect(t, 0, "recover", "--config", file).stdout
 	want := "connect recover --apply --config " + file + " " + filepath.Join(dir, "data", "1") + "\n"
 	if !strings.HasSuffix(out, want) {
-		t.Errorf("recover prints %q, want %q at the end", out, want)
+		t.Errorf("recover printed %q, want %q at the end", out, want)
 	}
 }
 
-// Members whose certificates have expired serve on the connections that are open. Here TLS fails because they have none.
-func TestRecoverWithoutTLSToTheMembers(t *testing.T) {
+// Members with expired certificates keep serving on open connections, so a TLS failure does not mean that they are down. Here TLS
+// fails because they have no certificates.
+func TestRecoverWithTLSFailure(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	f.nodes[1].server.Close()
@@ -230,11 +231,11 @@ func TestRecoverWithoutTLSToTheMembers(t *testing.T) {
 	write()
 	r := expect(t, 1, "recover", "--config", file, filepath.Join(dir, "1"))
 	if !strings.Contains(r.stderr, "is running but did not report its status") {
-		t.Errorf("recover says %q", r.stderr)
+		t.Errorf("recover printed %q", r.stderr)
 	}
 }
 
-// A cluster file with mistakes must not make living members seem lost.
+// An incorrect cluster file must not make running members appear lost.
 func TestRecoverWithAWrongClusterFile(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
@@ -246,7 +247,7 @@ func TestRecoverWithAWrongClusterFile(t *testing.T) {
 	for _, test := range []struct {
 		cluster    string
 		two, three uint64 // the members at the addresses of members 2 and 3
-		say        string
+		want       string
 	}{
 		{"test", 2, 3, "group 1 has a leader, member 2"},
 		{"test", 3, 2, "group 1 has a leader, member 2"},
@@ -262,8 +263,8 @@ func TestRecoverWithAWrongClusterFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := expect(t, 1, "recover", "--config", file, filepath.Join(dir, "1"))
-		if !strings.Contains(r.stderr, test.say) {
-			t.Errorf("recover says %q, want %q", r.stderr, test.say)
+		if !strings.Contains(r.stderr, test.want) {
+			t.Errorf("recover printed %q, want %q", r.stderr, test.want)
 		}
 	}
 }

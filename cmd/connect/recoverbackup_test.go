@@ -14,27 +14,27 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-func TestRecoverProposesWhatHasMore(t *testing.T) {
+func TestRecoverSuggestsNewestSource(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1)
 	f.nodes[1].server.Close()
 	dir := filepath.Join(t.TempDir(), "data")
-	leaveWhole(t, dir)
-	look := func(args ...string) string {
+	writeIntactMember(t, dir)
+	dryRun := func(args ...string) string {
 		r := expect(t, 0, append([]string{"recover", "--admin=" + f.address(1), dir}, args...)...)
 		return r.stdout + r.stderr
 	}
-	if said := look(); !strings.Contains(said, "with --backup") {
-		t.Errorf("without a backup recover says %q", said)
+	if output := dryRun(); !strings.Contains(output, "with --backup") {
+		t.Errorf("without a backup recover printed %q", output)
 	}
 	for _, test := range []struct {
-		first, second      uint64 // where the groups end in the backup
+		first, second      uint64 // the last index of each group in the backup
 		recovers, restores bool
 	}{{5, 4, true, false}, {6, 4, true, true}, {6, 5, false, true}} {
-		said := look("--backup", save(t, "test", backup.Group{ID: 2, Position: backup.Position{Index: test.second, Term: 1}},
+		output := dryRun("--backup", save(t, "test", backup.Group{ID: 2, Position: backup.Position{Index: test.second, Term: 1}},
 			backup.Group{ID: 1, Position: backup.Position{Index: test.first, Term: 1}}))
-		if strings.Contains(said, "recover --apply") != test.recovers || strings.Contains(said, "connect restore") != test.restores {
-			t.Errorf("%+v: recover says %q", test, said)
+		if strings.Contains(output, "recover --apply") != test.recovers || strings.Contains(output, "connect restore") != test.restores {
+			t.Errorf("%+v: recover printed %q", test, output)
 		}
 	}
 
@@ -44,16 +44,16 @@ func TestRecoverProposesWhatHasMore(t *testing.T) {
 		"admin = '127.0.0.1:3'\n"), 0o600))
 	file := filepath.Join(t.TempDir(), "backup")
 	restorable(t, file)
-	said := look("--backup", file)
+	output := dryRun("--backup", file)
 	must(os.Rename(dir, dir+".old"))
-	command := strings.ReplaceAll(regexp.MustCompile(`connect restore .*`).FindString(said), "'", "")
+	command := strings.ReplaceAll(regexp.MustCompile(`connect restore .*`).FindString(output), "'", "")
 	if r := expect(t, 0, append(strings.Fields(command)[1:], "--config", config)...); !strings.Contains(r.stdout, "member 3: "+dir+" is ready") {
-		t.Errorf("%s says %q", command, r.stdout)
+		t.Errorf("%s printed %q", command, r.stdout)
 	}
 }
 
-// leaveWhole writes the data directory of member 3 of three, with entries up to 5 in groups 1 and 2.
-func leaveWhole(t *testing.T, dir string) {
+// writeIntactMember writes the data directory of member 3 of three, with entries up to 5 in groups 1 and 2.
+func writeIntactMember(t *testing.T, dir string) {
 	t.Helper()
 	leave(t, dir, 3, 1, 1)
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: 64 << 10,

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// released has a line for each command of the releases, and one for each of its flags, with its short name and its type.
+// released lists every released command and flag, one per line. Flags include their shorthand and type.
 //
 //go:embed testdata/released.txt
 var released string
 
-// Scripts that were written for a release go on working: no command or flag of one is gone, and none takes other values.
+// Scripts written for a release must keep working: no command or flag is removed, and no flag changes its type.
 func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
 	have := map[string]bool{}
 	var list func(*cobra.Command)
@@ -37,7 +37,7 @@ func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
 	list(newRoot())
 	for line := range strings.Lines(released) {
 		if line = strings.TrimSpace(line); !have[line] {
-			t.Errorf("a release has %q, and this program does not", line)
+			t.Errorf("released command or flag %q is missing", line)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (nothing) Query([]byte) ([]byte, error)                    { return nil, ni
 func (nothing) Snapshot(io.Writer) error                        { return nil }
 func (nothing) Restore(io.Reader) error                         { return nil }
 
-// restorable writes a backup that a cluster can begin with.
+// restorable writes a backup from which a cluster can be restored.
 func restorable(t *testing.T, path string) {
 	t.Helper()
 	var file, state bytes.Buffer
@@ -47,9 +47,9 @@ func restorable(t *testing.T, path string) {
 	}
 }
 
-// TestRestoreOfAllMembersOrNone has something in the way of the last member. Those before it must not be written, because they
-// would be in the way of the next attempt.
-func TestRestoreOfAllMembersOrNone(t *testing.T) {
+// The last member's directory is not empty. The other members must not be written either, because their data would block the next
+// attempt.
+func TestRestoreWritesAllMembersOrNone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
@@ -61,7 +61,7 @@ func TestRestoreOfAllMembersOrNone(t *testing.T) {
 	}
 	r := expect(t, 1, "restore", file, "--config", config, "--data", data)
 	if _, err := os.Stat(filepath.Join(data, "1")); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(r.stderr, "move the directory away") {
-		t.Errorf("member 1 was written, or it does not say what to do: %v, %s", err, r.stderr)
+		t.Errorf("member 1 was written, or the error has no advice: %v, %s", err, r.stderr)
 	}
 	if err := os.Rename(filepath.Dir(old), filepath.Join(dir, "old")); err != nil {
 		t.Fatal(err)
@@ -69,9 +69,9 @@ func TestRestoreOfAllMembersOrNone(t *testing.T) {
 	expect(t, 0, "restore", file, "--config", config, "--data", data)
 }
 
-// TestRestoreIsRepeated has the restore of all members end in the middle, because the disk of the last one is not there. The
-// members before it must not be in the way of the same command.
-func TestRestoreIsRepeated(t *testing.T) {
+// A restore of all members fails midway, because the last member's disk is missing. The members that were already restored must not
+// block a retry.
+func TestRestoreCanBeRetried(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
@@ -93,18 +93,18 @@ func TestRestoreIsRepeated(t *testing.T) {
 	}
 	expect(t, 0, command...)
 	if after, err := os.Stat(first); err != nil || !os.SameFile(before, after) {
-		t.Errorf("member 1, whose node may run by now, was written again: %v", err)
+		t.Errorf("member 1, which may already be running, was rewritten: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(disk, "wal")); err != nil {
 		t.Error(err)
 	}
 	if r := expect(t, 1, command...); !strings.Contains(r.stderr, "nothing was written") {
-		t.Errorf("a restore over a whole one says: %s", r.stderr)
+		t.Errorf("restore over a completed restore: stderr = %s", r.stderr)
 	}
 }
 
-// TestRestoreGoesWhereTheNodeStarts sets the environment that a node takes its cluster file and data directory from.
-func TestRestoreGoesWhereTheNodeStarts(t *testing.T) {
+// TestRestoreUsesNodeEnvironment checks that restore reads the cluster file and data directory from the same variables as a node.
+func TestRestoreUsesNodeEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "shop.toml")
@@ -112,8 +112,8 @@ func TestRestoreGoesWhereTheNodeStarts(t *testing.T) {
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
 	cmd := exec.Command(proctest.Self(t), "restore", file, "--id", "1")
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "CONNECT_CONFIG="+config, "CONNECT_NODE_DATA="+data)
-	if said, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
 	}
 	if _, err := os.Stat(filepath.Join(data, "wal")); err != nil {
 		t.Error(err)

@@ -16,8 +16,8 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// followedFile writes the file of a followed directory that was begun at the hour of its number. It has the state of each
-// group at an index; index 0 says that the log of the group was lost.
+// followedFile writes a file as backup --follow does, using number as the hour of its timestamp. It contains each group's state at the
+// given index; index 0 marks the group's log as lost.
 func followedFile(t *testing.T, dir string, number uint64, indexes map[uint64]uint64) string {
 	t.Helper()
 	var file bytes.Buffer
@@ -42,14 +42,14 @@ func followedFile(t *testing.T, dir string, number uint64, indexes map[uint64]ui
 	return path
 }
 
-// The log of group 2 is lost at three o'clock, while group 1 goes on. No command may call the state newer than it is.
-func TestLostLogDatesTheState(t *testing.T) {
+// The log of group 2 is lost at 03:00, while group 1 continues. No command may report the state as newer than it is.
+func TestLostLogLimitsReportedTime(t *testing.T) {
 	t.Parallel()
 	const two, four, five = "2026-03-01T02:00:00Z", "2026-03-01T04:00:00Z", "2026-03-01T05:00:00Z"
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
 	restore := func() string { return expect(t, 0, "restore", dir, "--config", config, "--data", t.TempDir()).stdout }
-	says := func(text string, parts ...string) {
+	checkContains := func(text string, parts ...string) {
 		t.Helper()
 		for _, part := range parts {
 			if !strings.Contains(text, part) {
@@ -61,19 +61,19 @@ func TestLostLogDatesTheState(t *testing.T) {
 	followedFile(t, dir, 2, map[uint64]uint64{2: 21})
 	followedFile(t, dir, 3, map[uint64]uint64{2: 0})
 	followedFile(t, dir, 4, map[uint64]uint64{1: 11})
-	says(restore(), "restored the state as of "+two, "group 2 ends at index 21, as of "+two+": later writes are missing",
+	checkContains(restore(), "restored the state as of "+two, "group 2 ends at index 21, as of "+two+": later writes are missing",
 		"the other groups are as of "+four)
-	says(expect(t, 0, "backup", "verify", dir).stdout, "as of "+two)
-	says(expect(t, 0, "backup", "verify", "--json", dir).stdout, `"as_of":"`+two, `"last":"`+four)
+	checkContains(expect(t, 0, "backup", "verify", dir).stdout, "as of "+two)
+	checkContains(expect(t, 0, "backup", "verify", "--json", dir).stdout, `"as_of":"`+two, `"last":"`+four)
 
 	if err := os.Truncate(followedFile(t, dir, 5, map[uint64]uint64{2: 30}), 100); err != nil {
 		t.Fatal(err)
 	}
-	says(expect(t, 1, "backup", "verify", dir).stderr, "cover writes up to "+two)
+	checkContains(expect(t, 1, "backup", "verify", dir).stderr, "cover writes up to "+two)
 
 	followedFile(t, dir, 5, map[uint64]uint64{2: 30})
-	if said := restore(); strings.Contains(said, "lost") || !strings.Contains(said, "restored the state as of "+five) {
-		t.Errorf("a later file has the state of the group, and restore says:\n%s", said)
+	if printed := restore(); strings.Contains(printed, "lost") || !strings.Contains(printed, "restored the state as of "+five) {
+		t.Errorf("a later file contains the group's state, but restore printed:\n%s", printed)
 	}
 }
 
@@ -105,16 +105,16 @@ func TestDirectoryWithAGapIsRejected(t *testing.T) {
 	}
 }
 
-// A file that only says that a log was lost has no state, so no cluster begins with it.
-func TestRestoreOfALostLogAlone(t *testing.T) {
+// A file that only marks a log as lost contains no state, so it cannot be restored.
+func TestRestoreRejectsLostLogMarker(t *testing.T) {
 	t.Parallel()
 	file, config := followedFile(t, t.TempDir(), 2, map[uint64]uint64{1: 0}), filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
-	if said := expect(t, 0, "backup", "verify", file).stdout; !strings.Contains(said, "lost") {
-		t.Errorf("verify says:\n%s", said)
+	if printed := expect(t, 0, "backup", "verify", file).stdout; !strings.Contains(printed, "lost") {
+		t.Errorf("verify printed:\n%s", printed)
 	}
-	if said := expect(t, 1, "restore", file, "--config", config, "--data", t.TempDir()).stderr; !strings.Contains(said, "does not contain group 1") {
-		t.Errorf("restore says:\n%s", said)
+	if printed := expect(t, 1, "restore", file, "--config", config, "--data", t.TempDir()).stderr; !strings.Contains(printed, "does not contain group 1") {
+		t.Errorf("restore printed:\n%s", printed)
 	}
 }
 

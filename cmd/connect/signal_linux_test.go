@@ -13,7 +13,7 @@ import (
 )
 
 // timeout(1) sends its signal twice. The command must still report how far it got.
-func TestSignalThatComesTwice(t *testing.T) {
+func TestDuplicateSignal(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	var stderr strings.Builder
@@ -24,7 +24,7 @@ func TestSignalThatComesTwice(t *testing.T) {
 		f.cut = func(string) (bool, bool) {
 			<-started
 			_ = cmd.Process.Signal(os.Interrupt)
-			f.nodes[1].told = func() { // the command asks whether the member still leads
+			f.nodes[1].told = func() { // the command checks whether the member is still the leader
 				_ = cmd.Process.Signal(os.Interrupt)
 			}
 			return true, false
@@ -36,11 +36,11 @@ func TestSignalThatComesTwice(t *testing.T) {
 	close(started)
 	err := cmd.Wait()
 	if code := proctest.ExitCode(err); code != 1 || !strings.Contains(stderr.String(), "member 1 still leads 1 groups") {
-		t.Errorf("%v; it says %q", err, stderr.String())
+		t.Errorf("%v; stderr = %q", err, stderr.String())
 	}
 }
 
-// An interrupted replay is not a wrong command line.
+// An interrupted replay is not a usage error.
 func TestReplayIsInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -57,11 +57,11 @@ func TestReplayIsInterrupted(t *testing.T) {
 		close(over)
 	}()
 	if r := connectUntil(t, over, "replay", program, dir); r.code != 1 || !strings.HasSuffix(r.stderr, ": interrupted\n") {
-		t.Errorf("exit code %d; it says %q", r.code, r.stderr)
+		t.Errorf("exit code %d; stderr = %q", r.code, r.stderr)
 	}
 }
 
-// The first signal ends a command that reads a long file.
+// The first signal terminates a command that is reading a long file.
 func TestReadingIsInterrupted(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "backup")
@@ -81,9 +81,9 @@ func TestReadingIsInterrupted(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop() // or it would read for ever
-	_ = cmd.Wait()                                                              // an error: a signal ended the process
+	defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop() // in case the signal is ignored
+	_ = cmd.Wait()                                                              // fails because a signal terminated the process
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGTERM {
-		t.Errorf("it ended with %v", cmd.ProcessState)
+		t.Errorf("process state = %v, want termination by SIGTERM", cmd.ProcessState)
 	}
 }

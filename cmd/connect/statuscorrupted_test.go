@@ -10,17 +10,17 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// A node that has lost the end of its log knows no membership. Its status alone says nothing about the quorum.
-func TestStatusAskedAtACorruptedNode(t *testing.T) {
+// A node that has lost the tail of its log has no membership, so its status alone does not show whether there is a quorum.
+func TestStatusThroughCorruptedNode(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	const reason = "node: new disk: the log has lost its tail"
 	for name, test := range map[string]struct {
 		configured []admin.Member
-		says       string
+		want       string
 	}{
-		"its cluster file names the others": {[]admin.Member{f.nodes[1].self, f.nodes[2].self}, "the cluster is available"},
-		"it has no admin address of theirs": {[]admin.Member{{ID: 1}, {ID: 2}}, "[new-disk]"},
+		"peer admin addresses configured": {[]admin.Member{f.nodes[1].self, f.nodes[2].self}, "the cluster is available"},
+		"peer admin addresses unknown":    {[]admin.Member{{ID: 1}, {ID: 2}}, "[new-disk]"},
 	} {
 		corrupted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = json.NewEncoder(w).Encode(admin.Status{Cluster: f.cluster, Self: admin.Member{ID: 3, Admin: r.Host},
@@ -30,8 +30,8 @@ func TestStatusAskedAtACorruptedNode(t *testing.T) {
 		}))
 		r := expect(t, 1, "status", "--admin", corrupted.Listener.Addr().String())
 		corrupted.Close()
-		if said := r.stdout + r.stderr; !strings.Contains(said, test.says) || strings.Contains(said, "connect recover") {
-			t.Errorf("%s: want %q, and no advice to recover:\n%s", name, test.says, said)
+		if output := r.stdout + r.stderr; !strings.Contains(output, test.want) || strings.Contains(output, "connect recover") {
+			t.Errorf("%s: want %q, and no advice to recover:\n%s", name, test.want, output)
 		}
 	}
 }

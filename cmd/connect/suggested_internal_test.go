@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// quoting says where a command was found, which decides where it ends and whether it has to be complete.
+// quoting is the context of a command, which determines where it ends and whether it must be complete.
 type quoting int
 
 const (
@@ -282,7 +282,7 @@ func (s suggestion) parse(c *cobra.Command, words []string) error {
 
 // fillIn replaces the placeholders among the words of a command with values.
 func fillIn(c *cobra.Command, words []string, argument string) (args []string) {
-	var flag *pflag.Flag // that the word is the value of
+	var flag *pflag.Flag // the flag whose value is the current word
 	for _, word := range words {
 		word = strings.ReplaceAll(strings.Trim(word, `"'`), "HOST:PORT", "127.0.0.1:1")
 		switch {

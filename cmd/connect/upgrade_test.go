@@ -25,7 +25,7 @@ func TestUpgradeCheck(t *testing.T) {
 	if r := expect(t, 0, "upgrade", "check", lock, at); r.stdout != "member 1: the program will start\nrollback remains possible\n" {
 		t.Errorf("the same program: %s", r.stdout)
 	}
-	says := func(r result, words ...string) {
+	checkContains := func(r result, words ...string) {
 		t.Helper()
 		for _, want := range words {
 			if !strings.Contains(r.stdout+r.stderr, want) {
@@ -33,8 +33,8 @@ func TestUpgradeCheck(t *testing.T) {
 			}
 		}
 	}
-	says(expect(t, 1, "upgrade", "check", seats, at), `in the response to "holder", the JSON name of Owner`, `"acquire" was removed`)
-	says(expect(t, 0, "upgrade", "check", seats, at, "--allow-breaking"), "do not use:\n", `  - the command "acquire"`+"\n",
+	checkContains(expect(t, 1, "upgrade", "check", seats, at), `in the response to "holder", the JSON name of Owner`, `"acquire" was removed`)
+	checkContains(expect(t, 0, "upgrade", "check", seats, at, "--allow-breaking"), "do not use:\n", `  - the command "acquire"`+"\n",
 		"rollback remains possible until:\n", `" is used`)
 
 	conn, err := resptest.Dial(c.Nodes[0].Client)
@@ -42,16 +42,16 @@ func TestUpgradeCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	if answer, err := conn.Do("acquire door ann 1h", waittest.Max); err != nil || strings.HasPrefix(answer, "-") {
-		t.Fatal(answer, err)
+	if response, err := conn.Do("acquire door ann 1h", waittest.Max); err != nil || strings.HasPrefix(response, "-") {
+		t.Fatal(response, err)
 	}
-	says(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be rejected", `"acquire" is missing`, "two snapshots")
+	checkContains(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be rejected", `"acquire" is missing`, "two snapshots")
 	if check := decode[admin.UpgradeCheckResponse](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Rejections) != 1 {
 		t.Errorf("%+v", check)
 	}
-	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")
+	checkContains(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")
 	c.Kill(c.Nodes[0])
-	says(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot check")
+	checkContains(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot check")
 }
 
 func TestUpgradeCheckComparesFormats(t *testing.T) {

@@ -33,7 +33,7 @@ func TestUsers(t *testing.T) {
 	for _, step := range []struct {
 		args, stdin    string
 		code           int
-		stdout, stderr string // a part of it
+		stdout, stderr string // expected substrings
 	}{
 		{"user list", "", 1, "", "users.toml has no users"},
 		{"user add web", "hunter2", 2, "", "--role"},
@@ -74,7 +74,7 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// A member that wants a token gets the one of a file or of the environment.
+// The command line reads its token from a file or from the environment.
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1, 1)
@@ -114,20 +114,20 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// A variable of a script that is not set must not leave a user as he was, with a word of success.
-func TestUserSetToNothing(t *testing.T) {
+// An empty flag value, as from an unset shell variable, must not report success while leaving the user unchanged.
+func TestUserSetRejectsEmptyValues(t *testing.T) {
 	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users.toml")
 	expect(t, 0, "user", "add", "ann", "--role", "admin", "--users", users, "--token-file", users+".token")
 	for _, flag := range []string{"--role", "--token-file"} {
 		if r := expect(t, 2, "user", "set", "ann", "--users", users, flag, ""); !strings.Contains(r.stderr, flag) {
-			t.Errorf("with an empty %s it says %q", flag, r.stderr)
+			t.Errorf("empty %s: stderr = %q", flag, r.stderr)
 		}
 	}
 }
 
-// connect events must not look alive when it can receive nothing more.
-func TestEventsEndWithTheirUser(t *testing.T) {
+// connect events must exit when it can no longer receive events.
+func TestEventsExitsWhenUserIsRemoved(t *testing.T) {
 	t.Parallel()
 	f, broken := newFake(t, 1), httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(broken.Close)
@@ -145,12 +145,12 @@ func TestEventsEndWithTheirUser(t *testing.T) {
 	t.Cleanup(guard.Close)
 	members := guard.Listener.Addr().String() + "," + broken.Listener.Addr().String()
 	if r := expect(t, 1, "events", "--admin", members); !strings.Contains(r.stderr, "no longer accept the token") {
-		t.Errorf("it says %q", r.stderr)
+		t.Errorf("stderr = %q", r.stderr)
 	}
 }
 
-// A member ends a change when its user is removed, and refuses the next attempt. That does not mean "not done".
-func TestAChangeThatEndsWithItsUserHasAnUnknownOutcome(t *testing.T) {
+// When a user is removed, the member aborts that user's request and rejects the retry. The change may still have been applied.
+func TestUserRemovedDuringChangeGivesUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	var removed atomic.Bool
@@ -161,6 +161,6 @@ func TestAChangeThatEndsWithItsUserHasAnUnknownOutcome(t *testing.T) {
 		return nil
 	}, func(string) (cut, done bool) { return !removed.Swap(true), false })
 	if r := expect(t, 3, "member", "remove", "3", "--admin", f.address(1)); !strings.Contains(r.stderr, "with a valid token") {
-		t.Errorf("it says %q", r.stderr)
+		t.Errorf("stderr = %q", r.stderr)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// A member without its log leads no group, which would make it the first choice.
-func TestBackupSparesAMemberWithoutItsLog(t *testing.T) {
+// A member whose log was deleted leads no group, which would otherwise make it the preferred source.
+func TestBackupAvoidsMemberWithDeletedLog(t *testing.T) {
 	deleted, leader := &admin.Status{Files: admin.Files{LogDeleted: true}}, &admin.Status{State: admin.StateServing}
 	leader.Summary.Leading = 1
 	got := sourcesOf([]overview.Response{{Member: admin.Member{ID: 1}, Status: deleted}, {Member: admin.Member{ID: 2}, Status: leader}})

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/config"
 )
 
-// TestDevWritesAClusterFile if the user has none, and the other commands find it.
+// TestDevWritesAClusterFile checks that a missing cluster file is generated, and that other commands find it.
 func TestDevWritesAClusterFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir(clusterfile.DevDir, 0o755); err != nil {
@@ -32,8 +32,8 @@ func TestDevWritesAClusterFile(t *testing.T) {
 	}
 }
 
-// TestFollowMove leads to the moved ports only from the cluster file that was moved, and only while it names the same nodes.
-func TestFollowMove(t *testing.T) {
+// Moved ports apply only to the cluster file for which they were recorded, and only while it lists the same nodes.
+func TestApplyMove(t *testing.T) {
 	dir := t.TempDir()
 	text := "[cluster]\nid = 'a'\n[[member]]\nid = 1\nclient = '127.0.0.1:1'\npeer = \"127.0.0.1:2\"\nadmin = '127.0.0.1:3'\n"
 	for _, name := range []string{"my file.toml", "other.toml", clusterfile.DevDir + "/lock", "sub/empty"} {
@@ -49,7 +49,7 @@ func TestFollowMove(t *testing.T) {
 	check := func(file, want string) {
 		t.Helper()
 		if members, _ := clusterfile.ApplyMove(file, load(file)); members[0].Admin != want {
-			t.Errorf("%s leads to %s, want %s", file, members[0].Admin, want)
+			t.Errorf("%s: admin address = %s, want %s", file, members[0].Admin, want)
 		}
 	}
 	t.Chdir(dir)
@@ -64,8 +64,9 @@ func TestFollowMove(t *testing.T) {
 	check("../my file.toml", "127.0.0.1:4")
 }
 
-// TestFollowMoveOfTheFileThatDevWrote also after connect dev has ended: its ports would lead to another service with its id.
-func TestFollowMoveOfTheFileThatDevWrote(t *testing.T) {
+// For a generated cluster file, moved ports still apply after connect dev exits. The original ports may belong to another service with
+// the same cluster ID.
+func TestApplyMoveToGeneratedFile(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	writeIn(t, dir, clusterfile.DevDir+"/lock", "")
@@ -82,12 +83,12 @@ func TestFollowMoveOfTheFileThatDevWrote(t *testing.T) {
 	}
 	writeIn(t, dir, clusterfile.MovedFile, strings.Replace(string(moved), strconv.Itoa(os.Getpid()), strconv.Itoa(math.MaxInt32), 1))
 	if members, _ := clusterfile.ApplyMove(file, cfg); members[0].Admin != "127.0.0.1:7211" {
-		t.Errorf("the file leads to %s", members[0].Admin)
+		t.Errorf("admin address = %s, want 127.0.0.1:7211", members[0].Admin)
 	}
 }
 
-// TestFreshLeavesWhatDevHasNotMade, even under the name of a node's data or log.
-func TestFreshLeavesWhatDevHasNotMade(t *testing.T) {
+// Files that connect dev did not create are kept, even if they have the name of a node's data directory or log.
+func TestFreshKeepsUnrelatedFiles(t *testing.T) {
 	for _, name := range []string{dataOf(2), dataOf(2) + "/notes", logOf(2) + "/notes", clusterfile.DevDir + "/owner/notes"} {
 		dir := t.TempDir()
 		t.Chdir(dir)
@@ -95,13 +96,13 @@ func TestFreshLeavesWhatDevHasNotMade(t *testing.T) {
 		writeIn(t, dir, dataOf(1)+"/wal/lock", "")
 		err := removeData(&config.Config{Members: []config.Member{{ID: 1}, {ID: 2}}})
 		if err == nil || !cli.Exists(name) || !cli.Exists(dataOf(1)) {
-			t.Errorf("%s: got the error %v, want a refusal that removes nothing", name, err)
+			t.Errorf("%s: removeData = %v, want an error and no deletions", name, err)
 		}
 	}
 }
 
-// TestDevWatchesWhatTheProgramIsMadeOf, and nothing else.
-func TestDevWatchesWhatTheProgramIsMadeOf(t *testing.T) {
+// Only changes to the program's build inputs trigger a rebuild.
+func TestDevWatchesBuildInputs(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a [b]")
 	for name, text := range map[string]string{
@@ -123,12 +124,12 @@ func TestDevWatchesWhatTheProgramIsMadeOf(t *testing.T) {
 		w.watch(files)
 		writeIn(t, dir, name, "changed")
 		if first, second := w.hasSettled(), w.hasSettled(); first || second != want {
-			t.Errorf("%s: the watcher says %v and then %v, want false and then %v", name, first, second, want)
+			t.Errorf("%s: hasSettled = %v, then %v; want false, then %v", name, first, second, want)
 		}
 	}
 }
 
-func TestLastWords(t *testing.T) {
+func TestExitReason(t *testing.T) {
 	for output, want := range map[string]string{
 		"":                 "",
 		"first\nlast\n":    "last",

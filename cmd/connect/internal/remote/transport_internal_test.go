@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/config"
 )
 
-// TestClientRoute prints what works when it is typed.
-func TestClientRoute(t *testing.T) {
+// TestClientSettings checks that the suggested redis-cli flags and URL scheme match the configuration.
+func TestClientSettings(t *testing.T) {
 	secure := config.TLS{Cert: "node-{id}.crt", CA: filepath.Join("certs", "ca.crt"), Clients: "tls"}
 	for _, test := range []struct {
 		config        config.Config
@@ -21,7 +21,7 @@ func TestClientRoute(t *testing.T) {
 			" --user NAME --askpass --tls --cacert " + secure.CA, "https"},
 	} {
 		if flags, scheme := ClientSettings(&test.config); flags != test.flags || scheme != test.scheme {
-			t.Errorf("%+v: %q and %s, want %q and %s", test.config, flags, scheme, test.flags, test.scheme)
+			t.Errorf("ClientSettings(%+v) = %q, %s; want %q, %s", test.config, flags, scheme, test.flags, test.scheme)
 		}
 	}
 }

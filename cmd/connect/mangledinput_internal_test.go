@@ -28,11 +28,11 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// delivery is what a tool does to a value or to a file, and the words that name it in a message.
-type delivery struct {
-	name  string
-	spoil func(string) string
-	cause string // "" = the result must be that of the clean value
+// mangling is a way in which tools alter a value or a file, and the text that identifies it in an error message.
+type mangling struct {
+	name   string
+	mangle func(string) string
+	cause  string // empty if the result must equal that of the clean value
 }
 
 func around(before, after string) func(string) string {
@@ -49,59 +49,59 @@ func inUTF16(s string) string {
 }
 
 var (
-	ofSecrets = []delivery{
+	secretManglings = []mangling{
 		{"double quotes", around(`"`, `"`), "quotes"},
 		{"single quotes", around("'", "'"), "quotes"},
 		{"a newline", around("", "\n"), "newline"},
 		{"a carriage return", around("", "\r"), "carriage return"},
 		{"a byte order mark", around("\ufeff", ""), "byte order mark"},
-		{"a space before", around(" ", ""), "space"},
-		{"a space after", around("", " "), "space"},
-		{"a variable of a shell", func(string) string { return "${SOME_VARIABLE_NAME}" }, "unexpanded"},
-		{"a variable of Kubernetes", func(string) string { return "$(SOME_VARIABLE_NAME)" }, "unexpanded"},
+		{"a leading space", around(" ", ""), "space"},
+		{"a trailing space", around("", " "), "space"},
+		{"a shell variable", func(string) string { return "${SOME_VARIABLE_NAME}" }, "unexpanded"},
+		{"a Kubernetes variable", func(string) string { return "$(SOME_VARIABLE_NAME)" }, "unexpanded"},
 	}
-	ofValues = append(slices.Clone(ofSecrets),
-		delivery{"a comment", around("", " # the volume"), "comment"},
-		delivery{"a variable inside", around("$HOME/", ""), "unexpanded"},
-		delivery{"a tilde", around("~/", ""), "unexpanded ~"},
-		delivery{"a URL", around("tcp://", ""), "URL"},
+	valueManglings = append(slices.Clone(secretManglings),
+		mangling{"a comment", around("", " # the volume"), "comment"},
+		mangling{"a variable inside", around("$HOME/", ""), "unexpanded"},
+		mangling{"a tilde", around("~/", ""), "unexpanded ~"},
+		mangling{"a URL", around("tcp://", ""), "URL"},
 	)
-	ofFiles = []delivery{
+	fileManglings = []mangling{
 		{"CRLF", replacing("\n", "\r\n"), ""},
-		{"no last newline", strings.TrimSpace, ""},
+		{"no trailing newline", strings.TrimSpace, ""},
 		{"empty lines", around("\n", "\n\n"), ""},
 		{"a byte order mark", around("\ufeff", ""), ""},
 		{"UTF-16", inUTF16, ""},
 		{"indented", func(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") }, ""},
 	}
-	ofPEM = append(slices.Clone(ofFiles),
-		delivery{"quotes", around(`"`, `"`), ""},
-		delivery{"spaces for newlines", replacing("\n", " "), ""},
-		delivery{"escaped newlines", replacing("\n", `\n`), ""},
-		delivery{"nothing", func(string) string { return "" }, "the file is empty"},
-		delivery{"cut off", func(s string) string { return s[:len(s)/2] }, "truncated"},
-		delivery{"commented out", around("# ", ""), " found: the PEM data"},
-		delivery{"base64", func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }, "base64"},
-		delivery{"DER", func(s string) string { block, _ := pem.Decode([]byte(s)); return string(block.Bytes) }, "DER"},
+	pemManglings = append(slices.Clone(fileManglings),
+		mangling{"quotes", around(`"`, `"`), ""},
+		mangling{"spaces for newlines", replacing("\n", " "), ""},
+		mangling{"escaped newlines", replacing("\n", `\n`), ""},
+		mangling{"nothing", func(string) string { return "" }, "the file is empty"},
+		mangling{"cut off", func(s string) string { return s[:len(s)/2] }, "truncated"},
+		mangling{"commented out", around("# ", ""), " found: the PEM data"},
+		mangling{"base64", func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }, "base64"},
+		mangling{"DER", func(s string) string { block, _ := pem.Decode([]byte(s)); return string(block.Bytes) }, "DER"},
 	)
 )
 
-// TestValuesAsToolsDeliverThem sends spoiled values in by every way that a value can take. The result must be that of the clean
-// value, or a message that names the cause.
-func TestValuesAsToolsDeliverThem(t *testing.T) {
+// TestMangledInput passes mangled values through every flag, variable and file. The result must equal that of the clean value, or be
+// an error that identifies the cause.
+func TestMangledInput(t *testing.T) {
 	dir := t.TempDir()
 	runIn(t, dir, "init", "--cluster", "main", "127.0.0.1")
 	_, table, _ := runIn(t, dir, "cert")
 	runIn(t, dir, "cert", "--dir", "other")
 	runIn(t, dir, "user", "add", "ops", "--role", "admin", "--token-file", "token")
 	plain, pems, other := readText(t, "cluster.toml"), read(t, "certs"), read(t, "other")
-	whole, users, token := plain+table+"[access]\nusers = \"users.toml\"\n", readText(t, "users.toml"), readText(t, "token")
+	fullConfig, users, token := plain+table+"[access]\nusers = \"users.toml\"\n", readText(t, "users.toml"), readText(t, "token")
 	secret := strings.TrimSpace(token)
 
-	// Each way reports whether the value had the effect of the clean one, and else what was said.
-	type try = func(t *testing.T, value string) (isSame bool, said string)
+	// A try reports whether the value had the same effect as the clean one, and returns the output.
+	type try = func(t *testing.T, value string) (isSame bool, output string)
 	load := func(file string, over config.Overrides) (bool, string) {
-		want, _ := config.Parse("", []byte(whole), config.Overrides{})
+		want, _ := config.Parse("", []byte(fullConfig), config.Overrides{})
 		over.Environ = os.Getenv
 		got, err := config.Load(file, over)
 		return err == nil && got.String() == want.String(), fmt.Sprint(err)
@@ -111,15 +111,15 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 	}
 	key := func(clean string) try {
 		return func(t *testing.T, v string) (bool, string) {
-			return clusterFile(t, strings.Replace(whole, `= "`+clean+`"`, "= "+strconv.Quote(v), 1))
+			return clusterFile(t, strings.Replace(fullConfig, `= "`+clean+`"`, "= "+strconv.Quote(v), 1))
 		}
 	}
-	wholeFile := linkTo(t, whole)
+	wholeFile := linkTo(t, fullConfig)
 	variable := func(name string, then try) try {
 		return func(t *testing.T, v string) (bool, string) { t.Setenv(name, v); return then(t, v) }
 	}
 	node := func(*testing.T, string) (bool, string) { return load(wholeFile, config.Overrides{}) }
-	// command runs connect with the value in the place of {}.
+	// command runs connect with the value substituted for {}.
 	command := func(args ...string) try {
 		return func(t *testing.T, v string) (bool, string) {
 			args := slices.Clone(args)
@@ -140,8 +140,8 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 		_, stdout, stderr := runIn(t, dir, append([]string{"status", "--admin"}, args...)...)
 		return accepted.Load(), stdout + stderr
 	}
-	asks := func(t *testing.T, _ string) (bool, string) { return status(t, address) }
-	// logIn opens a file of users as a node does, and presents the clean secret.
+	queryStatus := func(t *testing.T, _ string) (bool, string) { return status(t, address) }
+	// logIn opens a users file as a node does, and authenticates with the clean secret.
 	logIn := func(t *testing.T, text string) (bool, string) {
 		var log bytes.Buffer
 		u, err := access.Open(linkTo(t, text), os.Getenv, slog.New(slog.NewTextHandler(&log, nil)))
@@ -166,63 +166,63 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 		return func(s string) string { return strings.TrimSpace(before) + strings.TrimSpace(s) + after }
 	}
 
-	for _, way := range []struct {
+	for _, input := range []struct {
 		name, clean string
-		deliveries  []delivery
+		manglings   []mangling
 		try         try
 	}{
-		{"the cluster file", whole, append(slices.Clone(ofFiles), delivery{"UTF-16 appended", around("", inUTF16("\n")[2:]), "UTF-16"}), clusterFile},
-		{"cluster.id", "main", ofValues, key("main")},
-		{"node.data", "data", append(slices.Clone(ofValues), delivery{"{id}", around("", "/{id}"), "unexpanded"}), key("data")},
-		{"member.peer", "127.0.0.1:7101", ofValues, key("127.0.0.1:7101")},
-		{"tls.ca", "certs/ca.crt", ofValues, key("certs/ca.crt")},
-		{"access.users", "users.toml", ofValues, key("users.toml")},
-		{"-config", wholeFile, ofValues, func(_ *testing.T, v string) (bool, string) { return load(v, config.Overrides{}) }},
-		{"-id", "1", ofValues, func(_ *testing.T, v string) (bool, string) { return load(wholeFile, config.Overrides{ID: v}) }},
-		{"-data", "data", append(slices.Clone(ofValues), delivery{"the next flag", replacing("data", "-id=1"), "looks like a flag"}),
+		{"the cluster file", fullConfig, append(slices.Clone(fileManglings), mangling{"UTF-16 appended", around("", inUTF16("\n")[2:]), "UTF-16"}), clusterFile},
+		{"cluster.id", "main", valueManglings, key("main")},
+		{"node.data", "data", append(slices.Clone(valueManglings), mangling{"{id}", around("", "/{id}"), "unexpanded"}), key("data")},
+		{"member.peer", "127.0.0.1:7101", valueManglings, key("127.0.0.1:7101")},
+		{"tls.ca", "certs/ca.crt", valueManglings, key("certs/ca.crt")},
+		{"access.users", "users.toml", valueManglings, key("users.toml")},
+		{"-config", wholeFile, valueManglings, func(_ *testing.T, v string) (bool, string) { return load(v, config.Overrides{}) }},
+		{"-id", "1", valueManglings, func(_ *testing.T, v string) (bool, string) { return load(wholeFile, config.Overrides{ID: v}) }},
+		{"-data", "data", append(slices.Clone(valueManglings), mangling{"the next flag", replacing("data", "-id=1"), "looks like a flag"}),
 			func(_ *testing.T, v string) (bool, string) { return load(wholeFile, config.Overrides{Data: v}) }},
-		{"CONNECT_NODE_ID", "1", ofValues, variable("CONNECT_NODE_ID", node)},
-		{"CONNECT_NODE_DATA", "data", append(slices.Clone(ofValues), delivery{"nothing", replacing("data", ""), ""}),
+		{"CONNECT_NODE_ID", "1", valueManglings, variable("CONNECT_NODE_ID", node)},
+		{"CONNECT_NODE_DATA", "data", append(slices.Clone(valueManglings), mangling{"nothing", replacing("data", ""), ""}),
 			variable("CONNECT_NODE_DATA", node)},
-		{"CONNECT_OUTPUT_LEVEL", "info", ofValues, variable("CONNECT_OUTPUT_LEVEL", node)},
+		{"CONNECT_OUTPUT_LEVEL", "info", valueManglings, variable("CONNECT_OUTPUT_LEVEL", node)},
 		{"CONNECT_PORT of Kubernetes", "tcp://127.0.0.1:7001", nil, variable("CONNECT_PORT", variable("CONNECT_NODE_PORT", node))},
-		{"a relative path", "certs/ca.crt", []delivery{{"from elsewhere", around("../", ""), "the working directory"}}, key("certs/ca.crt")},
+		{"a relative path", "certs/ca.crt", []mangling{{"from elsewhere", around("../", ""), "the working directory"}}, key("certs/ca.crt")},
 
-		{"connect --config", "cluster.toml", ofValues, command("cert", "--config", "{}")},
-		{"connect --dir", "certs", ofValues, command("cert", "--dir", "{}")},
-		{"connect --users", "users.toml", ofValues, command("user", "list", "--users", "{}")},
-		{"connect init", "127.0.0.1", ofValues, command("init", "-o", "-", "{}")},
-		{"connect --admin", address, ofValues, func(t *testing.T, v string) (bool, string) { return status(t, v, "--token-file", "token") }},
-		{"connect --token-file", "token", ofValues, func(t *testing.T, v string) (bool, string) { return status(t, address, "--token-file", v) }},
-		{"connect restore", "data", ofValues, variable("CONNECT_NODE_DATA", func(*testing.T, string) (bool, string) {
+		{"connect --config", "cluster.toml", valueManglings, command("cert", "--config", "{}")},
+		{"connect --dir", "certs", valueManglings, command("cert", "--dir", "{}")},
+		{"connect --users", "users.toml", valueManglings, command("user", "list", "--users", "{}")},
+		{"connect init", "127.0.0.1", valueManglings, command("init", "-o", "-", "{}")},
+		{"connect --admin", address, valueManglings, func(t *testing.T, v string) (bool, string) { return status(t, v, "--token-file", "token") }},
+		{"connect --token-file", "token", valueManglings, func(t *testing.T, v string) (bool, string) { return status(t, address, "--token-file", v) }},
+		{"connect restore", "data", valueManglings, variable("CONNECT_NODE_DATA", func(*testing.T, string) (bool, string) {
 			targets, err := backupcmd.RestoreTargets("cluster.toml", "", "")
 			return err == nil && targets[0].Dir == filepath.Join("data", "1"), fmt.Sprint(err)
 		})},
-		{"CONNECT_CERTS", "certs", ofValues, func(_ *testing.T, v string) (bool, string) {
+		{"CONNECT_CERTS", "certs", valueManglings, func(_ *testing.T, v string) (bool, string) {
 			_, err := remote.TLSTransport(v, "")
 			return err == nil, fmt.Sprint(err)
 		}},
-		{"CONNECT_TOKEN", secret, ofSecrets, variable("CONNECT_TOKEN", asks)},
-		{"CONNECT_TOKEN_FILE", "token", ofValues, variable("CONNECT_TOKEN_FILE", asks)},
-		{"a token file", secret, append(slices.Clone(ofFiles), ofSecrets...), func(t *testing.T, v string) (bool, string) {
+		{"CONNECT_TOKEN", secret, secretManglings, variable("CONNECT_TOKEN", queryStatus)},
+		{"CONNECT_TOKEN_FILE", "token", valueManglings, variable("CONNECT_TOKEN_FILE", queryStatus)},
+		{"a token file", secret, append(slices.Clone(fileManglings), secretManglings...), func(t *testing.T, v string) (bool, string) {
 			return status(t, address, "--token-file", linkTo(t, v))
 		}},
 
-		{"the file of users", users, append(slices.Clone(ofFiles), delivery{"from a web page", replacing("= ", "=\u00a0"), "U+00A0"}), logIn},
-		{"a password in the environment", secret, ofSecrets, fromVariable("password")},
-		{"a token in the environment", secret, ofSecrets, fromVariable("token")},
+		{"the users file", users, append(slices.Clone(fileManglings), mangling{"from a web page", replacing("= ", "=\u00a0"), "U+00A0"}), logIn},
+		{"a password in the environment", secret, secretManglings, fromVariable("password")},
+		{"a token in the environment", secret, secretManglings, fromVariable("token")},
 
-		{"a certificate", cert, append(slices.Clone(ofPEM), delivery{"before its CA", joined("", ca), ""},
-			delivery{"after its CA", joined(ca, ""), ""}, delivery{"after its key", joined(private, ""), ""}),
+		{"a certificate", cert, append(slices.Clone(pemManglings), mangling{"before its CA", joined("", ca), ""},
+			mangling{"after its CA", joined(ca, ""), ""}, mangling{"after its key", joined(private, ""), ""}),
 			func(t *testing.T, v string) (bool, string) { return nodeCerts(t, v, private, ca) }},
-		{"a key", private, append(slices.Clone(ofPEM), delivery{"after its certificate", joined(cert, ""), ""},
-			delivery{"encrypted", replacing("PRIVATE KEY", "ENCRYPTED PRIVATE KEY"), "passphrase"}),
+		{"a key", private, append(slices.Clone(pemManglings), mangling{"after its certificate", joined(cert, ""), ""},
+			mangling{"encrypted", replacing("PRIVATE KEY", "ENCRYPTED PRIVATE KEY"), "passphrase"}),
 			func(t *testing.T, v string) (bool, string) { return nodeCerts(t, cert, v, ca) }},
-		{"a CA", ca, append(slices.Clone(ofPEM), delivery{"before another", joined("", other["ca.crt"]), ""},
-			delivery{"after another", joined(other["ca.crt"], ""), ""}),
+		{"a CA", ca, append(slices.Clone(pemManglings), mangling{"before another", joined("", other["ca.crt"]), ""},
+			mangling{"after another", joined(other["ca.crt"], ""), ""}),
 			func(t *testing.T, v string) (bool, string) { return nodeCerts(t, cert, private, v) }},
 
-		{"an address of the Go client", address, append(slices.Clone(ofValues), delivery{"a list", around("", ","+address), "list"}),
+		{"an address of the Go client", address, append(slices.Clone(valueManglings), mangling{"a list", around("", ","+address), "list"}),
 			func(t *testing.T, v string) (bool, string) {
 				c, err := client.Open(client.Options{Addresses: []string{v}})
 				if err != nil {
@@ -231,15 +231,15 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 				return c.Close() == nil && strings.Trim(v, "\"' \r\n\ufeff") == address, ""
 			}},
 	} {
-		t.Run(way.name, func(t *testing.T) {
-			if isSame, said := way.try(t, way.clean); !isSame {
-				t.Fatalf("the clean value: %s", said)
+		t.Run(input.name, func(t *testing.T) {
+			if isSame, output := input.try(t, input.clean); !isSame {
+				t.Fatalf("the clean value: %s", output)
 			}
 			before, _ := filepath.Glob("*")
-			for _, d := range way.deliveries {
-				isSame, said := way.try(t, d.spoil(way.clean))
-				if !isSame && (d.cause == "" || !strings.Contains(said, d.cause)) {
-					t.Errorf("%s: want the result of the clean value, or %q: %s", d.name, d.cause, said)
+			for _, d := range input.manglings {
+				isSame, output := input.try(t, d.mangle(input.clean))
+				if !isSame && (d.cause == "" || !strings.Contains(output, d.cause)) {
+					t.Errorf("%s: want the result of the clean value, or %q: %s", d.name, d.cause, output)
 				}
 			}
 			if after, _ := filepath.Glob("*"); !slices.Equal(before, after) {
@@ -280,13 +280,13 @@ func TestCertOfARenamedHost(t *testing.T) {
 	runIn(t, dir, "cert")
 	renamed := linkTo(t, strings.ReplaceAll(readText(t, "cluster.toml"), "old.example", "new.example"))
 	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt was not replaced, but the certificate is not valid for new.example") {
-		t.Errorf("it says %q", stderr)
+		t.Errorf("stderr = %q", stderr)
 	}
 	if err := os.Remove(remote.CertFile("certs", "node-1")); err != nil {
 		t.Fatal(err)
 	}
 	runIn(t, dir, "cert", "--config", renamed)
 	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); stderr != "all certificates already exist in certs\n" {
-		t.Errorf("after the advice was taken it says %q", stderr)
+		t.Errorf("after following the advice: stderr = %q", stderr)
 	}
 }
