@@ -12,11 +12,11 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// count is what the clients know of the counter. The two bounds differ only by increments whose outcome is unknown, as when
-// the leader has changed on a busy machine.
+// count bounds the counter's value as observed by clients. The bounds differ only by increments with an unknown outcome, for example
+// after a leader change on a busy machine.
 type count struct{ least, most int64 }
 
-// add has a node acknowledge so many increments, many at a time on one connection, and checks each answer.
+// add pipelines increments on one connection until the node has acknowledged the given number, and checks each response.
 func (k *count) add(t *testing.T, n *proctest.Node, increments int) {
 	t.Helper()
 	conn, err := resptest.Dial(n.Client)
@@ -46,8 +46,8 @@ func (k *count) add(t *testing.T, n *proctest.Node, increments int) {
 	}
 }
 
-// note takes the reply to an increment, and reports whether it acknowledges it. The only errors that it accepts are those of
-// a change of the leader.
+// note records the reply to an increment, and reports whether it is an acknowledgment. It accepts only errors caused by a leader
+// change.
 func (k *count) note(t *testing.T, reply string) bool {
 	t.Helper()
 	if value, ok := number(reply); ok {
@@ -66,7 +66,7 @@ func (k *count) note(t *testing.T, reply string) bool {
 	return false
 }
 
-// check takes a value of the counter, which must never be less afterwards.
+// check verifies that value is within the bounds, and makes it the new lower bound.
 func (k *count) check(t *testing.T, value int64) {
 	t.Helper()
 	if value < k.least || value > k.most {
@@ -81,9 +81,9 @@ func number(reply string) (value int64, ok bool) {
 	return value, ok && err == nil
 }
 
-// get reads the counter from a node, as soon as that can tell.
+// get reads the counter from a node, retrying until the read succeeds.
 func get(n *proctest.Node) (value int64) {
-	n.Await(fmt.Sprintf("node %d answers a read", n.ID), func() (ok bool) {
+	n.Await(fmt.Sprintf("node %d serves a read", n.ID), func() (ok bool) {
 		conn, err := resptest.Dial(n.Client)
 		if err != nil {
 			return false
@@ -96,8 +96,8 @@ func get(n *proctest.Node) (value int64) {
 	return value
 }
 
-// agree reads the counter from one node after the other until all answer the same, and returns it. An increment with an unknown
-// outcome may still be applied meanwhile, so an answer may be more than the one before, but never less.
+// agree reads the counter from each node in turn until all return the same value, and returns it. An increment with an unknown outcome
+// may still be applied, so values may increase but never decrease.
 func agree(t *testing.T, c *proctest.Cluster) int64 {
 	t.Helper()
 	var values []int64
@@ -106,7 +106,7 @@ func agree(t *testing.T, c *proctest.Cluster) int64 {
 			values = append(values, get(n))
 		}
 		if !slices.IsSorted(values) {
-			t.Fatalf("the nodes disagree: in turn they answer %v", values)
+			t.Fatalf("successive reads returned %v, want nondecreasing values", values)
 		}
 		return values[len(values)-len(c.Nodes)] == values[len(values)-1]
 	})

@@ -19,14 +19,14 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// secureCluster is a cluster of real processes whose certificates connect cert has made.
+// secureCluster is a cluster of real processes with certificates from connect cert.
 type secureCluster struct {
 	*proctest.Cluster
 	t       *testing.T
-	command string // the command line
+	command string // path of the connect binary
 }
 
-// startSecure starts three nodes that want a certificate of everyone.
+// startSecure starts three nodes that require client certificates on every port.
 func startSecure(t *testing.T) *secureCluster {
 	t.Helper()
 	c := &secureCluster{proctest.New(t, proctest.Self(t), 3, ""), t, proctest.Build(t, "../../cmd/connect")}
@@ -59,8 +59,8 @@ func (c *secureCluster) connect(args ...string) (string, error) {
 	return string(out), err
 }
 
-// as returns the configuration of whoever has one of the certificates; of nobody for "".
-func (c *secureCluster) as(name string) *tls.Config {
+// tlsConfig returns a client configuration with the named certificate, or without one if name is empty.
+func (c *secureCluster) tlsConfig(name string) *tls.Config {
 	c.t.Helper()
 	ca, err := os.ReadFile(c.file("certs/ca.crt"))
 	if err != nil {
@@ -78,8 +78,8 @@ func (c *secureCluster) as(name string) *tls.Config {
 	return config
 }
 
-// say sends a line to a client port and returns the first line of the answer.
-func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (string, error) {
+// send writes a line to a client port and returns the first line of the response.
+func (c *secureCluster) send(n *proctest.Node, config *tls.Config, line string) (string, error) {
 	conn, err := tls.Dial("tcp", n.Client, config)
 	if err != nil {
 		return "", err
@@ -88,11 +88,11 @@ func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (
 	return resptest.New(conn).Do(line, waittest.Timeout)
 }
 
-// increment has a node acknowledge an increment.
+// increment retries an increment until the node acknowledges it.
 func (c *secureCluster) increment(n *proctest.Node, k *count) {
 	c.t.Helper()
 	c.Await(fmt.Sprintf("node %d acknowledges an increment", n.ID), func() bool {
-		reply, err := c.say(n, c.as("client"), "incr")
+		reply, err := c.send(n, c.tlsConfig("client"), "incr")
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -100,8 +100,8 @@ func (c *secureCluster) increment(n *proctest.Node, k *count) {
 	})
 }
 
-// TestMutualTLS runs a cluster on which every port asks for a certificate: it serves RESP and the binary protocol,
-// and goes on when a node is killed and comes back.
+// TestMutualTLS checks that a cluster with mutual TLS on every port serves RESP and the binary protocol, and stays available while a
+// node is killed and restarted.
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -114,12 +114,12 @@ func TestMutualTLS(t *testing.T) {
 		c.increment(n, &k)
 	}
 	killed := c.Nodes[0]
-	if _, err := c.connect("transfer", "1"); err != nil { // the one that is killed leads
+	if _, err := c.connect("transfer", "1"); err != nil { // make the victim the leader
 		t.Fatal(err)
 	}
 	c.Kill(killed)
 	c.increment(c.Nodes[1], &k)
-	users, err := client.Open(client.Options{Addresses: []string{c.Nodes[2].Client}, TLS: c.as("client"),
+	users, err := client.Open(client.Options{Addresses: []string{c.Nodes[2].Client}, TLS: c.tlsConfig("client"),
 		Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
@@ -138,28 +138,28 @@ func TestMutualTLS(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.increment(killed, &k)
-	t.Run("nobody else", c.refusals)
+	t.Run("unauthorized clients", c.testRejections)
 }
 
-// refusals tries every port without a certificate, with one of another CA, and with a good one for something else.
-func (c *secureCluster) refusals(t *testing.T) {
+// testRejections tries each port with no certificate, one from another CA, and a valid one for the wrong identity.
+func (c *secureCluster) testRejections(t *testing.T) {
 	n := c.Nodes[0]
-	foreign := c.as("")
+	foreign := c.tlsConfig("")
 	foreign.Certificates = []tls.Certificate{foreignPair(t, certs.OperatorName("test"))}
 	for _, test := range []struct {
 		name   string
 		config *tls.Config
-	}{{"no certificate", c.as("")}, {"one of another CA", foreign}} {
-		if answer, err := c.say(n, test.config, "get"); err == nil || !strings.Contains(err.Error(), "remote error: tls") {
-			t.Errorf("client port, %s: %q, %v", test.name, answer, err)
+	}{{"no certificate", c.tlsConfig("")}, {"untrusted CA", foreign}} {
+		if reply, err := c.send(n, test.config, "get"); err == nil || !strings.Contains(err.Error(), "remote error: tls") {
+			t.Errorf("client port, %s: %q, %v", test.name, reply, err)
 		}
 	}
 	if conn, err := resptest.Dial(n.Client); err != nil {
 		t.Error(err)
 	} else {
 		defer conn.Close()
-		if answer, err := conn.Do("get", waittest.Timeout); answer != "-ERR this port requires TLS" {
-			t.Errorf("client port, no TLS: %q, %v", answer, err)
+		if reply, err := conn.Do("get", waittest.Timeout); reply != "-ERR this port requires TLS" {
+			t.Errorf("client port, no TLS: %q, %v", reply, err)
 		}
 	}
 	for _, test := range []struct {
@@ -167,11 +167,11 @@ func (c *secureCluster) refusals(t *testing.T) {
 		config     *tls.Config
 		want       int
 	}{
-		{"no certificate", "/status", c.as(""), http.StatusForbidden},
-		{"one of another CA", "/status", foreign, http.StatusForbidden},
-		{"that of a client", "/v1/drain", c.as("client"), http.StatusForbidden},
-		{"that of an operator", "/status", c.as("operator"), http.StatusOK},
-		{"a probe", "/healthz", c.as(""), http.StatusOK},
+		{"no certificate", "/status", c.tlsConfig(""), http.StatusForbidden},
+		{"untrusted CA", "/status", foreign, http.StatusForbidden},
+		{"client certificate", "/v1/drain", c.tlsConfig("client"), http.StatusForbidden},
+		{"operator certificate", "/status", c.tlsConfig("operator"), http.StatusOK},
+		{"a probe", "/healthz", c.tlsConfig(""), http.StatusOK},
 	} {
 		operator := http.Client{Transport: &http.Transport{TLSClientConfig: test.config, DisableKeepAlives: true}}
 		response, err := operator.Get("https://" + n.Admin + test.path)
@@ -184,7 +184,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 			t.Errorf("admin port, %s: %s", test.name, response.Status)
 		}
 	}
-	// A node with the certificate of another does not even start.
+	// A node fails to start with another node's certificate.
 	command := exec.Command(proctest.Self(t), "-config", c.file("stolen.toml"), "-id", "3", "-data", c.file("n3"))
 	text, err := os.ReadFile(c.Config)
 	if err == nil {
@@ -200,7 +200,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 	}
 }
 
-// foreignPair returns a certificate for a name that another CA has signed.
+// foreignPair returns a certificate for name, signed by a different CA.
 func foreignPair(t *testing.T, name string) tls.Certificate {
 	t.Helper()
 	ca, _, err := certs.NewAuthority("test")

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var released = flag.String("released", "", "the counter as a release of Connect has it, for the tests of upgrades")
+var released = flag.String("released", "", "path of a counter binary from an earlier release, for the upgrade tests")
 
 // releasedCluster starts three nodes of the release.
 func releasedCluster(t *testing.T) *proctest.Cluster {
@@ -28,9 +28,8 @@ func releasedCluster(t *testing.T) *proctest.Cluster {
 	return c
 }
 
-// TestUpgradeAndBack replaces the program of a cluster that a release has begun, one node after the other, and goes
-// back to it in the same way. There is load all the time, and snapshots of either program go to the other. One client keeps its
-// session.
+// TestUpgradeAndBack performs a rolling upgrade of a cluster that an earlier release bootstrapped, and then a rolling downgrade. The
+// load is continuous, both versions exchange snapshots, and one client keeps its session.
 func TestUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	c := releasedCluster(t)
@@ -55,14 +54,14 @@ func TestUpgradeAndBack(t *testing.T) {
 	l.end(t, c.Nodes)
 }
 
-// TestUpgradeWithAnEmptyDisk upgrades a cluster of the release under load while a member has lost its directory, which the release
-// leaves to an operator. The member rejoins as soon as it is upgraded, whatever program the others run.
+// TestUpgradeWithAnEmptyDisk upgrades a cluster under load while a member has lost its directory, which the old release does not
+// repair automatically. The member rejoins as soon as it is upgraded, whichever version the others run.
 func TestUpgradeWithAnEmptyDisk(t *testing.T) {
 	t.Parallel()
-	for turn, name := range []string{"upgraded first", "upgraded second", "upgraded last"} {
+	for emptyIndex, name := range []string{"upgraded first", "upgraded second", "upgraded last"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			upgradeWithAnEmptyDisk(t, turn)
+			upgradeWithAnEmptyDisk(t, emptyIndex)
 		})
 	}
 }
@@ -89,12 +88,12 @@ func withoutRejoin(t *testing.T, c *proctest.Cluster) string {
 	return path
 }
 
-// upgradeWithAnEmptyDisk upgrades the nodes in their order. The one whose turn is given has lost its directory.
-func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
+// upgradeWithAnEmptyDisk upgrades the nodes in order. The node at emptyIndex has lost its directory.
+func upgradeWithAnEmptyDisk(t *testing.T, emptyIndex int) {
 	c := releasedCluster(t)
 	l := startLoad(4, c.Nodes)
 	l.progressed(t, c)
-	empty := c.Nodes[turn]
+	empty := c.Nodes[emptyIndex]
 	c.LoseDirectory(empty)
 	empty.Config = withoutRejoin(t, c)
 	c.Start(empty)
@@ -109,7 +108,7 @@ func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 		l.progressed(t, c)
 	}
 	c.AwaitVoters()
-	// Each of the others goes back to the release. While it is down no write is acknowledged without the new disk.
+	// Downgrade the other nodes. While one is down, every write needs the rejoined member for its quorum.
 	for _, n := range without(c.Nodes, empty) {
 		stop(t, c, n)
 		l.progressed(t, c)

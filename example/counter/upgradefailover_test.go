@@ -10,7 +10,7 @@ import (
 )
 
 // TestUpgradeWithAKilledLeader kills the leader of a cluster that is partly upgraded, under load. Only upgraded nodes start an early
-// election, so each combination of the leader's and the followers' programs takes another path.
+// election, so each combination of the leader's and the followers' versions takes a different path.
 func TestUpgradeWithAKilledLeader(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -18,8 +18,8 @@ func read(t *testing.T, name string) string {
 	return string(b)
 }
 
-// TestSystemdNeverGivesUp checks the settings with which systemd would leave a node down for good.
-func TestSystemdNeverGivesUp(t *testing.T) {
+// TestSystemdAlwaysRestarts checks that no setting lets systemd leave a node down permanently.
+func TestSystemdAlwaysRestarts(t *testing.T) {
 	unit, service, _ := strings.Cut(read(t, "kv.service"), "[Service]")
 	if !strings.Contains(unit, "\nStartLimitIntervalSec=0\n") || !strings.Contains(service, "\nRestart=always\n") ||
 		strings.Contains(service, "\nRestartPreventExitStatus=") {
@@ -31,7 +31,7 @@ func TestSystemd(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd: ", err)
 	}
-	// The check wants the program to be there.
+	// systemd-analyze requires the binary to exist.
 	unit := strings.Replace(read(t, "kv.service"), "/usr/local/bin/kv", "/bin/sh", 1)
 	path := filepath.Join(t.TempDir(), "kv.service")
 	if err := os.WriteFile(path, []byte(unit), 0o600); err != nil {

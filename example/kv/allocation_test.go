@@ -145,7 +145,7 @@ func TestSortRangeIsLinear(t *testing.T) {
 }
 
 func TestLongStringIsHashedOncePerChange(t *testing.T) {
-	s := standing()
+	s := newFixedClockStore()
 	for _, line := range []string{"setrange k 9000 x", "setbit k 1 1", "append k x"} {
 		run(s, line)
 		s.VersionIn(0, "k")

@@ -14,27 +14,27 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// counting increments a key in a session for as long as the test wants, and knows the last answer.
-type counting struct {
+// incrementer increments a key in a session until it is stopped, and stores the last response.
+type incrementer struct {
 	session *client.Session
 	last    atomic.Int64
 	cancel  context.CancelFunc
 	ended   chan error
 }
 
-func startCounting(t *testing.T, c *proctest.Cluster) *counting {
+func startIncrementer(t *testing.T, c *proctest.Cluster) *incrementer {
 	t.Helper()
 	var addresses []string
 	for _, n := range c.Nodes {
 		addresses = append(addresses, n.Client)
 	}
-	// A command goes on while the cluster is restored, which takes many syncs.
+	// A command stays in flight during the restore, which takes many fsyncs.
 	cl, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cl.Close() })
-	w := &counting{ended: make(chan error, 1)}
+	w := &incrementer{ended: make(chan error, 1)}
 	if w.session, err = cl.OpenSession(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -50,21 +50,21 @@ func startCounting(t *testing.T, c *proctest.Cluster) *counting {
 	return w
 }
 
-func (w *counting) increment(ctx context.Context) error {
+func (w *incrementer) increment(ctx context.Context) error {
 	r, err := w.session.Do(ctx, client.Command("incr", "count"))
 	if err != nil {
 		return err
 	}
-	answer, err := r.Value()
-	n, isNumber := answer.(int64)
+	response, err := r.Value()
+	n, isNumber := response.(int64)
 	if err == nil && !isNumber {
-		err = fmt.Errorf("incr is answered with %v", answer)
+		err = fmt.Errorf("incr returned %v, want an integer", response)
 	}
 	w.last.Store(n)
 	return err
 }
 
-func (w *counting) stop(t *testing.T) {
+func (w *incrementer) stop(t *testing.T) {
 	t.Helper()
 	w.cancel()
 	if err := <-w.ended; err != nil {
@@ -72,9 +72,9 @@ func (w *counting) stop(t *testing.T) {
 	}
 }
 
-// A backup is taken while clients write. After the loss of every data directory a new cluster begins with it: what was
-// acknowledged before the backup is there, in every group, and sessions go on.
-func TestRestoreAfterTheLossOfEverything(t *testing.T) {
+// A backup is taken while clients write, and restored after every data directory is lost. All writes acknowledged before the backup
+// must be present in every group, and sessions must remain valid.
+func TestRestoreAfterTotalDataLoss(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
@@ -85,15 +85,15 @@ func TestRestoreAfterTheLossOfEverything(t *testing.T) {
 	in(t, c.Nodes[0], 2, "set name second")
 	in(t, c.Nodes[1], 40, "set name fortieth")
 	in(t, c.Nodes[1], 1, "set large "+strings.Repeat("x", 50_000))
-	writer := startCounting(t, c)
+	writer := startIncrementer(t, c)
 	c.Await("the client writes", func() bool { return writer.last.Load() > 100 })
 
 	file := filepath.Join(c.Dir, "all.backup")
 	before := writer.last.Load()
-	o.Run("group create 5 --admin", c.Nodes[0].Admin) // which the others may not have begun yet
+	o.Run("group create 5 --admin", c.Nodes[0].Admin) // the other nodes may not have started it yet
 	o.Run("backup --output", file, "--admin", c.Nodes[1].Admin)
 	after := writer.last.Load()
-	c.Await("the client goes on writing", func() bool { return writer.last.Load() > after+10 })
+	c.Await("the client continues to write", func() bool { return writer.last.Load() > after+10 })
 	writer.stop(t)
 	o.Run("backup verify", file)
 
@@ -105,33 +105,33 @@ func TestRestoreAfterTheLossOfEverything(t *testing.T) {
 	}
 	c.Restore(o, file)
 	if err := writer.increment(t.Context()); err != nil {
-		t.Errorf("the session does not go on: %v", err)
+		t.Errorf("the session did not survive the restore: %v", err)
 	}
 	if got := writer.last.Load() - 1; got < before || got > after+1 {
-		t.Errorf("%d increments are there; %d were acknowledged before the backup, and %d when it had ended", got, before,
+		t.Errorf("restored %d increments; %d were acknowledged before the backup, and %d after it", got, before,
 			after)
 	}
 	in(t, c.Nodes[1], 5, "set name fifth")
 	for group, name := range map[int]string{2: "second", 40: "fortieth"} {
 		for _, n := range c.Nodes {
 			if got := in(t, n, group, "strlen name")[0]; got != fmt.Sprintf(":%d", len(name)) {
-				t.Errorf("group %d on node %d: the name has the length %s, want %d", group, n.ID, got, len(name))
+				t.Errorf("group %d on node %d: strlen name = %s, want %d", group, n.ID, got, len(name))
 			}
 		}
 	}
 	if got := in(t, c.Nodes[2], 1, "strlen large")[0]; got != ":50000" {
-		t.Errorf("the large value has the length %s", got)
+		t.Errorf("strlen large = %s, want 50000", got)
 	}
-	o.Run("group create 3 --admin", c.Nodes[0].Admin) // the catalog goes on
+	o.Run("group create 3 --admin", c.Nodes[0].Admin) // the catalog still works
 	in(t, third, 3, "set name third")
 
-	// A member of the old cluster knows the same addresses, and has a longer log.
+	// A member of the old cluster has the same peer addresses and a longer log.
 	c.Kill(third)
 	third.Dir = old
 	c.Start(third)
-	c.Await("the old member is refused", func() bool {
-		said, err := os.ReadFile(third.Log)
-		return err == nil && strings.Contains(string(said), "was restored or recovered without node 3")
+	c.Await("the old member is rejected", func() bool {
+		output, err := os.ReadFile(third.Log)
+		return err == nil && strings.Contains(string(output), "was restored or recovered without node 3")
 	})
 	in(t, c.Nodes[0], 1, "set still there")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// A command that waits for a key is tried again only if the key's version changes. So each way to fill a key has to change it.
+// A blocked command is retried only if its key's version changes, so every command that fills a key must change the version.
 func TestFilledKeysGetAVersion(t *testing.T) {
 	for _, fill := range []string{"lpush k x", "rename list k", "copy list k", "rpoplpush list k", "blmove list k left left 0",
 		"zadd k 1 x", "zunionstore k 1 sorted", "zrangestore k sorted 0 -1"} {
@@ -23,15 +23,15 @@ func TestFilledKeysGetAVersion(t *testing.T) {
 		run(s, "zadd sorted 1 x")
 		missing := s.VersionIn(0, "k")
 		if run(s, fill); s.VersionIn(0, "k") == missing {
-			t.Errorf("%s leaves the version of a missing key", fill)
+			t.Errorf("%s did not change the key's version", fill)
 		}
 		if run(s, "flushall"); s.VersionIn(0, "k") != missing {
-			t.Errorf("after %s and FLUSHALL the key has not the version of a missing one", fill)
+			t.Errorf("after %s and FLUSHALL, the version differs from that of a missing key", fill)
 		}
 	}
 }
 
-func TestWaitersPassOverKeysOfAnotherType(t *testing.T) {
+func TestBlockedCommandsSkipKeysOfWrongType(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		pop, move := start(1, "blpop a b 0"), start(2, "blmove a target left left 0")
 		timed, misled := start(1, "bzmpop 30 1 a min"), start(2, "brpoplpush c a 0")
@@ -91,7 +91,7 @@ func measureWaiter(b *testing.B, cluster *smtest.Cluster, pushesOn, waitsOn uint
 	var pushes, pops []time.Duration
 	for b.Loop() {
 		send(waiter, "blpop jobs 0")
-		time.Sleep(20 * time.Millisecond) // so that the command waits
+		time.Sleep(20 * time.Millisecond) // let the command block
 		begun := time.Now()
 		send(pusher, "lpush jobs x")
 		expect(pushed, ":1")

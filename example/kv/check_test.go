@@ -17,11 +17,11 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// draws returns a function that draws commands of one type of value, or of all.
+// draws returns a generator of random commands for the given value types.
 func draws(types ...string) smtest.Draw {
 	return func(r *rand.Rand) (statemachine.Request, error) {
-		of := types[r.IntN(len(types))]
-		words := drawOf(r, forms[of]+"\n"+drawn[of])
+		valueType := types[r.IntN(len(types))]
+		words := drawOf(r, forms[valueType]+"\n"+drawn[valueType])
 		if r.IntN(30) == 0 {
 			words = drawOf(r, "move K (1|15); copy K K db (1|15) replace; swapdb 0 (1|15)")
 		}
@@ -37,40 +37,40 @@ func allTypes() []string {
 	return slices.Sorted(maps.Keys(forms))
 }
 
-// standing returns a store for which no time passes between two commands, so that copies of it give the same answers
-// to reads.
-func standing() *store {
+// newFixedClockStore returns a store whose clock does not advance between commands, so that its replicas return the same results for
+// reads.
+func newFixedClockStore() *store {
 	s := newStore()
 	s.clock.elapsed = func() time.Duration { return 0 }
 	return s
 }
 
-func standingService() server.Service {
+func fixedClockService() server.Service {
 	return server.RESPGroups(func(uint64) (statemachine.StateMachine[server.Command, any], error) {
-		s := standing()
+		s := newFixedClockStore()
 		s.SetDatabases(1<<databaseCount - 1)
 		return s, nil
 	}, specs()...)
 }
 
-func newStandingMachine([]statemachine.Request) (statemachine.Machine, error) {
-	return standingService().NewMachine()
+func newFixedClockMachine([]statemachine.Request) (statemachine.Machine, error) {
+	return fixedClockService().NewMachine()
 }
 
 // useOneSeed limits smtest to its first seed in this test, unless the user has chosen a seed.
 func useOneSeed(t *testing.T) { t.Setenv("CONNECT_SEED", cmp.Or(os.Getenv("CONNECT_SEED"), "1")) }
 
-// TestReplicasAreEqual looks for whatever would let the nodes differ.
+// TestReplicasAreEqual checks for nondeterminism that would make replicas diverge.
 func TestReplicasAreEqual(t *testing.T) {
 	fulltest.Only(t)
-	smtest.CheckMachine(t, newStandingMachine, draws(allTypes()...))
+	smtest.CheckMachine(t, newFixedClockMachine, draws(allTypes()...))
 }
 
 // TestReplicasAreEqualForEachType draws the commands of one type at a time, so that they build on each other more often.
 func TestReplicasAreEqualForEachType(t *testing.T) {
 	proctest.Long(t)
-	for of := range forms {
-		t.Run(of, func(t *testing.T) { smtest.CheckMachine(t, newStandingMachine, draws(of)) })
+	for valueType := range forms {
+		t.Run(valueType, func(t *testing.T) { smtest.CheckMachine(t, newFixedClockMachine, draws(valueType)) })
 	}
 }
 
@@ -78,10 +78,10 @@ func TestReplicasAreEqualForEachType(t *testing.T) {
 func TestFaults(t *testing.T) {
 	fulltest.Only(t)
 	useOneSeed(t)
-	smtest.Simulate(t, standingService(), draws(allTypes()...))
+	smtest.Simulate(t, fixedClockService(), draws(allTypes()...))
 }
 
 func TestFaultsWithAllSeeds(t *testing.T) {
 	proctest.Long(t)
-	smtest.Simulate(t, standingService(), draws(allTypes()...))
+	smtest.Simulate(t, fixedClockService(), draws(allTypes()...))
 }

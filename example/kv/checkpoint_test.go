@@ -15,25 +15,25 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// callAll runs the commands in ARGV, each after the count of its words. With a key it is then ended at a bound.
+// callAll runs the commands in ARGV, each prefixed by its word count. If it is given a key, it then exceeds the memory limit.
 const callAll = `local i = 1
 	while ARGV[i] do redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end
 	math.random() string.rep('x', #KEYS * 2^29)`
 
-// TestRollBackUndoesAllCommands runs random commands in scripts that are ended. Some of their keys have expired, and a snapshot is
-// being written. A twin gets only the other scripts, which shows damage that snapshots do not have, such as a wrong index.
+// TestRollBackUndoesAllCommands runs random commands in scripts that are aborted, while some keys have expired and a snapshot is being
+// written. A twin store runs only the successful scripts. That exposes corruption which a snapshot omits, such as a wrong index.
 func TestRollBackUndoesAllCommands(t *testing.T) {
 	t.Parallel()
 	const more = `; move K 1; copy K K db 2; select (0|0|1|2); pexpire K 1; pexpire K 1; pexpire Y 1
 		(swapdb 0 (1|3)|flushdb|flushall|mset (K V F V)+|del a b c d e f g h i j k l m n o p q r s t);`
-	for _, of := range slices.Sorted(maps.Keys(forms)) {
+	for _, valueType := range slices.Sorted(maps.Keys(forms)) {
 		s, twin, r, now := newStore(), newStore(), rand.New(rand.NewPCG(1, 1)), recorded
 		s.SetDatabases(1<<databaseCount - 1)
 		twin.SetDatabases(1<<databaseCount - 1)
 		draw := func(keys ...string) []string {
 			words := append([]string{"eval", callAll}, keys...)
 			for range 1 + r.IntN(5) {
-				command := drawOf(r, forms[of]+more+drawn[of])
+				command := drawOf(r, forms[valueType]+more+drawn[valueType])
 				words = append(append(words, strconv.Itoa(len(command))), command...)
 			}
 			return words
@@ -46,19 +46,19 @@ func TestRollBackUndoesAllCommands(t *testing.T) {
 		await := func() {}
 		for round := range fulltest.Count(20, 200) {
 			now = now.Add(time.Millisecond)
-			kept, ended := draw("0"), draw("1", "end")
+			kept, aborted := draw("0"), draw("1", "end")
 			if err, other := apply(s, kept), apply(twin, kept); err != nil || other != nil {
-				t.Fatalf("%s: %q: %v, %v", of, kept[3:], err, other)
+				t.Fatalf("%s: %q: %v, %v", valueType, kept[3:], err, other)
 			}
 			if round%10 == 0 {
 				await()
 				await = writeFrozen(t, s)
 			}
-			if err := apply(s, ended); !strings.HasSuffix(fmt.Sprint(err), "it has changed nothing") {
-				t.Fatalf("%s: %q: %v", of, ended[4:], err)
+			if err := apply(s, aborted); !strings.HasSuffix(fmt.Sprint(err), "it has changed nothing") {
+				t.Fatalf("%s: %q: %v", valueType, aborted[4:], err)
 			}
 			if !bytes.Equal(snapshot(t, s), snapshot(t, twin)) || !s.NextWake().Equal(twin.NextWake()) {
-				t.Errorf("%s: the state has changed by %q, or by an earlier script", of, ended[4:])
+				t.Errorf("%s: the state was changed by %q, or by an earlier script", valueType, aborted[4:])
 				break
 			}
 		}
@@ -66,7 +66,7 @@ func TestRollBackUndoesAllCommands(t *testing.T) {
 	}
 }
 
-// writeFrozen writes a snapshot in the background. await writes it again, and checks that both are the state as it is now.
+// writeFrozen writes a snapshot in the background. await writes it again, and checks that both match the state when it was frozen.
 func writeFrozen(t *testing.T, s *store) (await func()) {
 	want, write, isSame := snapshot(t, s), s.Freeze(), make(chan bool, 1)
 	check := func() bool {
@@ -81,7 +81,7 @@ func writeFrozen(t *testing.T, s *store) (await func()) {
 	}
 }
 
-func TestEndedScriptRestoresManyKeys(t *testing.T) {
+func TestAbortedScriptRestoresManyKeys(t *testing.T) {
 	s := newStore()
 	perform(t, s, "eval", "for i = 1, 40 do redis.call('rpush', i, 'a') end", "0")
 	perform(t, s, "eval", "for i = 1, 80 do redis.call('rpush', i % 50, 'b') end string.rep('x', 2^29)", "0")

@@ -36,7 +36,7 @@ func TestStringValueEqualsBytes(t *testing.T) {
 
 // TestPagedStringsEqualFlatOnes compares a store with one that is restored from a snapshot, and so has flat strings, before each command.
 func TestPagedStringsEqualFlatOnes(t *testing.T) {
-	paged, flat, r := standing(), standing(), rand.New(rand.NewPCG(3, 4))
+	paged, flat, r := newFixedClockStore(), newFixedClockStore(), rand.New(rand.NewPCG(3, 4))
 	lines := strings.Split("setbit k BIT 1; setbit k BIT 0; setrange k BYTE abc; append k xyz; bitfield k incrby i37 BIT -99 get u9 BIT; "+
 		"getbit k BIT; bitcount k BIT BIT bit; bitcount k; bitpos k 1 BIT BIT bit; bitpos k 0 BYTE; getrange k BYTE BYTE; get k; "+
 		"bitop xor c k c; copy k c replace; incr k; incrbyfloat k 1; pfcount k; memory usage k; lcs k none; type k; llen k", "; ")

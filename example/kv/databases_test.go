@@ -32,8 +32,8 @@ func newDialog(t *testing.T, n *proctest.Node) *dialog {
 	return &dialog{t, conn}
 }
 
-// say runs steps such as `get k = "v"`: a command, and how its answer begins. A step may lack either.
-func (d *dialog) say(steps ...string) *dialog {
+// exchange runs steps such as `get k = "v"`: a command and the expected prefix of its response. Either part may be omitted.
+func (d *dialog) exchange(steps ...string) *dialog {
 	d.t.Helper()
 	for _, step := range steps {
 		command, want, hasAnswer := strings.Cut(step, "= ")
@@ -50,10 +50,10 @@ func (d *dialog) say(steps ...string) *dialog {
 	return d
 }
 
-// startWaiting sends a command that has to wait, and returns when its first attempt is in the log.
+// startWaiting sends a blocking command, and returns when its first attempt is in the log.
 func (d *dialog) startWaiting(n *proctest.Node, command string) *dialog {
 	d.t.Helper()
-	d.say(command)
+	d.exchange(command)
 	n.Await("the command waits", func() bool { return n.Report().Watchers.Count > 0 })
 	return d
 }
@@ -65,15 +65,15 @@ func startSteady(t *testing.T, size int) *proctest.Cluster {
 	return c
 }
 
-// TestDatabases uses the databases of a new cluster. The answers are those of Redis.
+// TestDatabases exercises the databases of a new cluster. The expected responses match Redis.
 func TestDatabases(t *testing.T) {
 	t.Parallel()
 	n := startSteady(t, 1).Nodes[0]
-	d := newDialog(t, n).say(`config get databases = ["databases" "16"]`)
+	d := newDialog(t, n).exchange(`config get databases = ["databases" "16"]`)
 	for db := range databaseCount {
-		d.say(fmt.Sprintf("select %d = OK", db), "get k = (nil)", fmt.Sprintf("set k %d = OK", db))
+		d.exchange(fmt.Sprintf("select %d = OK", db), "get k = (nil)", fmt.Sprintf("set k %d = OK", db))
 	}
-	d.say("select 16 = (error) NOGROUP", `get k = "15"`, "flushdb = OK", "select 1 = OK", `get k = "1"`,
+	d.exchange("select 16 = (error) NOGROUP", `get k = "15"`, "flushdb = OK", "select 1 = OK", `get k = "1"`,
 		"rpush l a = (integer) 1", "pexpireat l 4102444800000 = (integer) 1", "move l 1 = (error) ERR source and destination",
 		"move l 16 = (error) ERR DB index is out of range", "move l x = (error) ERR value is not an integer", "move none 2 = (integer) 0",
 		"move k 2 = (integer) 0", "move l 2 = (integer) 1", "exists l = (integer) 0",
@@ -90,97 +90,98 @@ func TestDatabases(t *testing.T) {
 	other := newDialog(t, n)
 	for _, db := range []int{0, 1, 5} {
 		chosen := fmt.Sprintf("select %d = OK", db)
-		for _, key := range []string{"k", `"\xff\x00db\x06k"`} { // the second is how key k of database 6 is asked for
-			other.say("select 6 = OK", "flushall = OK")
-			newDialog(t, n).say(chosen, "watch "+key+" = OK").then(other, "set k x = OK", chosen, "set unwatched x = OK").
-				say("multi = OK", "exec = []", "watch "+key+" = OK").then(other, "set "+key+" x = OK").
-				say("multi = OK", "exec = (nil array)", "watch "+key+" = OK").then(other, fmt.Sprintf("swapdb %d 7 = OK", db)).
-				say("multi = OK", "exec = (nil array)")
+		for _, key := range []string{"k", `"\xff\x00db\x06k"`} { // the second is the internal name of key k in database 6
+			other.exchange("select 6 = OK", "flushall = OK")
+			newDialog(t, n).exchange(chosen, "watch "+key+" = OK").then(other, "set k x = OK", chosen, "set unwatched x = OK").
+				exchange("multi = OK", "exec = []", "watch "+key+" = OK").then(other, "set "+key+" x = OK").
+				exchange("multi = OK", "exec = (nil array)", "watch "+key+" = OK").then(other, fmt.Sprintf("swapdb %d 7 = OK", db)).
+				exchange("multi = OK", "exec = (nil array)")
 		}
 		n.Await("no command waits", func() bool { return n.Report().Watchers.Count == 0 })
-		newDialog(t, n).say(chosen).startWaiting(n, "blpop jobs 0").
+		newDialog(t, n).exchange(chosen).startWaiting(n, "blpop jobs 0").
 			then(other, "select 8 = OK", "rpush jobs moved = (integer) 1", "select 9 = OK", "rpush jobs other = (integer) 1").
-			then(other, fmt.Sprintf("swapdb 8 %d = OK", db)).say(`= ["jobs" "moved"]`)
+			then(other, fmt.Sprintf("swapdb 8 %d = OK", db)).exchange(`= ["jobs" "moved"]`)
 	}
 }
 
-// then has another connection say something.
+// then runs steps on another connection.
 func (d *dialog) then(other *dialog, steps ...string) *dialog {
 	d.t.Helper()
-	other.say(steps...)
+	other.exchange(steps...)
 	return d
 }
 
-// TestDatabasesBesideGroups creates and removes groups whose numbers are those of databases, and wants no key hidden. The numbers keep
-// their meanings in a backup.
-func TestDatabasesBesideGroups(t *testing.T) {
+// TestGroupIDsOverlapDatabaseNumbers creates and removes groups whose IDs are database numbers, and checks that no key becomes
+// unreachable. A restore must preserve what each number selects.
+func TestGroupIDsOverlapDatabaseNumbers(t *testing.T) {
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := startSteady(t, 1)
 	n := c.Nodes[0]
-	early := newDialog(t, n).say("select 2 = OK", "set k two = OK")
-	if code, said := o.Try("group create 2 --admin", n.Admin); code != 1 || !strings.Contains(said, "has keys") {
-		t.Fatalf("a group hides a database, exit code %d: %s", code, said)
+	early := newDialog(t, n).exchange("select 2 = OK", "set k two = OK")
+	if code, output := o.Try("group create 2 --admin", n.Admin); code != 1 || !strings.Contains(output, "has keys") {
+		t.Fatalf("a group hides a database, exit code %d: %s", code, output)
 	}
-	early.say("move k 4 = (integer) 1")
-	waiter := newDialog(t, n).say("select 2 = OK").startWaiting(n, "blpop jobs 0")
+	early.exchange("move k 4 = (integer) 1")
+	waiter := newDialog(t, n).exchange("select 2 = OK").startWaiting(n, "blpop jobs 0")
 	o.Run("group create 2 3 --admin", n.Admin)
-	waiter.say("= (error) ERR number 2 has gone to a group")
+	waiter.exchange("= (error) ERR number 2 has gone to a group")
 	afterSelect(t, n, 2, "set k group")
-	early.say("set k lost = (error) ERR number 2 has gone to a group", "select 2 = OK", `get k = "group"`,
+	early.exchange("set k lost = (error) ERR number 2 has gone to a group", "select 2 = OK", `get k = "group"`,
 		"move k 0 = (error) ERR there is only one database", "select 4 = OK", "move k 2 = (error) ERR that number is a group",
 		"copy k k db 2 = (error) ERR that number is a group", "swapdb 4 2 = (error) ERR that number is a group",
 		`eval "redis.call('select', 2)" 0 = (error) ERR that number is a group`, "select 2 = OK",
 		`eval "redis.call('select', 4)" 0 = (error) ERR there is only one database`)
 	o.Run("group remove 3 --admin", n.Admin)
-	newDialog(t, n).say("select 3 = (error) NOGROUP",
+	newDialog(t, n).exchange("select 3 = (error) NOGROUP",
 		"partdb 0 = OK the databases were already separate: no keys were moved. These numbers select groups: 2", "select 3 = OK")
-	if code, said := o.Try("group create 3 --admin", n.Admin); code != 1 || !strings.Contains(said, "removed") {
-		t.Fatalf("a removed group returns, exit code %d: %s", code, said)
+	if code, output := o.Try("group create 3 --admin", n.Admin); code != 1 || !strings.Contains(output, "removed") {
+		t.Fatalf("re-creating a removed group: exit code %d, want 1: %s", code, output)
 	}
-	newDialog(t, n).say("select 3 = OK", "set k three = OK")
+	newDialog(t, n).exchange("select 3 = OK", "set k three = OK")
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	o.Run("backup --output", backup, "--admin", n.Admin)
 	c.Kill(n)
-	if said := o.Run("wal dump --data=commands", n.Dir); !strings.Contains(said, "[database 3] set k three") {
-		t.Errorf("the log does not name the database:\n%s", said)
+	if output := o.Run("wal dump --data=commands", n.Dir); !strings.Contains(output, "[database 3] set k three") {
+		t.Errorf("the log does not name the database:\n%s", output)
 	}
 	c.Wipe(n)
 	c.Restore(o, backup)
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, n, 2, "get k")
-	newDialog(t, n).say("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
+	newDialog(t, n).exchange("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
 		"select 4 = OK", `get k = "two"`, "flushall = OK", "select 2 = OK", `get k = "group"`)
 }
 
-// TestFirstWritesFindDatabases sends writes to a new cluster before it has a leader. They must not make it an older one.
-func TestFirstWritesFindDatabases(t *testing.T) {
+// TestEarlyWritesKeepDatabasesSeparate sends writes to a new cluster before it has a leader. They must not make it look like a legacy
+// cluster with a single database.
+func TestEarlyWritesKeepDatabasesSeparate(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"1m\"\n")
 	first := c.Nodes[0]
 	c.Start(first)
 	first.AwaitNotReady("waiting for the bootstrap")
-	d := newDialog(t, first).say("select 1 = OK", "set k one")
+	d := newDialog(t, first).exchange("select 1 = OK", "set k one")
 	c.Start(c.Nodes[1])
-	d.say("= OK", "select 0 = OK", "get k = (nil)")
+	d.exchange("= OK", "select 0 = OK", "get k = (nil)")
 }
 
-// TestSelectWithoutALeader wants no pipelined command to run after a SELECT that the node cannot answer.
+// TestSelectWithoutALeader checks that no pipelined command runs after a SELECT that fails.
 func TestSelectWithoutALeader(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"200ms\"\n")
 	c.Start(c.Nodes[0])
 	c.Nodes[0].AwaitNotReady("waiting for the bootstrap")
-	d := newDialog(t, c.Nodes[0]).say("select 3\r\nflushdb = (error) CLUSTERDOWN")
-	if rest, _ := io.ReadAll(d.In); len(rest) > 0 { // the end may be a reset
-		t.Errorf("FLUSHDB is answered with %q", rest)
+	d := newDialog(t, c.Nodes[0]).exchange("select 3\r\nflushdb = (error) CLUSTERDOWN")
+	if rest, _ := io.ReadAll(d.In); len(rest) > 0 { // the connection may be reset
+		t.Errorf("FLUSHDB = %q, want no response", rest)
 	}
 }
 
-// TestPartNeedsAnAdmin has a user who may write try to part the databases.
-func TestPartNeedsAnAdmin(t *testing.T) {
+// TestPartDBRequiresAdmin checks that the write role may not separate the databases.
+func TestPartDBRequiresAdmin(t *testing.T) {
 	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users.toml")
 	const user = "[[user]]\nname = %q\nrole = %[1]q\npassword = \"$pbkdf2-sha256$i=10000$c2FsdCBvZiB3ZWIuLi4uLg$" +
@@ -191,13 +192,13 @@ func TestPartNeedsAnAdmin(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 1, fmt.Sprintf("[access]\nusers = %q\n", users))
 	c.StartAll()
 	c.Ready()
-	newDialog(t, c.Nodes[0]).say("partdb 0 = (error) NOAUTH", `auth write "pass of web" = OK`, "partdb 0 = (error) NOPERM",
+	newDialog(t, c.Nodes[0]).exchange("partdb 0 = (error) NOAUTH", `auth write "pass of web" = OK`, "partdb 0 = (error) NOPERM",
 		`auth admin "pass of web" = OK`, "partdb 0 = OK")
 }
 
-// TestDatabasesInSnapshots wants a frozen state with all its databases, and an error for each snapshot that ends early.
+// TestDatabasesInSnapshots checks that a frozen state includes all databases, and that every truncated snapshot is rejected.
 func TestDatabasesInSnapshots(t *testing.T) {
-	s, restored := standing(), standing()
+	s, restored := newFixedClockStore(), newFixedClockStore()
 	s.SetDatabases(0xfffb)
 	for _, line := range []string{"set s x", "move s 1", "hset h f 1", "expire h 100", "move h 15", "set gone x", "move gone 3", "swapdb 3 0",
 		"flushdb", "swapdb 3 0"} {

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestExpiry has the answers that depend on the time between two commands. after is since the beginning.
+// TestExpiry checks the responses that depend on elapsed time. Each step's time is relative to the start.
 func TestExpiry(t *testing.T) {
 	s := newStore()
 	passed := time.Duration(0)
@@ -57,9 +57,9 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-// TestManyKeysExpireAtOnce lets more keys expire than one command may wait for.
+// TestManyKeysExpireAtOnce expires more keys than fit in one batch.
 func TestManyKeysExpireAtOnce(t *testing.T) {
-	s := standing()
+	s := newFixedClockStore()
 	const keys = 3*expiryBatchMax + 1
 	for i := range keys {
 		runAt(s, recorded, fmt.Sprintf("set key:%d x px %d", i, 1+i%3))
@@ -70,30 +70,30 @@ func TestManyKeysExpireAtOnce(t *testing.T) {
 			t.Fatalf("%d keys are left, want %d", got, left)
 		}
 		if got := runAt(s, later, "exists key:1 key:2 key:3"); left < keys && got != 0 {
-			t.Fatalf("%d of the keys that have expired are seen", got)
+			t.Fatalf("%d expired keys are visible, want 0", got)
 		}
 		due := s.NextWake()
 		s.Wake(statemachine.Meta{Time: later})
 		if next := s.NextWake(); left > expiryBatchMax && !next.Equal(due) {
-			t.Fatalf("with keys left the next call is at %v, want %v", next, due)
+			t.Fatalf("with keys left, NextWake = %v, want %v", next, due)
 		}
 	}
 	if s.databases[0].values.Len() != 0 || !s.NextWake().IsZero() {
-		t.Errorf("%d keys are left, and the next call is at %v", s.databases[0].values.Len(), s.NextWake())
+		t.Errorf("%d keys are left and NextWake = %v, want none and the zero time", s.databases[0].values.Len(), s.NextWake())
 	}
 }
 
-// TestReadsKnowTheTime lets a key expire while no command tells the time.
-func TestReadsKnowTheTime(t *testing.T) {
+// TestReadsObserveExpiry lets a key expire while no write advances the replicated time.
+func TestReadsObserveExpiry(t *testing.T) {
 	s := newStore()
 	passed := time.Duration(0)
 	s.clock.elapsed = func() time.Duration { return passed }
 	runAt(s, recorded, "set a 1 px 100")
 	passed = 40 * time.Millisecond
-	runAt(s, recorded.Add(10*time.Millisecond), "set b 1") // took long to this node, or its clock runs ahead
+	runAt(s, recorded.Add(10*time.Millisecond), "set b 1") // the entry was delayed, or this node's clock runs fast
 	passed = 101 * time.Millisecond
 	if got := run(s, "get a"); got != nil {
-		t.Errorf("a key that has expired has %v", got)
+		t.Errorf("GET of an expired key = %v, want nil", got)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestExpiryWithoutCommands(t *testing.T) {
 	}
 }
 
-func TestTimeIsThatOfTheCommand(t *testing.T) {
+func TestTimeReturnsCommandTimestamp(t *testing.T) {
 	got := ask(t, newMachine(t), time.UnixMicro(1893456000_000042), []string{"time"})
 	if want := `["1893456000" "42"]`; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// TestFrozenCollectionsStay writes collections as they were when they were frozen, twice, while commands change, copy and
-// move them.
-func TestFrozenCollectionsStay(t *testing.T) {
-	s := standing()
+// TestFrozenCollectionsAreImmutable writes two frozen states while commands modify, copy and rename their collections.
+func TestFrozenCollectionsAreImmutable(t *testing.T) {
+	s := newFixedClockStore()
 	change := func(round int) {
 		for i := range 2000 {
 			for _, command := range []string{"hset h %d %d", "zadd z %d %d", "rpush l %d %d", "sadd s %d %d"} {
@@ -35,7 +34,7 @@ func TestFrozenCollectionsStay(t *testing.T) {
 				t.Error(err)
 			}
 			if !bytes.Equal(got.Bytes(), want) {
-				t.Errorf("what was written is not the state that was frozen in round %d", round+1)
+				t.Errorf("round %d: the snapshot differs from the frozen state", round+1)
 			}
 		})
 		change(round + 1)

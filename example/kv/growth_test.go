@@ -70,7 +70,7 @@ var growthRows = map[string]string{
 
 // growthStore has values of size n, and m small sets and sketches.
 func growthStore(t testing.TB, n, m int) *store {
-	s := standing()
+	s := newFixedClockStore()
 	s.SetDatabases(1<<databaseCount - 1)
 	for _, fill := range []struct {
 		times int

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// The transcripts have only small sketches, and never their bytes. Here the counts and the bytes after the header are those of Redis.
-func TestSketchesAreThoseOfRedis(t *testing.T) {
+// The transcripts cover only small sketches, and not their encoding. The expected counts and digests here come from Redis.
+func TestHyperLogLogMatchesRedis(t *testing.T) {
 	s, added := newStore(), 0
 	for _, want := range []struct {
 		elements int
 		count    int64
-		sum      string // the beginning of SHA-256
+		sum      string // SHA-256 prefix of the bytes after the header
 	}{{1000, 1001, "f13c3c41c52555e4"}, {5000, 4985, "9f5e88fe411acc18"}, {100000, 99565, "6a237f278d3e91f0"}} {
 		var line strings.Builder
 		for ; added < want.elements; added++ {
@@ -29,19 +29,19 @@ func TestSketchesAreThoseOfRedis(t *testing.T) {
 		}
 	}
 	if run(s, "pfmerge part:1000 part:5000 part:100000"); run(s, "get part:1000") != run(s, "get h") {
-		t.Error("the merged parts differ from the whole")
+		t.Error("the merged sketches differ from the sketch of all elements")
 	}
 }
 
 // Clients can store any string with SET.
-func TestSketchesOfClients(t *testing.T) {
+func TestMalformedHyperLogLog(t *testing.T) {
 	header := func(form string) string { return sketchMagic + form + strings.Repeat("\x00", 11) }
-	damaged, other := "error: "+errCorruptSketch.Error(), "error: "+errNotSketch.Error()
+	corrupt, other := "error: "+errCorruptSketch.Error(), "error: "+errNotSketch.Error()
 	for text, want := range map[string]any{
 		header("\x01") + "\x7f\xff":                    int64(0),
-		header("\x01") + "\x7f\xfe":                    damaged,
-		header("\x01") + "\x7f\xff\x80":                damaged,
-		header("\x01") + "\x7f":                        damaged,
+		header("\x01") + "\x7f\xfe":                    corrupt,
+		header("\x01") + "\x7f\xff\x80":                corrupt,
+		header("\x01") + "\x7f":                        corrupt,
 		header("\x02") + "\x7f\xff":                    other,
 		header("\x00") + "\x7f\xff":                    other,
 		sketchMagic:                                    other,

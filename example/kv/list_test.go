@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestInsert compares a list with a slice, while most elements go to a few places, where the positions run out.
+// TestInsert compares a list with a slice. Most insertions target a few indexes, which exhausts the free positions there.
 func TestInsert(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -18,7 +18,7 @@ func TestInsert(t *testing.T) {
 			l.push(right, strconv.Itoa(-n))
 			want = append(want, strconv.Itoa(-n))
 		}
-		l.items.Set(gap+4, "close") // to the first one, as after 65,000 insertions there
+		l.items.Set(gap+4, "close") // next to the first element, as after 65,000 insertions there
 		want = slices.Insert(want, 1, "close")
 		for n := range 500 {
 			i := []int{1, 2, len(want) / 2, r.IntN(len(want) + 1)}[r.IntN(4)]
@@ -31,10 +31,10 @@ func TestInsert(t *testing.T) {
 	}
 }
 
-// TestInsertsKeepRoom inserts at one place until the gap there is full. The next elements have to find a new one, and not
-// to move all others each time.
-func TestInsertsKeepRoom(t *testing.T) {
-	s := standing()
+// TestInsertReopensFullGap inserts at one index until its gap is full. That must open a new gap, so that later insertions do not each
+// move all other elements.
+func TestInsertReopensFullGap(t *testing.T) {
+	s := newFixedClockStore()
 	run(s, "rpush l first last")
 	for range gap {
 		run(s, "linsert l after first x")
@@ -50,6 +50,6 @@ func TestInsertsKeepRoom(t *testing.T) {
 	items := &h.collection.(*list).items
 	before, _, _ := items.GetAt(0)
 	if after, _, _ := items.GetAt(1); after-before < 2 {
-		t.Error("there is no room for the next element")
+		t.Error("there is no free position for the next element")
 	}
 }

@@ -37,7 +37,7 @@ func TestFullNodeRestartsAndFreesMemory(t *testing.T) {
 	isRejected := func(command string) bool { return strings.HasPrefix(do(command), "-MEMORYFULL ") }
 
 	start()
-	for keys := 0; ; keys++ { // of 2 MiB each. Garbage may cause a rejection too, so the status decides
+	for keys := 0; ; keys++ { // 2 MiB each; garbage can also cause a rejection, so check the status
 		if isRejected(fmt.Sprintf("setrange %d %d x", keys, 2<<20)) && n.Report().Memory.LiveBytes > 64<<20*7/10 {
 			break
 		}

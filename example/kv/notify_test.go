@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/test/servertest"
 )
 
-// ask sends a command, and returns its answer in a form for people.
+// ask sends a command, and returns its response in human-readable form.
 func (c *streamClient) ask(words ...string) string {
 	c.t.Helper()
 	if err := c.Send(time.Minute, words); err != nil {
@@ -22,32 +22,32 @@ func (c *streamClient) ask(words ...string) string {
 	return show(c.t, c.In, words[0])
 }
 
-var trackedN = flag.Int("kv.tracked", 60, "how many commands of each type TestRandomCommandsLeaveNoCachedAnswerStale sends")
+var trackedN = flag.Int("kv.tracked", 60, "how many commands of each type TestTrackingInvalidatesStaleResponses sends")
 
-// uncached has the reads that name no key, or whose answers change with time or with consumer groups.
+// uncached has the reads that name no key, or whose responses change with time or with consumer groups.
 var uncached = []string{"keys", "scan", "dbsize", "randomkey", "ttl", "pttl", "xinfo", "xpending", "srandmember", "hrandfield", "zrandmember"}
 
-// cache is a client that keeps answers until a key of their command is invalidated.
+// cache is a client that caches each response until one of its command's keys is invalidated.
 type cache struct {
 	reader, listener *streamClient
-	answers          map[string]string // by the quoted command
+	responses        map[string]string // by the quoted command
 }
 
-// dropInvalidated takes the invalidations of all commands that were answered so far.
+// dropInvalidated processes the invalidations of all commands that have completed so far.
 func (c *cache) dropInvalidated() {
-	c.reader.ask("ping") // passes them on
+	c.reader.ask("ping") // flushes pending invalidations
 	for m := c.listener.ask("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.In, "") {
-		for command := range c.answers {
+		for command := range c.responses {
 			words := unquote(c.reader.t, command)
 			isNamed := func(word string) bool { return strings.Contains(m, "["+strconv.QuoteToASCII(word)+"]") }
 			if strings.HasSuffix(m, "(nil)]") || strings.HasPrefix(words[0], "sort") || slices.ContainsFunc(words[1:], isNamed) {
-				delete(c.answers, command)
+				delete(c.responses, command)
 			}
 		}
 	}
 }
 
-func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
+func TestTrackingInvalidatesStaleResponses(t *testing.T) {
 	fulltest.Only(t)
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		other := start(0, "ping")
@@ -58,41 +58,41 @@ func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
 		c.reader.ask("client", "tracking", "on", "redirect", strings.TrimPrefix(c.listener.ask("client", "id"), "(integer) "))
 		c.listener.ask("subscribe", "__redis__:invalidate")
 		checked, newest := 0, []string(nil)
-		for of := range forms {
-			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && of != "waits"; left-- {
-				words := drawOf(r, forms[of])
+		for valueType := range forms {
+			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && valueType != "waits"; left-- {
+				words := drawOf(r, forms[valueType])
 				command, _, err := commands.resolve(words)
 				if err != nil || command.isBlocking || slices.Contains(uncached, words[0]) {
 					continue
 				}
 				if command.isRead {
-					c.answers[quote(words)], newest = c.reader.ask(words...), append(newest, quote(words))
+					c.responses[quote(words)], newest = c.reader.ask(words...), append(newest, quote(words))
 					continue
 				}
 				other.ask(words...)
 				other.ask("dbsize") // the node has applied the write now, even if it is a follower
 				c.dropInvalidated()
 				for _, read := range newest[max(0, len(newest)-5):] {
-					cached, isCached := c.answers[read]
+					cached, isCached := c.responses[read]
 					if !isCached {
 						continue
 					}
 					if now := other.ask(unquote(t, read)...); now != cached {
-						t.Errorf("after %q, %s answers %s, and %s is cached", words, read, now, cached)
-						delete(c.answers, read)
+						t.Errorf("after %q, %s = %s, but the cache has %s", words, read, now, cached)
+						delete(c.responses, read)
 					}
 					checked++
 				}
 			}
-			clear(c.answers)
+			clear(c.responses)
 		}
 		if checked < *trackedN {
-			t.Errorf("only %d answers have stayed in the cache", checked)
+			t.Errorf("only %d cached responses were checked", checked)
 		}
 	})
 }
 
-func TestCachingClientsOfTheStore(t *testing.T) {
+func TestClientTracking(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		listener := start(1, "client id; subscribe __redis__:invalidate")
 		id := strings.TrimPrefix(show(t, listener.In, ""), "(integer) ")
@@ -110,7 +110,7 @@ func TestCachingClientsOfTheStore(t *testing.T) {
 	})
 }
 
-// With NOLOOP a client is not told of its own changes, so it may keep what its script has read afterwards, or has failed to change.
+// With NOLOOP a client is not notified of its own changes. It may cache what its script read after writing, or failed to change.
 func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		listener := start(1, "client id; subscribe __redis__:invalidate")
@@ -121,12 +121,12 @@ func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 		c.expect("+OK $-1")
 		c.ask("eval", "redis.call('hset', 'read', 'f', 2) return redis.call('hget', 'read', 'f')", "0")
 		if got := c.ask("eval", "redis.call('set', 'undone', 1) while true do end", "0"); !strings.Contains(got, "changed nothing") {
-			t.Fatalf("the endless script answers %s", got)
+			t.Fatalf("the endless script returned %s, want an abort", got)
 		}
 		for _, key := range []string{"read", "undone"} {
 			other.ask("hset", key, "f", "3")
 			other.ask("dbsize") // the node has applied the write now
-			c.ask("ping")       // passes the invalidation on
+			c.ask("ping")       // flushes the invalidation
 			if got := listener.ask("ping"); !strings.HasSuffix(got, `["`+key+`"]]`) {
 				t.Errorf("got %s, want the invalidation of %s", got, key)
 				continue

@@ -16,13 +16,12 @@ import (
 
 var anyCommands = flag.Int("kv.any", 200_000, "how many commands TestNoCommandPanics tries")
 
-// TestNoCommandPanics gives the store commands with any arguments. One that panicked would stop every member, and again
-// after each restart.
+// TestNoCommandPanics runs commands with random arguments. A panic would stop every member, and recur after each restart.
 func TestNoCommandPanics(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(commands)), func(name string) bool {
-		return strings.HasPrefix(name, "flush") // of which there would be too many for anything to grow
+		return strings.HasPrefix(name, "flush") // frequent flushes would keep all values small
 	})
 	words := []string{"a", "b", "c", "d", "a", "b", "c", "d", "", "0", "1", "2", "3", "-1", "-2", "7", "100", "2147483648",
 		"-9223372036854775808", "9223372036854775807", "9223372036854775806", "9223372036854775", "18446744073709551615",
@@ -65,7 +64,7 @@ func TestNoCommandPanics(t *testing.T) {
 		if next := s.NextWake(); !next.IsZero() && next.Before(now) {
 			s.Wake(statemachine.Meta{Time: now})
 			if next = s.NextWake(); !next.IsZero() && !next.After(now) {
-				t.Fatalf("the store wants to be called at %v again, and it is %v", next, now)
+				t.Fatalf("NextWake = %v, want a time after %v", next, now)
 			}
 		}
 		_, _ = s.Apply(statemachine.Meta{Time: now}, last)

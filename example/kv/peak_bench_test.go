@@ -38,14 +38,14 @@ func BenchmarkPeakMemory(b *testing.B) {
 	defer to.Close()
 	for b.Loop() {
 		fillKeys(b, to, *benchState<<20/benchValue)
-		cutNow(b, follower)
+		takeSnapshot(b, follower)
 		b.ReportMetric(float64(leader.Report().Memory.LiveBytes>>20), "live-MiB")
 		peak("fill", c.Nodes...)
 
 		c.Kill(follower)
-		for range 2 { // after which the leader's log no longer has what the follower lacks
+		for range 2 { // truncates the entries that the follower lacks from the leader's log
 			fillKeys(b, to, 2048)
-			cutNow(b, leader)
+			takeSnapshot(b, leader)
 		}
 		missed := leader.Report().Groups[0].SnapshotIndex
 		c.Start(follower)

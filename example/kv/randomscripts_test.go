@@ -27,7 +27,7 @@ var (
 	firstScript = flag.Int("kv.script", 0, "the number of the first random script")
 )
 
-// fillScript makes a value of every type.
+// fillScript creates a value of every type.
 const fillScript = `redis.call('set', 'a', '10') redis.call('hset', 'b', 'a', '1', 'c', 'x') redis.call('rpush', 'c', 'a', 'b', '1', 'a')
 redis.call('sadd', 'd', 'a', 'b', '2') redis.call('zadd', 'key:1', 1, 'a', 2.5, 'b', 2.5, 'c')`
 
@@ -49,8 +49,8 @@ for _, key in ipairs(sorted(redis.call('keys', '*'))) do
 end
 return all`
 
-// TestRandomScriptsOnReplicas wants the same answers and snapshots from a store that runs all scripts, and from one that
-// is often replaced by a new one with its snapshot.
+// TestRandomScriptsOnReplicas compares the responses and snapshots of two stores, one of which is frequently restored from its
+// snapshot.
 func TestRandomScriptsOnReplicas(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -63,7 +63,7 @@ func TestRandomScriptsOnReplicas(t *testing.T) {
 			t.Fatalf("script %d: %q, %v\n%s", number, want, err, words[1])
 		}
 		if got, err := restored.Apply(meta, command); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("script %d: one store answers %q, the other %q, %v\n%s", number, want, got, err, words[1])
+			t.Fatalf("script %d: one store returned %q, the other %q, %v\n%s", number, want, got, err, words[1])
 		}
 	}
 	for number := *firstScript; number < *firstScript+*scriptN; number++ {
@@ -89,8 +89,8 @@ func TestRandomScriptsOnReplicas(t *testing.T) {
 	}
 }
 
-// TestRandomScriptsWithRedis compares the bytes that a node and a Redis server answer, in RESP2 and RESP3, and their data
-// after each script. It fails at any difference. The grammar says what scripts do not look at.
+// TestRandomScriptsWithRedis compares the raw RESP2 and RESP3 responses of a node and a Redis server, and their data after each
+// script. Any difference fails the test. The grammar documents what the scripts avoid.
 func TestRandomScriptsWithRedis(t *testing.T) {
 	compareRuns(t, *scriptN, func(s *randomScript) [][]string { return [][]string{s.command()} })
 }
@@ -103,7 +103,7 @@ func TestRandomScriptsAsFunctions(t *testing.T) {
 	})
 }
 
-// compareRuns compares the answers to the commands that run each of count scripts, and the data after them.
+// compareRuns compares the responses to the commands that run each of count scripts, and the data after them.
 func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -116,7 +116,7 @@ func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 	equal, failing := 0, 0
 	for first, end := *firstScript, *firstScript+count; first < end; first += batch {
 		var scripts []*randomScript
-		var spans [][2]int // of the commands whose answers are compared
+		var spans [][2]int // ranges of the commands whose responses are compared
 		commands := [][]string{{"script", "flush"}}
 		for number := first; number < min(first+batch, end); number++ {
 			s := g.draw(number)
@@ -129,9 +129,9 @@ func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 		got, want := ours.pipeline(t, commands), theirs.pipeline(t, commands)
 		for i, s := range scripts {
 			start, end := spans[i][0], spans[i][1]
-			compared := func(answers []string) string {
-				answers[end-2] = thrownAddress.ReplaceAllString(answers[end-2], "$1")
-				return strings.Join(answers[start:end], "")
+			compared := func(responses []string) string {
+				responses[end-2] = thrownAddress.ReplaceAllString(responses[end-2], "$1")
+				return strings.Join(responses[start:end], "")
 			}
 			if ours, theirs := compared(got), compared(want); ours != theirs {
 				t.Errorf("script %d, RESP%d:\n%s\n%s", first+i, 2+(first+i)%2, s.source, firstDifference(ours, theirs))
@@ -140,7 +140,7 @@ func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 			}
 		}
 	}
-	t.Logf("%d of %d scripts give the same, %d of them an error", equal, count, failing)
+	t.Logf("%d of %d scripts match, %d of them with an error", equal, count, failing)
 }
 
 // thrownAddress matches the error of a script that has thrown a function, up to the end of its address.
@@ -155,7 +155,7 @@ func firstDifference(got, want string) string {
 	return fmt.Sprintf("got   %q\nRedis %q", around(got), around(want))
 }
 
-// A rawConn returns answers as they were sent.
+// A rawConn returns unparsed responses.
 type rawConn struct{ *resptest.Conn }
 
 func dialRaw(t *testing.T, address string) rawConn {
@@ -182,18 +182,18 @@ func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
 		t.Fatal(err)
 	}
 	go c.Write(request) // If it fails, so does a read.
-	answers := make([]string, len(commands))
-	for i := range answers {
-		var answer strings.Builder
-		if err := c.copyAnswer(&answer); err != nil {
-			t.Fatalf("%s answers %q to %q: %v", c.RemoteAddr(), answer.String(), commands[i], err)
+	responses := make([]string, len(commands))
+	for i := range responses {
+		var response strings.Builder
+		if err := c.copyResponse(&response); err != nil {
+			t.Fatalf("%s returned %q for %q: %v", c.RemoteAddr(), response.String(), commands[i], err)
 		}
-		answers[i] = answer.String()
+		responses[i] = response.String()
 	}
-	return answers
+	return responses
 }
 
-func (c rawConn) copyAnswer(to *strings.Builder) error {
+func (c rawConn) copyResponse(to *strings.Builder) error {
 	line, err := c.In.ReadString('\n')
 	if to.WriteString(line); err != nil {
 		return err
@@ -209,7 +209,7 @@ func (c rawConn) copyAnswer(to *strings.Builder) error {
 		fallthrough
 	case '*', '~':
 		for ; size > 0 && err == nil; size-- {
-			err = c.copyAnswer(to)
+			err = c.copyResponse(to)
 		}
 	}
 	return err

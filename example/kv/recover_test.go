@@ -23,17 +23,17 @@ import (
 
 var (
 	rounds = flag.Int("recover.rounds", 1, "how many clusters lose a majority of their disks")
-	seed   = flag.Uint64("recover.seed", 2, "of the first of these rounds; with an odd one the cluster has five nodes")
+	seed   = flag.Uint64("recover.seed", 2, "seed of the first round; odd seeds use five nodes")
 )
 
-// TestLostMajority kills a majority under load, takes its disks away and lets the rest go on.
+// TestLostMajority kills a majority of the nodes under load, and recovers the cluster from the remaining disks.
 func TestLostMajority(t *testing.T) {
 	fulltest.Only(t)
 	for i := range *rounds {
 		s := *seed + uint64(i)
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
 			t.Parallel()
-			drawDrill(t, s).run()
+			randomDrill(t, s).run()
 		})
 	}
 }
@@ -47,13 +47,13 @@ type drill struct {
 	groups   []uint64
 	client   *client.Client
 
-	once []chan error // the end of a command of each group that was under way when the majority was lost
+	inFlight []chan error // for each group, the result of a command that was in flight when the quorum was lost
 
 	mu    sync.Mutex
 	acked map[uint64]map[string]time.Time // by group and key
 }
 
-func drawDrill(t *testing.T, seed uint64) *drill {
+func randomDrill(t *testing.T, seed uint64) *drill {
 	random := rand.New(rand.NewPCG(seed, 0))
 	// Some survivors have snapshots, and others the whole log.
 	d := newDrill(t, 3+2*int(seed%2), fmt.Sprintf("[snapshot]\nentries = %d\n", []int{20, 60, 10_000}[random.IntN(3)]))
@@ -87,34 +87,34 @@ func newDrill(t *testing.T, size int, extra string) *drill {
 func (d *drill) run() {
 	lost, left := d.loseMajority()
 	dirs := d.dirsOf(left)
-	if code, said := d.operator.Try("recover --config", d.Config, "--apply", d.dirsOf(d.Nodes)); code != 1 ||
-		!strings.Contains(said, "a quorum has survived") {
-		d.Errorf("exit code %d with the directories of all members:\n%s", code, said)
+	if code, output := d.operator.Try("recover --config", d.Config, "--apply", d.dirsOf(d.Nodes)); code != 1 ||
+		!strings.Contains(output, "a quorum has survived") {
+		d.Errorf("exit code %d with the directories of all members:\n%s", code, output)
 	}
-	said := d.operator.Run("recover --config", d.Config, dirs)
-	untils := d.untils(d.operator.Run("recover --json --config", d.Config, dirs))
-	words := strings.Split(strings.TrimSpace(said), "\n")
+	output := d.operator.Run("recover --config", d.Config, dirs)
+	cutoffs := d.cutoffs(d.operator.Run("recover --json --config", d.Config, dirs))
+	words := strings.Split(strings.TrimSpace(output), "\n")
 	command, ok := strings.CutPrefix(strings.TrimSpace(words[len(words)-1]), "connect ")
 	if !ok {
-		d.Fatalf("the last line is no command: %s", said)
+		d.Fatalf("the last line is not a command: %s", output)
 	}
 	d.operator.Run(command)
 	var survivor *proctest.Node
 	for _, n := range left {
-		if strings.Contains(said, fmt.Sprintf("with member %d as its only member", n.ID)) {
+		if strings.Contains(output, fmt.Sprintf("with member %d as its only member", n.ID)) {
 			survivor = n
 		}
 	}
 	d.Start(survivor)
-	for i, ended := range d.once {
+	for i, ended := range d.inFlight {
 		if err := <-ended; err != nil {
-			d.Errorf("group %d: the session does not go on: %v", d.groups[i], err)
+			d.Errorf("group %d: the session did not survive the recovery: %v", d.groups[i], err)
 		}
 	}
-	d.check(survivor, untils)
-	d.comeBack(survivor, lost)
+	d.check(survivor, cutoffs)
+	d.restartLost(survivor, lost)
 	d.grow(survivor)
-	d.check(survivor, untils)
+	d.check(survivor, cutoffs)
 }
 
 func (d *drill) dirsOf(nodes []*proctest.Node) string {
@@ -138,7 +138,7 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 			d.Fatal(err)
 		}
 		sessions = append(sessions, session)
-		for _, n := range d.Nodes { // whichever survives must have the session and its count, however much it lags later
+		for _, n := range d.Nodes { // any survivor must have the session and its count, even if it lags later
 			if got := in(d.T, n, int(g), "exists once")[0]; got != ":1" {
 				d.Fatalf("group %d on node %d does not have the count: %s", g, n.ID, got)
 			}
@@ -167,8 +167,8 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 	}
 	for _, session := range sessions {
 		ended := make(chan error, 1)
-		d.once = append(d.once, ended)
-		go func() { ended <- countTwo(session) }()
+		d.inFlight = append(d.inFlight, ended)
+		go func() { ended <- incrementToTwo(session) }()
 	}
 	for _, n := range left {
 		d.Kill(n)
@@ -178,18 +178,18 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 	return lost, left
 }
 
-// countTwo counts once more, however long it takes. The count before was known to all members.
-func countTwo(s *client.Session) error {
+// incrementToTwo increments the counter, which is 1 on all members, and expects 2. It waits through the recovery.
+func incrementToTwo(s *client.Session) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waittest.Max)
 	defer cancel()
 	r, err := s.Do(ctx, client.Command("INCR", "once"))
 	if err == nil && string(r.Answer) != ":2\r\n" {
-		err = fmt.Errorf("counted to %q", r.Answer)
+		err = fmt.Errorf("INCR = %q, want 2", r.Answer)
 	}
 	return err
 }
 
-// awaitWrites waits until so many more writes are acknowledged in each group.
+// awaitWrites waits until each group has acknowledged the given number of additional writes.
 func (d *drill) awaitWrites(more int) {
 	d.Helper()
 	count := func(g uint64) int64 {
@@ -204,7 +204,7 @@ func (d *drill) awaitWrites(more int) {
 	}
 }
 
-// write sets one key after the other, each once, in a session or without one.
+// write sets a sequence of distinct keys. Even-numbered writers use a session.
 func (d *drill) write(ctx context.Context, group uint64, writer int) {
 	g := d.client.Group(group)
 	do := g.Write
@@ -230,10 +230,10 @@ func (d *drill) write(ctx context.Context, group uint64, writer int) {
 	}
 }
 
-// untils reads from the dry run up to when nothing can be missing.
-func (d *drill) untils(said string) map[uint64]time.Time {
-	untils := map[uint64]time.Time{}
-	for line := range strings.Lines(said) {
+// cutoffs parses a dry run's output, and returns for each group the time before which no write may be missing.
+func (d *drill) cutoffs(output string) map[uint64]time.Time {
+	cutoffs := map[uint64]time.Time{}
+	for line := range strings.Lines(output) {
 		var row struct {
 			Group uint64
 			Best  bool
@@ -243,17 +243,17 @@ func (d *drill) untils(said string) map[uint64]time.Time {
 			d.Fatalf("%v: %s", err, line)
 		}
 		if row.Best {
-			untils[row.Group] = row.Until
+			cutoffs[row.Group] = row.Until
 		}
 	}
-	if len(untils) != len(d.groups) {
-		d.Fatalf("groups %v, want %v", untils, d.groups)
+	if len(cutoffs) != len(d.groups) {
+		d.Fatalf("groups %v, want %v", cutoffs, d.groups)
 	}
-	return untils
+	return cutoffs
 }
 
 // check compares the state with what was acknowledged.
-func (d *drill) check(n *proctest.Node, untils map[uint64]time.Time) {
+func (d *drill) check(n *proctest.Node, cutoffs map[uint64]time.Time) {
 	d.Helper()
 	one, err := client.Open(client.Options{Addresses: []string{n.Client}})
 	if err != nil {
@@ -266,8 +266,8 @@ func (d *drill) check(n *proctest.Node, untils map[uint64]time.Time) {
 		for i, value := range d.get(one.Group(g), keys) {
 			if at := d.acked[g][keys[i]]; value != "x" {
 				missing++
-				if at.Before(untils[g]) {
-					d.Errorf("group %d lacks %s of %v, and nothing before %v was to be missing", g, keys[i], at, untils[g])
+				if at.Before(cutoffs[g]) {
+					d.Errorf("group %d lacks %s, acknowledged at %v, before the cutoff %v", g, keys[i], at, cutoffs[g])
 				}
 			}
 		}
@@ -286,7 +286,7 @@ func (d *drill) get(g *client.Group, keys []string) (values []any) {
 
 func (d *drill) mget(g *client.Group, keys []string) (values []any) {
 	d.Helper()
-	d.Await("the group answers", func() bool {
+	d.Await("the group serves reads", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), waittest.Timeout)
 		defer cancel()
 		r, err := g.Read(ctx, client.Command("MGET", keys...), client.Linearizable)
@@ -303,19 +303,19 @@ func (d *drill) mget(g *client.Group, keys []string) (values []any) {
 	return values
 }
 
-// comeBack starts lost members on the disks that were found again.
-func (d *drill) comeBack(survivor *proctest.Node, lost []*proctest.Node) {
-	back := lost[:len(lost)-1] // with all of them the old cluster would be back
+// restartLost starts lost members on their old disks, and checks that they are rejected.
+func (d *drill) restartLost(survivor *proctest.Node, lost []*proctest.Node) {
+	back := lost[:len(lost)-1] // all of them would form a quorum of the old cluster
 	for _, n := range back {
 		d.Start(n)
 	}
 	for _, n := range back {
-		d.Await(fmt.Sprintf("member %d is refused", n.ID), func() bool {
+		d.Await(fmt.Sprintf("member %d is rejected", n.ID), func() bool {
 			_, body := n.Get("/v1/status")
 			return strings.Contains(string(body), "recovered without node "+strconv.FormatUint(n.ID, 10))
 		})
 		if code, _ := n.Get("/readyz"); code == 200 {
-			d.Errorf("member %d of the generation before serves", n.ID)
+			d.Errorf("member %d of the previous generation is ready", n.ID)
 		}
 	}
 	d.Await("the survivor serves", func() bool {

@@ -18,10 +18,10 @@ import (
 var (
 	redis    = flag.String("kv.redis", "", "address of a Redis server, whose data TestRedis removes")
 	commandN = flag.Int("kv.commands", 1000, "how many commands of each type TestRedis compares")
-	record   = flag.Bool("kv.record", false, "have TestRedis write the answers to testdata")
+	record   = flag.Bool("kv.record", false, "have TestRedis write the responses to testdata")
 )
 
-// TestRedis compares the answers to random commands with those of a Redis server.
+// TestRedis compares the responses to random commands with those of a Redis server.
 func TestRedis(t *testing.T) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -31,14 +31,14 @@ func TestRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for of := range forms {
-		t.Run(of, func(t *testing.T) {
+	for valueType := range forms {
+		t.Run(valueType, func(t *testing.T) {
 			m, r := newMachine(t), rand.New(rand.NewPCG(1, 1))
 			var transcript bytes.Buffer
 			for i := range *commandN + 1 {
 				words := []string{"flushall"}
 				for i > 0 && (words[0] == "flushall" || isRandom(words)) {
-					words = drawOf(r, forms[of])
+					words = drawOf(r, forms[valueType])
 				}
 				err := c.Send(waittest.Timeout, words)
 				want := show(t, c.In, words[0])
@@ -47,11 +47,11 @@ func TestRedis(t *testing.T) {
 				}
 				fmt.Fprintf(&transcript, "> %s\n%s\n", quote(words), want)
 				if got := ask(t, m, time.Now(), words); got != want {
-					t.Errorf("%q: got %s, Redis answers %s", words, got, want)
+					t.Errorf("%q: got %s, Redis returned %s", words, got, want)
 				}
 			}
 			if *record {
-				if err := os.WriteFile(filepath.Join("testdata", of+".txt"), transcript.Bytes(), 0o666); err != nil {
+				if err := os.WriteFile(filepath.Join("testdata", valueType+".txt"), transcript.Bytes(), 0o666); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -59,7 +59,7 @@ func TestRedis(t *testing.T) {
 	}
 }
 
-// isRandom reports whether the answer is one random element.
+// isRandom reports whether the response is one random element.
 func isRandom(words []string) bool {
 	return len(words) == 2 && slices.Contains([]string{"spop", "srandmember", "hrandfield", "zrandmember"}, words[0])
 }

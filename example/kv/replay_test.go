@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestStateWithoutNodes asks the logs of killed nodes what their state was, now and earlier.
-func TestStateWithoutNodes(t *testing.T) {
+// TestOfflineReplay reconstructs earlier states from the logs of killed nodes.
+func TestOfflineReplay(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
@@ -23,17 +23,17 @@ func TestStateWithoutNodes(t *testing.T) {
 			early = strings.TrimSpace(o.Run("snapshot 1 2 3 --json --admin", admin)[len(`{"member":1,"index":`):][:3])
 		}
 	}
-	if said := o.Run("snapshot 2 --admin", admin); !strings.HasPrefix(said, "member 2: group 1 has a snapshot up to index 1") {
-		t.Errorf("snapshot says %q", said)
+	if output := o.Run("snapshot 2 --admin", admin); !strings.HasPrefix(output, "member 2: group 1 has a snapshot up to index 1") {
+		t.Errorf("snapshot printed %q", output)
 	}
-	if code, said := o.Try("snapshot 9 --admin", admin); code != 1 {
-		t.Errorf("a snapshot of no member: exit code %d: %s", code, said)
+	if code, output := o.Try("snapshot 9 --admin", admin); code != 1 {
+		t.Errorf("snapshot of an unknown member: exit code %d, want 1: %s", code, output)
 	}
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
-	if said := o.Run("wal dump --data=commands", c.Nodes[0].Dir); !strings.Contains(said, " set key3 59\n") {
-		t.Errorf("wal dump says %q", said)
+	if output := o.Run("wal dump --data=commands", c.Nodes[0].Dir); !strings.Contains(output, " set key3 59\n") {
+		t.Errorf("wal dump printed %q", output)
 	}
 	for _, n := range c.Nodes {
 		if got := o.Run("replay --to", early, program, n.Dir, "get hits"); got != "$2\r\n51\r\n" {
@@ -46,8 +46,8 @@ func TestStateWithoutNodes(t *testing.T) {
 	}
 	for _, wrong := range []string{"--to 99999 " + program + " " + c.Nodes[0].Dir, program + " " + c.Nodes[0].Dir + " incr hits",
 		program + " " + t.TempDir()} {
-		if code, said := o.Try("replay", wrong); code != 1 || !strings.Contains(said, "log") && !strings.Contains(said, "want a read") {
-			t.Errorf("replay %s: exit code %d: %s", wrong, code, said)
+		if code, output := o.Try("replay", wrong); code != 1 || !strings.Contains(output, "log") && !strings.Contains(output, "want a read") {
+			t.Errorf("replay %s: exit code %d: %s", wrong, code, output)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestResolve(t *testing.T) {
 	} {
 		_, call, err := commands.resolve(strings.Fields(line))
 		if call.Name() != want && (err == nil || err.Error() != want) {
-			t.Errorf("%s is %q, %v; want %s", line, call.Name(), err, want)
+			t.Errorf("resolve(%s) = %q, %v; want %s", line, call.Name(), err, want)
 		}
 	}
 }

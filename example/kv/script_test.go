@@ -18,23 +18,23 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// perform runs a command whose words may have spaces, and prints its answer or error.
+// perform runs a command whose arguments may contain spaces, and returns its response or error as a string.
 func perform(t testing.TB, s *store, words ...string) string {
 	t.Helper()
 	c, call, err := commands.resolve(words)
 	if err != nil {
 		t.Fatal(words, err)
 	}
-	var answer any
+	var response any
 	if c.isRead {
-		answer, err = s.Query(call)
+		response, err = s.Query(call)
 	} else {
-		answer, err = s.Apply(statemachine.Meta{Time: recorded}, call)
+		response, err = s.Apply(statemachine.Meta{Time: recorded}, call)
 	}
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint(answer)
+	return fmt.Sprint(response)
 }
 
 func TestScriptsSeeTheStore(t *testing.T) {
@@ -70,35 +70,35 @@ func TestScriptsSeeTheStore(t *testing.T) {
 	}
 }
 
-// TestEndedScriptChangesNothing compares with a store that has only loaded the script.
-func TestEndedScriptChangesNothing(t *testing.T) {
+// TestAbortedScriptChangesNothing compares with a store that has only loaded the script.
+func TestAbortedScriptChangesNothing(t *testing.T) {
 	const source = `
 		redis.call('hset', 'h', 'f', 2) redis.call('rpop', 'l') redis.call('persist', 'e') redis.call('zadd', 'z', 2, 'm')
 		redis.call('xadd', 'x', '*', 'f', 2) redis.call('xreadgroup', 'group', 'g', 'c', 'streams', 'x', '>') redis.call('sadd', 'new', 1)
 		redis.call('move', 'h', 5) redis.call('swapdb', 0, 7) redis.call('flushall') math.random()
 		pcall(string.rep, 'x', 2^29)`
-	ended, other := newStore(), newStore()
-	for _, s := range []*store{ended, other} {
+	aborted, other := newStore(), newStore()
+	for _, s := range []*store{aborted, other} {
 		s.SetDatabases(1<<databaseCount - 1)
 		for line := range strings.SplitSeq("hset h f 1,rpush l a b,set e 1 px 10,zadd z 1 m,xadd x * f 1,xgroup create x g 0", ",") {
 			perform(t, s, strings.Fields(line)...)
 		}
 	}
 	perform(t, other, "script", "load", source)
-	if got := perform(t, ended, "eval", source, "0"); !strings.HasSuffix(got, "it has changed nothing") {
+	if got := perform(t, aborted, "eval", source, "0"); !strings.HasSuffix(got, "it has changed nothing") {
 		t.Fatal(got)
 	}
-	if !bytes.Equal(snapshot(t, ended), snapshot(t, other)) || !ended.NextWake().Equal(other.NextWake()) {
+	if !bytes.Equal(snapshot(t, aborted), snapshot(t, other)) || !aborted.NextWake().Equal(other.NextWake()) {
 		t.Error("the script has changed the state")
 	}
 }
 
-// TestRandomNumbersGoOn has those of a Redis that has just started.
-func TestRandomNumbersGoOn(t *testing.T) {
+// The expected numbers come from a newly started Redis server.
+func TestRandomSequenceSurvivesRestore(t *testing.T) {
 	s, restored := newStore(), newStore()
 	perform(t, s, "function", "load", "#!lua name=l\nredis.register_function('f', function() return math.random(1e9) end)")
 	if perform(t, s, "eval", "return 1", "0"); s.usesGenerator() {
-		t.Error("a script that draws nothing has added a section to the snapshot")
+		t.Error("a script without math.random added a section to the snapshot")
 	}
 	got := []string{perform(t, s, "eval_ro", "return math.random(1e9)", "0"), perform(t, s, "fcall", "f", "0")}
 	perform(t, s, "script", "flush")
@@ -109,8 +109,7 @@ func TestRandomNumbersGoOn(t *testing.T) {
 	}
 }
 
-// TestScriptsListKeysAmongExpiredOnes needs reads that remove nothing. Otherwise they would skip keys, depending on the shape of a
-// node's tree.
+// Reads must not delete expired keys. Otherwise they would skip keys, depending on the shape of a node's tree.
 func TestScriptsListKeysAmongExpiredOnes(t *testing.T) {
 	for _, list := range []string{"redis.call('keys', '*')", "redis.call('scan', 0, 'count', 5000)[2]"} {
 		s := newStore()
@@ -134,8 +133,8 @@ func TestScriptsPayForExpiredKeys(t *testing.T) {
 	}
 }
 
-// TestCommandsOfScriptsArePriced has loops of few and short commands that would take minutes or gigabytes.
-func TestCommandsOfScriptsArePriced(t *testing.T) {
+// TestScriptCommandsAreMetered runs short scripts whose commands would take minutes or gigabytes without a limit.
+func TestScriptCommandsAreMetered(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for _, source := range []string{
@@ -151,7 +150,7 @@ func TestCommandsOfScriptsArePriced(t *testing.T) {
 	}
 	for name := range extraCosts {
 		if commands[name] == nil {
-			t.Errorf("%s has a price and is no command", name)
+			t.Errorf("extraCosts lists the unknown command %s", name)
 		}
 	}
 }
@@ -206,7 +205,7 @@ func TestScriptsKeepReplicasEqualWithAllSeeds(t *testing.T) {
 	checkScriptsOnReplicas(t)
 }
 
-// checkScriptsOnReplicas has scripts that try to leave something in the interpreter, and others that store what they see of it.
+// checkScriptsOnReplicas runs scripts that try to leave state in the interpreter, and others that store what they observe of it.
 func checkScriptsOnReplicas(t *testing.T) {
 	sources := []string{
 		"math.randomseed(7) cjson.encode_max_depth(1) redis.setresp(3) return tostring({})",
@@ -228,7 +227,7 @@ func checkScriptsOnReplicas(t *testing.T) {
 			client.Command("function load", "replace", library), client.Command("fcall", "f", "0"),
 		}[r.IntN(5)]}, nil
 	}
-	smtest.CheckMachine(t, newStandingMachine, draw)
+	smtest.CheckMachine(t, newFixedClockMachine, draw)
 }
 
 // BenchmarkLockScript takes and releases a lock among 100,000 keys that expire.

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	endedAlone    = "the script was ended after 25000000 steps"
-	endedTogether = "the script was ended because the scripts that arrived together with it"
+	ownLimitError    = "the script was ended after 25000000 steps"
+	sharedLimitError = "the script was ended because the scripts that arrived together with it"
 
-	// costly pays about 8,000 steps for the length of the key and takes little time.
+	// costly is charged about 8,000 steps for the length of the value, but runs quickly.
 	makeLarge = "setrange large 1000000 x"
 	costly    = "redis.call('bitcount', 'large', 0, 0)"
 	endless   = "while true do " + costly + " end"
@@ -28,8 +28,8 @@ func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
 	s, restored := newStore(), newStore()
 	expect := func(s *store, index uint64, want string, words ...string) {
 		t.Helper()
-		answer, err := s.Apply(statemachine.Meta{Index: index, Time: recorded}, server.NewCommand(words[0], words[1:]...))
-		if got := fmt.Sprint(answer, err); !strings.Contains(got, want) {
+		response, err := s.Apply(statemachine.Meta{Index: index, Time: recorded}, server.NewCommand(words[0], words[1:]...))
+		if got := fmt.Sprint(response, err); !strings.Contains(got, want) {
 			t.Fatalf("entry %d, %.60q: got %s, want %s", index, words, got, want)
 		}
 	}
@@ -39,30 +39,30 @@ func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
 		expect(s, 2, "<nil> <nil>", "eval", costly, "0")
 	}
 	for range 3 {
-		expect(s, 2, endedAlone, "eval", endless, "0")
+		expect(s, 2, ownLimitError, "eval", endless, "0")
 	}
 	expect(s, 2, "<nil> <nil>", "eval", "for i = 1, 3000 do "+costly+" end", "0")
-	expect(s, 2, endedTogether, "eval", endless, "0")
-	expect(s, 2, endedTogether, "eval", "redis.call('set', 'k', 10) "+longer, "0")
-	expect(s, 2, endedTogether, "fcall", "f", "0")
-	expect(s, 2, endedTogether, "function load", "replace", fmt.Sprintf(library, "", longer))
+	expect(s, 2, sharedLimitError, "eval", endless, "0")
+	expect(s, 2, sharedLimitError, "eval", "redis.call('set', 'k', 10) "+longer, "0")
+	expect(s, 2, sharedLimitError, "fcall", "f", "0")
+	expect(s, 2, sharedLimitError, "function load", "replace", fmt.Sprintf(library, "", longer))
 	expect(s, 2, "1 <nil>", "eval", "return redis.call('incr', 'k')", "0")
 
 	restore(t, restored, s)
 	for _, s := range []*store{s, restored} {
-		expect(s, 3, endedAlone, "eval", endless, "0")
+		expect(s, 3, ownLimitError, "eval", endless, "0")
 		expect(s, 3, "<nil> <nil>", "fcall", "f", "0")
 	}
 }
 
-// TestTransactionOfEndlessScripts counts the scripts that have used all their steps, which says how long the group was held up.
+// TestTransactionOfEndlessScripts counts the scripts that used all their steps, as a measure of how long the group was blocked.
 func TestTransactionOfEndlessScripts(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		c := start(1, makeLarge+"; multi"+strings.Repeat(`; eval "redis.call('incr', 'n') `+endless+`" 0`, 100)+
 			`; eval "return redis.call('incr', 'n')" 0; exec`)
 		c.expect(":1000001 +OK" + strings.Repeat(" +QUEUED", 101))
 		got := show(t, c.In, "exec")
-		if strings.Count(got, endedAlone) != 4 || strings.Count(got, errTransactionSteps.Error()) != 97 {
+		if strings.Count(got, ownLimitError) != 4 || strings.Count(got, errTransactionSteps.Error()) != 97 {
 			t.Error(got)
 		}
 		for node := range 3 {
@@ -71,7 +71,7 @@ func TestTransactionOfEndlessScripts(t *testing.T) {
 	})
 }
 
-// BenchmarkEndlessScript tells how long all steps of a script take, for several kinds of work.
+// BenchmarkEndlessScript measures how long a script takes to exhaust its steps, for several workloads.
 func BenchmarkEndlessScript(b *testing.B) {
 	for _, kind := range [][2]string{
 		{"empty", "while true do end"},
@@ -86,7 +86,7 @@ func BenchmarkEndlessScript(b *testing.B) {
 	} {
 		b.Run(kind[0], func(b *testing.B) {
 			for b.Loop() {
-				if got := perform(b, newStore(), "eval", kind[1], "0"); !strings.HasPrefix(got, endedAlone) {
+				if got := perform(b, newStore(), "eval", kind[1], "0"); !strings.HasPrefix(got, ownLimitError) {
 					b.Fatal(got)
 				}
 			}

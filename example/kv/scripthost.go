@@ -77,7 +77,7 @@ var scriptOverrides = []command{
 }
 
 // find resolves argv to a command, or returns an error if scripts may not call it. Its results must be the same in all releases;
-// see TestCommandsOfScriptsStay.
+// see TestScriptCommandSetIsStable.
 func (h *host) find(argv []string) (*command, server.Command, error) {
 	name := keyword(argv[0])
 	c, call, err := h.commands.resolve(argv)

@@ -9,13 +9,13 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
-// TestCommandsOfScriptsStay pins which commands scripts can call, and which ones they are denied. The server holds back a new command
-// until all nodes know it, but it does not see the commands of a script. So the same script would run a new command on new nodes and get
-// an error on old ones, or get that error first and run the command at a replay. This also holds for a read, whose answer a script can store.
+// $ pins which commands scripts can call, and which are denied. The server rejects a new command until all nodes support it, but it
+// cannot see the commands inside a script. The same script would therefore run a new command on new nodes and fail on old ones, or
+// fail at first and succeed during a replay. This also applies to reads, whose responses a script can store.
 //
-// A release that adds a command or an option has to hide it from today's EVAL, EVALSHA and FCALL in host.find: even another error text
-// is a difference. It can offer it through new commands of the log, which the server holds back.
-func TestCommandsOfScriptsStay(t *testing.T) {
+// A release that adds a command or an option must hide it from the existing EVAL, EVALSHA and FCALL in host.find; even a different
+// error message causes divergence. It can expose it through new log commands, which the server gates on all nodes' support.
+func TestScriptCommandSetIsStable(t *testing.T) {
 	h := host{request: request{store: newStore()}, isReadOnly: true}
 	var lines []string
 	add := func(name, syntax string, arity int) {
@@ -40,7 +40,7 @@ func TestCommandsOfScriptsStay(t *testing.T) {
 	}
 	slices.Sort(lines)
 	if got, want := fmt.Sprint(len(lines), " ", script.Digest(strings.Join(lines, ""))), "235 884fec6d423901642cb77069d05cd8dbfdd3702b"; got != want {
-		t.Errorf("scripts know other commands than before, so nodes of two releases may come to different states: got %s, want %s; "+
+		t.Errorf("the commands available to scripts have changed, so nodes of two releases may diverge: got %s, want %s; "+
 			"see the comment of this test", got, want)
 	}
 }

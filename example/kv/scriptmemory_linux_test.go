@@ -19,7 +19,7 @@ const scriptResidentMax = 600
 // shortArgumentsResidentMax is the lower limit for scripts whose arguments have at most 32 MiB.
 const shortArgumentsResidentMax = 544
 
-// These use most of the memory of a script, so that what follows comes on top of it.
+// These prefixes consume most of a script's memory budget, so that later allocations add to the peak.
 const (
 	fill         = "local held = ('x'):rep(240 * 2^20) "
 	withArgument = "local held = ('X'):rep(220 * 2^20) local s = held:sub(1, 32 * 2^20) "
@@ -27,7 +27,7 @@ const (
 	half         = "local s = ('X'):rep(127 * 2^20) "                                                           // the longest argument that a script can pay for twice
 )
 
-// largeScripts has a script for each way to allocate. Each uses about all that it may.
+// largeScripts has a script for each kind of allocation. Each uses nearly its entire budget.
 var largeScripts = [][2]string{
 	{"one string", "return #('x'):rep(255 * 2^20)"},
 	{"many strings", "local t, s = {}, ('x'):rep(500) for i = 1, 1e9 do t[i] = s .. i end"},

@@ -20,19 +20,18 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-var benchState = flag.Int("kv.state", 64, "MiB of state in BenchmarkSnapshotBesideWrites")
+var benchState = flag.Int("kv.state", 64, "MiB of state in BenchmarkWritesDuringSnapshot")
 
 const (
-	benchValue = 1024  // bytes of the values that make the state
-	benchWrite = 16    // bytes of those that are written meanwhile
-	benchRate  = 20000 // writes a second
+	benchValue = 1024  // size of the initial values
+	benchWrite = 16    // size of the values written during the measurement
+	benchRate  = 20000 // writes per second
 	benchTime  = 15 * time.Second
 )
 
-// BenchmarkSnapshotBesideWrites gives three nodes a state and then 20,000 writes a second, each at its time whether or not
-// earlier ones were answered. It measures how long the writes take without snapshots, and while all nodes write one at the
-// same time. Run it with -kv.state=1024 -benchtime 1x for a state of 1 GiB.
-func BenchmarkSnapshotBesideWrites(b *testing.B) {
+// BenchmarkWritesDuringSnapshot fills three nodes, and then sends an open-loop load of 20,000 writes per second. It measures write
+// latency without snapshots, and while all nodes take one concurrently. Run it with -kv.state=1024 -benchtime 1x for a state of 1 GiB.
+func BenchmarkWritesDuringSnapshot(b *testing.B) {
 	c := proctest.New(b, proctest.Self(b), 3, "[snapshot]\nentries = 1000000000\nbytes = \"1024GiB\"\n")
 	c.StartAll()
 	c.Ready()
@@ -47,11 +46,11 @@ func BenchmarkSnapshotBesideWrites(b *testing.B) {
 	for b.Loop() {
 		report(b, "quiet", writeAtRate(b, to, keys, func() {}))
 		report(b, "cut", writeAtRate(b, to, keys, func() {
-			var cuts sync.WaitGroup
+			var snapshots sync.WaitGroup
 			for _, n := range c.Nodes {
-				cuts.Go(func() { cutNow(b, n) })
+				snapshots.Go(func() { takeSnapshot(b, n) })
 			}
-			cuts.Wait()
+			snapshots.Wait()
 		}))
 	}
 	b.ReportMetric(0, "ns/op")
@@ -101,14 +100,14 @@ func fillKeys(b *testing.B, to *client.Client, keys int) {
 
 func await(b *testing.B, pending []statemachine.Pending) {
 	for _, p := range pending {
-		if answer, err := p.Wait(b.Context()); err != nil || !bytes.Equal(answer, []byte("+OK\r\n")) {
-			b.Errorf("set: %q, %v", answer, err)
+		if reply, err := p.Wait(b.Context()); err != nil || !bytes.Equal(reply, []byte("+OK\r\n")) {
+			b.Errorf("set: %q, %v", reply, err)
 		}
 	}
 }
 
-// writeAtRate writes for a while and returns how long each write took from the moment at which it was due.
-func writeAtRate(b *testing.B, to *client.Client, keys int, beside func()) []time.Duration {
+// writeAtRate writes for benchTime, and returns each write's latency, measured from its scheduled time.
+func writeAtRate(b *testing.B, to *client.Client, keys int, background func()) []time.Duration {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute+benchTime)
 	defer cancel()
@@ -128,13 +127,13 @@ func writeAtRate(b *testing.B, to *client.Client, keys int, beside func()) []tim
 			took = append(took, time.Since(w.due))
 		}
 	})
-	begun := time.Now()
+	start := time.Now()
 	running.Go(func() {
 		<-time.After(benchTime / 10)
-		beside()
+		background()
 	})
 	for i := range cap(took) {
-		due := begun.Add(time.Duration(i) * time.Second / benchRate)
+		due := start.Add(time.Duration(i) * time.Second / benchRate)
 		if ahead := time.Until(due); ahead > time.Millisecond {
 			time.Sleep(ahead)
 		}
@@ -145,8 +144,8 @@ func writeAtRate(b *testing.B, to *client.Client, keys int, beside func()) []tim
 	return took
 }
 
-func cutNow(b *testing.B, n *proctest.Node) {
-	begun := time.Now()
+func takeSnapshot(b *testing.B, n *proctest.Node) {
+	start := time.Now()
 	response, err := http.Post("http://"+n.Admin+"/v1/snapshots", "application/json", strings.NewReader("{}"))
 	if err != nil {
 		b.Error(err)
@@ -154,12 +153,12 @@ func cutNow(b *testing.B, n *proctest.Node) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		b.Errorf("node %d cuts no snapshot: %s", n.ID, response.Status)
+		b.Errorf("node %d: snapshot failed: %s", n.ID, response.Status)
 	}
-	b.Logf("node %d has cut its snapshot in %v", n.ID, time.Since(begun))
+	b.Logf("node %d took its snapshot in %v", n.ID, time.Since(start))
 }
 
-// peakMemory is the most memory that a node has had.
+// peakMemory returns a node's peak resident set size in bytes.
 func peakMemory(b *testing.B, n *proctest.Node) int {
 	b.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))

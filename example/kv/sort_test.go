@@ -21,7 +21,7 @@ func TestSortWritesOnlyWithStore(t *testing.T) {
 	run(s, "rpush l 2 1")
 	before := snapshot(t, s)
 	if _, err := s.Query(server.NewCommand("sort", "l", "store", "m")); err == nil || !slices.Equal(before, snapshot(t, s)) {
-		t.Errorf("a read with STORE: got the error %v, or has changed the state", err)
+		t.Errorf("read with STORE: error = %v, want an error and an unchanged state", err)
 	}
 }
 

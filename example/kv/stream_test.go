@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// hideTimes replaces what depends on the clock, or on how Redis stores a stream, among the items of an array that show has read.
+// hideTimes masks the array items that depend on the clock or on Redis's internal representation of streams.
 func hideTimes(command string, items []string) {
 	if command != "xpending" && command != "xinfo" {
 		return
@@ -32,7 +32,7 @@ func hideTimes(command string, items []string) {
 	}
 }
 
-// expectAt runs commands, each followed by its answer as fmt prints it, at a moment in milliseconds.
+// expectAt runs commands at a Unix time in milliseconds. Each is followed by its expected response, formatted by fmt.Sprint.
 func expectAt(t *testing.T, s *store, millis int64, steps ...string) {
 	t.Helper()
 	for step := range slices.Chunk(steps, 2) {
@@ -44,7 +44,7 @@ func expectAt(t *testing.T, s *store, millis int64, steps ...string) {
 
 func TestStreamIDsFollowReplicatedTime(t *testing.T) {
 	const highest = "18446744073709551615"
-	s := standing()
+	s := newFixedClockStore()
 	expectAt(t, s, 1000, "xadd s * f v", "1000-0", "xadd s * f v", "1000-1", "xadd s 2000-"+highest+" f v", "2000-"+highest)
 	expectAt(t, s, 1500, "xadd s 2000-* f v", "error: "+errOldID.Error(), "xadd s * f v", "2001-0")
 	expectAt(t, s, 3000, "xadd s * f v", "3000-0", "xtrim s maxlen 0", "5", "type s", "stream", "xadd s * f v", "3000-1",
@@ -52,11 +52,11 @@ func TestStreamIDsFollowReplicatedTime(t *testing.T) {
 }
 
 func TestIdleTimes(t *testing.T) {
-	s := standing()
+	s := newFixedClockStore()
 	expectAt(t, s, 1000, "xgroup create s g 0 mkstream", "OK", "xadd s 1 f v", "1-0", "xreadgroup group g ann streams s >", "[s [[1-0 [f v]]]]")
 	expectAt(t, s, 1400, "xclaim s g bob 401 1", "[]", "xpending s g idle 400 - + 1", "[[1-0 ann 400 1]]", "xpending s g idle 401 - + 1", "[]")
 	expectAt(t, s, 1500, "xautoclaim s g bob 500 0 justid", "[0-0 [1-0] []]", "xclaim s g bob 0 1 idle 20 justid", "[1-0]")
-	s.clock.elapsed = func() time.Duration { return 7 * time.Millisecond } // reads go on counting between writes
+	s.clock.elapsed = func() time.Duration { return 7 * time.Millisecond } // idle times advance between writes
 	expectAt(t, s, 0, "xpending s g - + 1", "[[1-0 bob 27 1]]", "xinfo consumers s g", "[[name ann pending 0 idle 507] [name bob pending 1 idle 7]]")
 }
 
@@ -67,7 +67,7 @@ func TestStreamsInScripts(t *testing.T) {
 		"eval return(redis.pcall('xread','block',0,'streams','s',0).err) 0", "ERR xread command is not allowed with BLOCK option from scripts")
 }
 
-// The figures are those of Redis with its default size of a block.
+// The expected values match Redis with its default block size.
 func TestStreamOfManyBlocks(t *testing.T) {
 	s := newStore()
 	for i := range 1000 {
@@ -79,7 +79,7 @@ func TestStreamOfManyBlocks(t *testing.T) {
 		"xlen s", "251")
 }
 
-// A waiting XREAD is tried again when the version of the key changes, and XREADGROUP when that of the group's name does.
+// A blocked XREAD is retried when the key's version changes, and XREADGROUP when the group's version does.
 func TestVersionsOfStreams(t *testing.T) {
 	for line, want := range map[string]struct{ key, group bool }{
 		"xadd s 2 f v": {true, true}, "del s": {true, true}, "set s v": {true, true}, "rename s t": {true, true},
@@ -96,7 +96,7 @@ func TestVersionsOfStreams(t *testing.T) {
 	}
 }
 
-func TestStreamAnswersAreBounded(t *testing.T) {
+func TestStreamResponsesAreBounded(t *testing.T) {
 	s, large := newStore(), strings.Repeat("x", poppedBytesMax*2/5)
 	run(s, "xgroup create s g 0 mkstream")
 	for range 5 {
@@ -116,14 +116,14 @@ func TestStreamAnswersAreBounded(t *testing.T) {
 	}
 	expectAt(t, s, 0, "xpending s g", "[4 0-1 0-4 [[ann 2] [bob 2]]]")
 	if next := run(s, "xautoclaim s g cy 0 0-2").([]any)[0]; next != "0-4" {
-		t.Errorf("XAUTOCLAIM goes on at %v, want 0-4", next)
+		t.Errorf("XAUTOCLAIM cursor = %v, want 0-4", next)
 	}
 }
 
 // Copies of a stream share its blocks and groups, with each other and with the snapshots that are being written.
-func TestCopiesOfStreamsStayApart(t *testing.T) {
+func TestStreamCopiesAreIndependent(t *testing.T) {
 	t.Parallel()
-	shared, apart, r := standing(), standing(), rand.New(rand.NewPCG(1, 2))
+	shared, unshared, r := newFixedClockStore(), newFixedClockStore(), rand.New(rand.NewPCG(1, 2))
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	for range fulltest.Count(3, 30) {
@@ -131,7 +131,7 @@ func TestCopiesOfStreamsStayApart(t *testing.T) {
 		writing.Go(func() {
 			var got bytes.Buffer
 			if err := write(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
-				t.Errorf("what was written is not the state that was frozen: %v", err)
+				t.Errorf("the snapshot differs from the frozen state: %v", err)
 			}
 		})
 		for range 200 {
@@ -141,18 +141,18 @@ func TestCopiesOfStreamsStayApart(t *testing.T) {
 				continue
 			}
 			run(shared, line)
-			if run(apart, line); strings.HasPrefix(line, "copy") {
-				restore(t, apart, apart)
+			if run(unshared, line); strings.HasPrefix(line, "copy") {
+				restore(t, unshared, unshared)
 			}
 		}
 	}
-	if !bytes.Equal(snapshot(t, shared), snapshot(t, apart)) {
+	if !bytes.Equal(snapshot(t, shared), snapshot(t, unshared)) {
 		t.Error("a store differs from one whose streams share nothing")
 	}
-	whole := snapshot(t, shared)
-	for n := len(whole) - 1; n > 0; n -= len(whole) / 50 {
-		if err := standing().Restore(io.LimitReader(bytes.NewReader(whole), int64(n))); err == nil {
-			t.Errorf("%d of %d bytes were restored", n, len(whole))
+	complete := snapshot(t, shared)
+	for n := len(complete) - 1; n > 0; n -= len(complete) / 50 {
+		if err := newFixedClockStore().Restore(io.LimitReader(bytes.NewReader(complete), int64(n))); err == nil {
+			t.Errorf("%d of %d bytes were restored", n, len(complete))
 		}
 	}
 }

@@ -8,13 +8,13 @@ import (
 
 // A name is compared for each delivery, and the name of a group is repeated for each stream that a consumer waits for.
 func TestNamesDoNotMultiplyWork(t *testing.T) {
-	s, longest, refused := newStore(), strings.Repeat("n", nameBytesMax), "error: "+errLongName.Error()
-	expectAt(t, s, 0, "xgroup create s "+longest+"x 0 mkstream", refused, "exists s", "0",
+	s, longest, rejected := newStore(), strings.Repeat("n", nameBytesMax), "error: "+errLongName.Error()
+	expectAt(t, s, 0, "xgroup create s "+longest+"x 0 mkstream", rejected, "exists s", "0",
 		"xgroup create s g 0 mkstream", "OK", "xadd s 1 f v", "1-0",
-		"xgroup createconsumer s g "+longest+"x", refused,
-		"xreadgroup group g "+longest+"x streams s >", refused,
-		"xclaim s g "+longest+"x 0 1 force", refused,
-		"xautoclaim s g "+longest+"x 0 0", refused,
+		"xgroup createconsumer s g "+longest+"x", rejected,
+		"xreadgroup group g "+longest+"x streams s >", rejected,
+		"xclaim s g "+longest+"x 0 1 force", rejected,
+		"xautoclaim s g "+longest+"x 0 0", rejected,
 		"xinfo consumers s g", "[]",
 		"xgroup create s "+longest+" $", "OK", "xgroup createconsumer s g "+longest, "1")
 	const streams = poppedBytesMax / nameBytesMax
@@ -25,13 +25,13 @@ func TestNamesDoNotMultiplyWork(t *testing.T) {
 }
 
 // A script can make an entry that is larger than any command.
-func TestEveryEntryFitsIntoAnAnswer(t *testing.T) {
+func TestEveryEntryFitsInAResponse(t *testing.T) {
 	expectAt(t, newStore(), 0, fmt.Sprint("setrange half ", poppedBytesMax/2, " x"), fmt.Sprint(poppedBytesMax/2+1),
 		"eval return(redis.pcall('xadd','s','*',redis.call('get','half'),redis.call('get','half')).err) 0",
 		errLargeEntry.Error(), "exists s", "0")
 }
 
-// These commands do work that neither their words nor their answers show.
+// The cost of these commands is not reflected in the size of their arguments or responses.
 func TestScriptsPayForHiddenWork(t *testing.T) {
 	const size = 2000
 	s := newStore()
@@ -57,12 +57,12 @@ func TestScriptsPayForHiddenWork(t *testing.T) {
 		r := request{Command: call, store: s, meter: &paid, inScript: true}
 		r.selectDatabase(0)
 		if _, err := r.runMetered(c); err != nil || paid.steps < least.steps || paid.bytes < least.bytes {
-			t.Errorf("%s: got %v and a price of %+v, want at least %+v", line, err, paid, least)
+			t.Errorf("%s: got %v and a cost of %+v, want at least %+v", line, err, paid, least)
 		}
 	}
 }
 
-// spent is a meter without a bound.
+// spent is a meter without a limit.
 type spent struct{ steps, bytes int }
 
 func (s *spent) Spend(steps, bytes int) { s.steps, s.bytes = s.steps+steps, s.bytes+bytes }

@@ -18,7 +18,8 @@ type streamClient struct {
 	*resptest.Conn
 }
 
-// withStreamClients runs a test with three nodes. start sends commands to a node on a new connection, and returns when they wait.
+// withStreamClients runs a test with three nodes. start sends commands to a node on a new connection, and returns once they complete
+// or block.
 func withStreamClients(t *testing.T, test func(c *servertest.Cluster, start func(node int, commands string) *streamClient)) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -39,10 +40,10 @@ func withStreamClients(t *testing.T, test func(c *servertest.Cluster, start func
 	})
 }
 
-// expect reads lines, which are given with spaces between them.
+// expect reads response lines, and compares them with the space-separated lines.
 func (c *streamClient) expect(lines string) {
 	c.t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // the read tells if the connection is closed
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // the read reports a closed connection
 	got := make([]byte, 0, len(lines))
 	for len(got) < len(lines) {
 		line, err := c.In.ReadString('\n')
@@ -55,35 +56,35 @@ func (c *streamClient) expect(lines string) {
 	}
 }
 
-// sent returns the lines of an entry with the field f and the value v.
-func sent(id string) string { return fmt.Sprintf(" *2 $%d %s *2 $1 f $1 v", len(id), id) }
+// entryLines returns the RESP lines of an entry with field f and value v.
+func entryLines(id string) string { return fmt.Sprintf(" *2 $%d %s *2 $1 f $1 v", len(id), id) }
 
-func TestXreadWaitsForWhatFollowsItsFirstAttempt(t *testing.T) {
+func TestBlockingXreadReturnsOnlyNewEntries(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		start(0, "xadd s 1 f v")
 		first, second := start(1, "xread block 0 streams other s $ $"), start(2, "hello 3; xread block 0 count 1 streams s $")
 		start(0, "xdel s 1; xadd s 1 f v")
 		start(0, "multi; xadd s 2 f v; xadd s 3 f v; xread block 0 streams s $; exec").
 			expect("+OK +QUEUED +QUEUED +QUEUED *3 $3 2-0 $3 3-0 *-1")
-		first.expect("*1 *2 $1 s *2" + sent("2-0") + sent("3-0"))
-		for line := ""; line != "%1\r\n"; { // the answer to HELLO is a longer map
+		first.expect("*1 *2 $1 s *2" + entryLines("2-0") + entryLines("3-0"))
+		for line := ""; line != "%1\r\n"; { // the response to HELLO is a longer map
 			var err error
 			if line, err = second.In.ReadString('\n'); err != nil {
 				second.t.Fatal(err)
 			}
 		}
-		second.expect("$1 s *1" + sent("2-0"))
+		second.expect("$1 s *1" + entryLines("2-0"))
 
-		patient := start(1, "xread block 0 streams s $")
+		blocked := start(1, "xread block 0 streams s $")
 		start(0, "set s text")
 		start(0, "del s; xadd s 3 f v")
 		start(0, "xadd s 4 f v")
-		patient.expect("*1 *2 $1 s *1" + sent("4-0"))
+		blocked.expect("*1 *2 $1 s *1" + entryLines("4-0"))
 		start(2, "xread block 1500 streams s $").expect("*-1")
 	})
 }
 
-func TestConsumersThatWait(t *testing.T) {
+func TestBlockingXreadgroup(t *testing.T) {
 	withStreamClients(t, func(cluster *servertest.Cluster, start func(int, string) *streamClient) {
 		start(0, "xreadgroup group g ann streams s >").expect("-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option")
 		start(0, "xgroup create s g $ mkstream; xgroup create s h $")
@@ -91,24 +92,24 @@ func TestConsumersThatWait(t *testing.T) {
 		for i := range 10 {
 			all = append(all, start(1, fmt.Sprintf("xreadgroup group g c%d block 0 streams s >", i)))
 		}
-		ofOther := start(2, "xreadgroup group h ann block 0 streams s >")
+		otherGroup := start(2, "xreadgroup group h ann block 0 streams s >")
 		applied := func() uint64 { return cluster.Servers[0].Node().Group(1).Status().Applied }
 		before := applied()
 		start(0, "xadd s 1 f v")
-		all[0].expect("*1 *2 $1 s *1" + sent("1-0"))
-		ofOther.expect("*1 *2 $1 s *1" + sent("1-0"))
+		all[0].expect("*1 *2 $1 s *1" + entryLines("1-0"))
+		otherGroup.expect("*1 *2 $1 s *1" + entryLines("1-0"))
 		if n := applied() - before; n > 4 { // XADD, two deliveries, and one attempt that finds nothing
 			t.Errorf("one entry for ten consumers has caused %d entries in the log", n)
 		}
 		start(0, "xgroup setid s g 0")
-		all[1].expect("*1 *2 $1 s *1" + sent("1-0"))
+		all[1].expect("*1 *2 $1 s *1" + entryLines("1-0"))
 
-		ofOther = start(2, "xreadgroup group h ann block 0 streams s >")
+		otherGroup = start(2, "xreadgroup group h ann block 0 streams s >")
 		start(0, "xgroup destroy s g")
 		for _, c := range all[2:] {
 			c.expect("-" + errGroupGone.Error())
 		}
 		start(0, "del s")
-		ofOther.expect("-" + errStreamGone.Error())
+		otherGroup.expect("-" + errStreamGone.Error())
 	})
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// A syntaxCase is a command and Redis's answer, without the length of a string and the line end.
+// A syntaxCase is a command and Redis's response, without the length prefix and the trailing CRLF.
 type syntaxCase struct {
 	command []string
 	want    string
 }
 
-// TestSyntax has the answers of Redis 7.0.15. With -kv.redis it checks them against that server too.
+// TestSyntax expects the responses of Redis 7.0.15. With -kv.redis it also checks them against that server.
 func TestSyntax(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 1, "")
@@ -24,7 +24,7 @@ func TestSyntax(t *testing.T) {
 		servers["Redis"] = *redis
 	}
 	var cases []syntaxCase
-	for _, c := range append(mistakes(), overLimits()...) {
+	for _, c := range append(syntaxErrors(), overLimits()...) {
 		cases = append(cases, syntaxCase{[]string{"script", "load", c[0]}, "-ERR Error compiling script (new function): user_script:" + c[1]})
 	}
 	for _, c := range acceptedScripts() {
@@ -41,13 +41,13 @@ func TestSyntax(t *testing.T) {
 				_, got, _ = strings.Cut(got, "\r\n")
 			}
 			if got != c.want {
-				t.Errorf("%.200q: %s answers\n     %.300q\nwant %.300q", c.command, name, got, c.want)
+				t.Errorf("%.200q: %s returned\n     %.300q\nwant %.300q", c.command, name, got, c.want)
 			}
 		}
 	}
 }
 
-func mistakes() [][2]string {
+func syntaxErrors() [][2]string {
 	long := strings.Repeat("x", 5000)
 	return [][2]string{
 		{"return 1 +", "1: unexpected symbol near '<eof>'"},
@@ -97,7 +97,7 @@ func mistakes() [][2]string {
 	}
 }
 
-// The scripts that meet a limit of Lua.
+// The following functions generate scripts that reach Lua's limits.
 func inParens(n int) string {
 	return "return " + strings.Repeat("(", n) + "1" + strings.Repeat(")", n)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestTranscripts gives the store commands that a Redis server has answered, and wants the same answers.
+// TestTranscripts replays commands recorded from a Redis server, and expects the same responses.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -37,17 +37,17 @@ func TestTranscripts(t *testing.T) {
 					continue
 				}
 				if got := ask(t, m, recorded, words); got != line {
-					t.Errorf("%q: got %s, Redis answers %s", words, got, line)
+					t.Errorf("%q: got %s, Redis returned %s", words, got, line)
 				}
 			}
 		})
 	}
 }
 
-// recorded is a moment after the recording of the transcripts and before the times in them.
+// recorded is a time after the transcripts were recorded, and before the expiry times in them.
 var recorded = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// newMachine returns a state machine as a node has it.
+// newMachine returns the state machine that a node would run.
 func newMachine(t *testing.T) statemachine.Machine {
 	t.Helper()
 	m, err := service().NewMachine()
@@ -57,7 +57,7 @@ func newMachine(t *testing.T) statemachine.Machine {
 	return m
 }
 
-// ask has a machine carry out a command, and returns its answer in a form for people.
+// ask runs a command on a machine, and returns its response in human-readable form.
 func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) string {
 	t.Helper()
 	if !fits(words) {
@@ -65,17 +65,17 @@ func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) st
 	}
 	name := nameInLog(words)
 	encoded := client.Command(name, argsInLog(words)...)
-	var answer []byte
+	var response []byte
 	var err error
 	if commands[name].isRead {
-		answer, err = m.Query(encoded)
+		response, err = m.Query(encoded)
 	} else {
-		answer, err = m.Apply(statemachine.Meta{Time: now}, encoded)
+		response, err = m.Apply(statemachine.Meta{Time: now}, encoded)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return show(t, bufio.NewReader(bytes.NewReader(answer)), words[0])
+	return show(t, bufio.NewReader(bytes.NewReader(response)), words[0])
 }
 
 // nameInLog returns the name under which a command reaches the store.
@@ -91,17 +91,17 @@ func nameInLog(words []string) string {
 
 func argsInLog(words []string) []string { return words[1+strings.Count(nameInLog(words), " "):] }
 
-// fits reports whether the server takes a command of so many words.
+// fits reports whether the command exists and has a valid number of arguments.
 func fits(words []string) bool {
 	_, _, err := commands.resolve(words)
 	return err == nil
 }
 
-// unordered has the commands whose answers are in no order.
+// unordered lists the commands whose responses have no defined order.
 var unordered = []string{"keys", "scan", "hkeys", "hvals", "hgetall", "hscan", "smembers", "sinter", "sunion", "sdiff",
 	"sscan", "zscan", "spop", "srandmember", "hrandfield", "zrandmember"}
 
-// show reads an answer and returns it in a form for people.
+// show reads a response and returns it in human-readable form.
 func show(t *testing.T, in *bufio.Reader, command string) string {
 	t.Helper()
 	line, err := in.ReadString('\n')
@@ -145,7 +145,7 @@ func show(t *testing.T, in *bufio.Reader, command string) string {
 	return "[" + strings.Join(items, " ") + "]"
 }
 
-// quote writes words as one line. Those that are not plain are in quotes.
+// quote joins words into one line, quoting those that are empty or contain special characters.
 func quote(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {

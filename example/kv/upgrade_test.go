@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var released = flag.String("released", "", "the store as a release of Connect has it, for the tests of upgrades")
+var released = flag.String("released", "", "path of a kv binary from an earlier release, for the upgrade tests")
 
 func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 	t.Helper()
@@ -59,7 +59,7 @@ func setProgram(c *proctest.Cluster, n *proctest.Node, program string) {
 	}
 }
 
-// restartWith restarts nodes with a program, one after the other.
+// restartWith performs a rolling restart of nodes with the given binary.
 func restartWith(t *testing.T, c *proctest.Cluster, program string, nodes ...*proctest.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -79,7 +79,7 @@ func wantNumbers(t *testing.T, c *proctest.Cluster, want map[int]string) {
 	for _, n := range c.Nodes {
 		for number, value := range want {
 			afterSelect(t, n, number, "exists k") // waits for a group that has no leader yet
-			newDialog(t, n).say(fmt.Sprintf("select %d = OK", number), "get k = "+value)
+			newDialog(t, n).exchange(fmt.Sprintf("select %d = OK", number), "get k = "+value)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestUpgradeKeepsDatabases(t *testing.T) {
 	upgradeDowngradeAndRestore(t, c, o, step)
 }
 
-// TestUpgradeKeepsNumbers takes a cluster of a release through an upgrade, back, and through a backup. SELECT means the same all the time.
+// TestUpgradeKeepsNumbers takes a cluster through an upgrade, a downgrade and a restore. The meaning of SELECT must never change.
 func TestUpgradeKeepsNumbers(t *testing.T) {
 	c, o := clusterWithoutDatabases(t)
 	c.StartAll()
@@ -119,9 +119,9 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 		t.Helper()
 		afterSelect(t, n, 1, "set k "+value)
 		wantNumbers(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
-		newDialog(t, n).say("select 3 = (error) NOGROUP")
+		newDialog(t, n).exchange("select 3 = (error) NOGROUP")
 		if value == "up0" || value == "up1" { // a member still runs the release
-			newDialog(t, n).say("partdb 0 = (error) UPGRADING")
+			newDialog(t, n).exchange("partdb 0 = (error) UPGRADING")
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.Operator, step func(*proctest.Node, string)) {
 	for i, n := range c.Nodes {
 		restartWith(t, c, proctest.Self(t), n)
-		o.Run("status --wait --config", c.Config) // mixed releases are no conflict
+		o.Run("status --wait --config", c.Config) // mixed versions are not a conflict
 		step(n, fmt.Sprint("up", i))
 	}
 	for i, n := range c.Nodes {
@@ -154,36 +154,36 @@ func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.O
 	step(c.Nodes[0], "restored")
 }
 
-// TestUpgradeAndPart parts the databases of a cluster that a release has begun, while clients are connected.
-func TestUpgradeAndPart(t *testing.T) {
+// TestUpgradeAndPartDB runs PARTDB on a cluster that an earlier release bootstrapped, while clients are connected.
+func TestUpgradeAndPartDB(t *testing.T) {
 	c, o := clusterWithoutDatabases(t)
 	c.StartAll()
 	c.Ready()
 	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	afterSelect(t, first, 0, "set k old")
 	restartWith(t, c, proctest.Self(t), first)
-	queued := newDialog(t, first).say("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
+	queued := newDialog(t, first).exchange("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
 	restartWith(t, c, proctest.Self(t), second, third)
 	o.Run("group create 2 --admin", first.Admin)
 	afterSelect(t, first, 2, "set k group")
-	empty := func() {
+	wipeAndRejoin := func() {
 		c.LoseDirectory(third)
 		c.Start(third)
 		c.AwaitRejoin(third, 2)
 		c.Ready()
 	}
-	empty()
+	wipeAndRejoin()
 	wantNumbers(t, c, map[int]string{0: `"old"`, 1: `"old"`})
 
-	newDialog(t, first).say("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
+	newDialog(t, first).exchange("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
 		"These numbers select groups: 2")
-	queued.say("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
-	parted := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
-	wantNumbers(t, c, parted)
-	empty()
-	wantNumbers(t, c, parted)
+	queued.exchange("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
+	separated := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
+	wantNumbers(t, c, separated)
+	wipeAndRejoin()
+	wantNumbers(t, c, separated)
 
-	// The release stops the group at the log, and does not start with the snapshots.
+	// The old release stops the group when it replays the log, and fails to start from the snapshots.
 	c.Kill(first)
 	setProgram(c, first, *released)
 	c.Start(first)
@@ -200,12 +200,12 @@ func TestUpgradeAndPart(t *testing.T) {
 	setProgram(c, first, *released)
 	c.Start(first)
 	if code := c.Wait(first); code != 1 {
-		t.Errorf("the release ends with exit code %d", code)
+		t.Errorf("the old release exited with code %d, want 1", code)
 	}
 	setProgram(c, first, proctest.Self(t))
 	c.StartAll()
 	c.Ready()
-	wantNumbers(t, c, parted)
+	wantNumbers(t, c, separated)
 }
 
 // TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. Releases up to 0.3 cannot agree on a UUID, so with them the
@@ -215,7 +215,7 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
 	for _, n := range c.Nodes[:2] {
-		c.Await("the node has met the release", func() bool {
+		c.Await("the node has contacted the older node", func() bool {
 			return slices.ContainsFunc(n.Report().Peers, func(p admin.Peer) bool {
 				return p.ID == 3 && (p.Connected || strings.Contains(p.LastError, "rejected by node"))
 			})
@@ -254,7 +254,8 @@ func TestUpgradeRestoresABackupOfTheRelease(t *testing.T) {
 	wantNumbers(t, c, map[int]string{0: `"old"`})
 }
 
-// TestUpgradeWhileAnOlderMemberIsDown wants no databases parted without a member's word, even in a cluster that has had no write.
+// TestUpgradeWhileAnOlderMemberIsDown checks that databases are not separated until every member has announced support, even in a
+// cluster without writes.
 func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
 	c, _ := clusterWithoutDatabases(t)
 	c.StartAll()
@@ -270,7 +271,7 @@ func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
 		c.Start(n)
 	}
 	afterSelect(t, c.Nodes[0], 1, "set k one")
-	newDialog(t, c.Nodes[0]).say("partdb 0 = (error) UPGRADING")
+	newDialog(t, c.Nodes[0]).exchange("partdb 0 = (error) UPGRADING")
 	c.Start(c.Nodes[2])
 	c.Ready()
 	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})

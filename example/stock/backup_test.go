@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// A state on disk is in the backup with everything that was acknowledged before it.
+// A backup of an on-disk state contains every write that was acknowledged before it.
 func TestRestoreStateOnDisk(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -27,9 +27,9 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	}
 	file := filepath.Join(c.Dir, "stock.backup")
 	var before map[string]int64
-	for range 2 { // the second one must not be given the snapshot of the first
+	for range 2 { // the second backup must not reuse the first one's snapshot
 		last := b.acknowledged()
-		c.Await("the clients go on", func() bool { return b.acknowledged() > last+100 })
+		c.Await("the clients make progress", func() bool { return b.acknowledged() > last+100 })
 		before = counted()
 		o.Run("backup --output", file, "--config", c.Config)
 	}
@@ -43,7 +43,7 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	defer cl.Close()
 	for item, least := range before {
 		if got, err := stock.Count.Call(t.Context(), cl, item); err != nil || got < least || got > after[item] {
-			t.Errorf("%d of %s, %v; want at least the %d before the backup, and at most %d", got, item, err, least, after[item])
+			t.Errorf("count = %d for %s, %v; want %d to %d", got, item, err, least, after[item])
 		}
 	}
 }

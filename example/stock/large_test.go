@@ -23,8 +23,8 @@ import (
 
 var gigabytes = flag.Float64("stock.gigabytes", 0, "the size of the state for TestLargeState and TestLargeStateJoins")
 
-// large starts a node, gives it a large state and stops it.
-func large(t *testing.T, configuration string) (c *proctest.Cluster, n *proctest.Node) {
+// newLargeNode starts a node, stops it, and fills its state.
+func newLargeNode(t *testing.T, configuration string) (c *proctest.Cluster, n *proctest.Node) {
 	t.Helper()
 	if *gigabytes == 0 {
 		t.Skip("writes gigabytes for minutes: run it with -stock.gigabytes=4")
@@ -37,30 +37,29 @@ func large(t *testing.T, configuration string) (c *proctest.Cluster, n *proctest
 	return c, n
 }
 
-// TestLargeState kills a node with a large state under load, and tells how long it takes until it serves again and how much memory
-// it has.
+// TestLargeState kills a node with a large state under load, and logs its recovery time and memory usage.
 func TestLargeState(t *testing.T) {
-	c, n := large(t, "")
+	c, n := newLargeNode(t, "")
 	for range 3 {
 		c.Start(n)
 		c.Ready()
 		b := startBuyers(t, 16, c.Nodes)
-		changed := changeAnything(t, n, 20*time.Second)
-		t.Logf("has changed %d random items, with %s", changed, memory(t, n))
+		changed := changeRandomItems(t, n, 20*time.Second)
+		t.Logf("changed %d random items; memory: %s", changed, memoryUsage(t, n))
 		c.Kill(n)
-		begun := time.Now()
+		start := time.Now()
 		c.Start(n)
 		c.Ready()
-		t.Logf("serves %v after a kill under load, with %s", time.Since(begun).Round(time.Millisecond), memory(t, n))
+		t.Logf("ready %v after a kill under load; memory: %s", time.Since(start).Round(time.Millisecond), memoryUsage(t, n))
 		counted := b.stop()
 		check(t, n, counted)
-		t.Logf("has carried out %d commands in sessions, with %s", b.acknowledged(), memory(t, n))
+		t.Logf("applied %d commands in sessions; memory: %s", b.acknowledged(), memoryUsage(t, n))
 		c.Kill(n)
 	}
 }
 
-// changeAnything has 240 callers change random items of the whole state for some time, and returns how many were changed.
-func changeAnything(t *testing.T, n *proctest.Node, length time.Duration) (changed int64) {
+// changeRandomItems updates random items from 240 goroutines for the given time, and returns the number of updates.
+func changeRandomItems(t *testing.T, n *proctest.Node, length time.Duration) (changed int64) {
 	t.Helper()
 	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Timeout})
 	if err != nil {
@@ -69,10 +68,10 @@ func changeAnything(t *testing.T, n *proctest.Node, length time.Duration) (chang
 	defer c.Close()
 	var count atomic.Int64
 	var calling sync.WaitGroup
-	begun := time.Now()
+	start := time.Now()
 	for range 240 {
 		calling.Go(func() {
-			for time.Since(begun) < length {
+			for time.Since(start) < length {
 				item := fmt.Sprintf("old-%016d", rand.IntN(items()))
 				if _, err := stock.Move.Call(t.Context(), c, stock.Change{Item: item, Count: 1}); err != nil {
 					t.Error(err)
@@ -86,19 +85,19 @@ func changeAnything(t *testing.T, n *proctest.Node, length time.Duration) (chang
 	return count.Load()
 }
 
-// TestLargeStateJoins tells how long it takes until another node has a large state, while clients write.
+// TestLargeStateJoins logs how long a new node takes to receive a large state while clients write.
 func TestLargeStateJoins(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
-	// The disk is busy for long, and a node whose log is slow does not vote.
-	c, n := large(t, "[raft]\ntick = \"500ms\"\n")
+	// Use a long tick, because the transfer saturates the disk, and a node with a slow WAL cannot vote in time.
+	c, n := newLargeNode(t, "[raft]\ntick = \"500ms\"\n")
 	c.Start(n)
 	c.Ready()
 	joined := c.Add(1)[0]
 	c.Start(joined)
-	b, begun := startBuyers(t, 16, c.Nodes[:1]), time.Now()
+	b, start := startBuyers(t, 16, c.Nodes[:1]), time.Now()
 	o.Run("member add", joined.Admin, "--admin", n.Admin, "--timeout", "30m")
-	t.Logf("another node has joined after %v; the first one has %s, the other one %s", time.Since(begun).Round(time.Second),
-		memory(t, n), memory(t, joined))
+	t.Logf("the new node joined after %v; sender memory: %s; receiver memory: %s", time.Since(start).Round(time.Second),
+		memoryUsage(t, n), memoryUsage(t, joined))
 	counted := b.stop()
 	c.Ready()
 	check(t, joined, counted)
@@ -106,10 +105,10 @@ func TestLargeStateJoins(t *testing.T) {
 
 const itemBytes = 200
 
-// items is how many there are in a large state.
+// items returns the number of items in a large state.
 func items() int { return int(*gigabytes*(1<<30)) / (itemBytes + 40) }
 
-// fillDirectly puts items into the state of a node, past the log. Only a single node may be treated so.
+// fillDirectly writes items into a node's state, bypassing the log. This is valid only for a single-node cluster.
 func fillDirectly(t *testing.T, c *proctest.Cluster, n *proctest.Node) {
 	t.Helper()
 	c.Kill(n)
@@ -117,13 +116,13 @@ func fillDirectly(t *testing.T, c *proctest.Cluster, n *proctest.Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const atOnce = 200_000 // items in a transaction
+	const batchSize = 200_000 // items in a transaction
 	r, filler := rand.New(rand.NewPCG(1, 1)), bytes.Repeat([]byte{1}, itemBytes)
-	for i := 0; i < items(); i += atOnce {
+	for i := 0; i < items(); i += batchSize {
 		err := db.Update(func(tx *bbolt.Tx) error {
 			bucket := tx.Bucket([]byte(stock.Bucket))
 			bucket.FillPercent = 0.9
-			for j := range atOnce {
+			for j := range batchSize {
 				filler[1+r.IntN(itemBytes-1)]++
 				if err := bucket.Put(fmt.Appendf(nil, "old-%016d", i+j), bytes.Clone(filler)); err != nil {
 					return err
@@ -145,9 +144,9 @@ func fillDirectly(t *testing.T, c *proctest.Cluster, n *proctest.Node) {
 	t.Logf("the state has %d MiB", info.Size()>>20)
 }
 
-// memory tells what a process has: its most so far, and now its own and that of mapped files, which the system takes back when it
-// needs it.
-func memory(t *testing.T, n *proctest.Node) string {
+// memoryUsage describes a process's peak resident memory, and its current anonymous and file-backed memory. The kernel can reclaim the
+// latter.
+func memoryUsage(t *testing.T, n *proctest.Node) string {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {

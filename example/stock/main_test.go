@@ -28,7 +28,7 @@ import (
 
 var kills = flag.Int("stock.kills", 6, "how often TestKills kills the process")
 
-// buyers change items in sessions, each its own, and count what was acknowledged.
+// buyers are clients that each update their own item in a session, and count the acknowledged writes.
 type buyers struct {
 	cancel  context.CancelFunc
 	working sync.WaitGroup
@@ -56,7 +56,7 @@ func startBuyers(t *testing.T, count int, nodes []*proctest.Node) *buyers {
 		}
 		b.working.Go(func() {
 			for item := fmt.Sprintf("item-%d", i); ctx.Err() == nil; {
-				// A command of a session is never applied twice, and ends when it is known to be applied.
+				// A session retries a command until it is acknowledged, and never applies it twice.
 				n, err := stock.Move.Call(t.Context(), session, stock.Change{Item: item, Count: 1})
 				if err != nil {
 					t.Errorf("%s: %v", item, err)
@@ -71,7 +71,7 @@ func startBuyers(t *testing.T, count int, nodes []*proctest.Node) *buyers {
 	return b
 }
 
-// acknowledged returns how many commands were.
+// acknowledged returns the number of acknowledged commands.
 func (b *buyers) acknowledged() (sum int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,14 +81,14 @@ func (b *buyers) acknowledged() (sum int64) {
 	return sum
 }
 
-// stop ends the buyers and returns what each item has.
+// stop stops the buyers and returns the count of each item.
 func (b *buyers) stop() map[string]int64 {
 	b.cancel()
 	b.working.Wait()
 	return b.counted
 }
 
-// check compares what a node answers with what was acknowledged.
+// check compares a node's counts with the acknowledged ones.
 func check(t *testing.T, n *proctest.Node, counted map[string]int64) {
 	t.Helper()
 	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Max})
@@ -103,8 +103,8 @@ func check(t *testing.T, n *proctest.Node, counted map[string]int64) {
 	}
 }
 
-// TestKills kills a node again and again while clients write. Each time the state on its disk is what its log gives, sessions
-// included, and in the end no command is lost or applied twice.
+// TestKills repeatedly kills a node while clients write. After each kill, its on-disk state, including sessions, must equal a replay
+// of its log. No command may be lost or applied twice.
 func TestKills(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -116,11 +116,11 @@ func TestKills(t *testing.T) {
 	b := startBuyers(t, 8, c.Nodes)
 	r := rand.New(rand.NewPCG(1, 2))
 	for round := range *kills {
-		if round%4 > 0 { // else perhaps while the log is applied again
+		if round%4 > 0 { // otherwise the kill may interrupt the log replay
 			before := b.acknowledged()
-			c.Await("the clients go on", func() bool { return b.acknowledged() > before })
+			c.Await("the clients make progress", func() bool { return b.acknowledged() > before })
 		}
-		// At any moment: in a commit, or between two.
+		// Kill at a random time, during or between commits.
 		time.Sleep(time.Duration(r.Int64N(int64(1500 * time.Millisecond))))
 		c.Kill(n)
 		if err := compareWithLog(t, n); err != nil {
@@ -133,8 +133,8 @@ func TestKills(t *testing.T) {
 	check(t, n, maps.Clone(counted))
 }
 
-// compareWithLog applies the log of a node that does not run to an empty state, up to where its own state is, and compares the
-// two. It works on a copy, because to open a log may mend its end.
+// compareWithLog replays a stopped node's log up to the index of its on-disk state, and compares the two states. It works on a copy,
+// because opening a log may repair its tail.
 func compareWithLog(t *testing.T, n *proctest.Node) error {
 	t.Helper()
 	dir := t.TempDir()
@@ -171,7 +171,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 		for _, e := range entries {
 			var changed *pb.ConfState
 			if e.GetType() != pb.EntryNormal {
-				changed = members // who it registers is a member before and after
+				changed = members // the entry only registers an existing member
 			}
 			if err := replayed.ApplyEntry(e, changed, nil); err != nil {
 				return err

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// BenchmarkOnce measures what it costs that typed writes are applied once, against three processes: with one caller, with 64 that
-// share a client, and for the first write of a client. B/op and allocs/op are those of the client.
+// BenchmarkOnce measures the overhead of exactly-once typed writes on three processes: with one caller, with 64 that share a client,
+// and for a client's first write. B/op and allocs/op cover only the client.
 func BenchmarkOnce(b *testing.B) {
 	c := proctest.New(b, proctest.Self(b), 3, "")
 	c.StartSteady()
@@ -61,9 +61,9 @@ func measureCallers(b *testing.B, o client.Options, callers int) {
 	for range callers {
 		calling.Go(func() {
 			for i := next.Add(1); i <= int64(b.N); i = next.Add(1) {
-				begun := time.Now()
+				start := time.Now()
 				increment(b, c)
-				took[i-1] = time.Since(begun)
+				took[i-1] = time.Since(start)
 			}
 		})
 	}
@@ -75,7 +75,7 @@ func measureCallers(b *testing.B, o client.Options, callers int) {
 	b.ReportMetric(float64(took[b.N*99/100].Microseconds()), "p99-µs")
 }
 
-// measureFirstWrite includes the connection, and leaves out Close.
+// measureFirstWrite includes connecting, but excludes Close.
 func measureFirstWrite(b *testing.B, o client.Options) {
 	b.ResetTimer()
 	for range b.N {

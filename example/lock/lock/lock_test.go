@@ -27,30 +27,30 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 
 func TestState(t *testing.T) { smtest.Check(t, lock.New, draw) }
 
-// TestLeaseEnds takes a lock whose owner has died.
-func TestLeaseEnds(t *testing.T) {
+// TestLeaseExpires acquires a lock whose owner has stopped renewing it.
+func TestLeaseExpires(t *testing.T) {
 	c := smtest.NewCluster(t, server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder), 3)
 	first, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Kill(c.Leader())
-	if err := waittest.Until(c.String, func() bool { // reads alone: no command tells the state the time
+	if err := waittest.Until(c.String, func() bool { // only reads, so no write advances the replicated time
 		lease, err := lock.Holder.Call(t.Context(), c.Client(), "door")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return lease.Owner == ""
 	}); err != nil {
-		t.Fatalf("the lease does not end: %v", err)
+		t.Fatalf("the lease did not expire: %v", err)
 	}
 	second, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "bob", For: time.Hour})
 	if err != nil || second.Token <= first.Token {
-		t.Errorf("%+v, %v, want a token after %d", second, err, first.Token)
+		t.Errorf("got %+v, %v, want a token after %d", second, err, first.Token)
 	}
 	lease, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Hour})
 	if !errors.Is(err, lock.ErrHeld) || lease.Owner != "bob" {
-		t.Errorf("%+v, %v, want bob and %v", lease, err, lock.ErrHeld)
+		t.Errorf("got %+v, %v, want bob and %v", lease, err, lock.ErrHeld)
 	}
 }
 

@@ -39,14 +39,14 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 
 func TestState(t *testing.T) { smtest.Check(t, queue.New, draw) }
 
-// call fails the test unless a command ends with the wanted error.
+// call runs a command, and fails the test unless it returns the expected error.
 func call[A, R any](t *testing.T, c statemachine.Caller, command *statemachine.Command[*queue.State, A, R], args A, want error) R {
 	t.Helper()
-	answer, err := command.Call(t.Context(), c, args)
+	response, err := command.Call(t.Context(), c, args)
 	if !errors.Is(err, want) {
 		t.Fatalf("%T%+v: got %v, want %v", args, args, err, want)
 	}
-	return answer
+	return response
 }
 
 func TestLeases(t *testing.T) {
@@ -66,9 +66,9 @@ func TestLeases(t *testing.T) {
 		renewed, late := claim(time.Second, "wash"), claim(3*time.Second, "dry")
 		claim(2*time.Second, "iron")
 		call(t, s, queue.Renew, queue.RenewArgs{Token: renewed.Token, For: time.Hour}, nil)
-		time.Sleep(4 * time.Second) // of the virtual clock
+		time.Sleep(4 * time.Second) // virtual time
 		if offers := call(t, s, queue.Offers, struct{}{}, nil); offers != 6 {
-			t.Errorf("%d offers, want 4 and 2 for the leases that have ended", offers)
+			t.Errorf("got %d offers, want 6: 4 jobs and 2 expired leases", offers)
 		}
 		again := claim(time.Hour, "dry")
 		claim(time.Hour, "iron")

@@ -18,16 +18,16 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// All times in this file are those of the virtual clock.
+// All tests in this file use a virtual clock.
 
-// startWorker runs a worker until the test ends or kill is called. Each job takes jobTime, and is reported to begun.
-func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duration, begun chan<- begunJob) (kill func()) {
+// startWorker runs a worker until the test ends or kill is called. Each job is sent to started, and takes jobTime.
+func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duration, started chan<- startedJob) (kill func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		err := queue.Work(ctx, c, leaseTime, func(ctx context.Context, lease queue.Lease) error {
-			begun <- begunJob{lease, ctx}
+			started <- startedJob{lease, ctx}
 			select {
 			case <-time.After(jobTime):
 				return nil
@@ -36,7 +36,7 @@ func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duratio
 			}
 		})
 		if ctx.Err() == nil {
-			t.Errorf("the worker has ended: %v", err)
+			t.Errorf("the worker exited: %v", err)
 		}
 	}()
 	kill = func() { cancel(); <-ended }
@@ -44,7 +44,7 @@ func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duratio
 	return kill
 }
 
-type begunJob struct {
+type startedJob struct {
 	queue.Lease
 	ctx context.Context
 }
@@ -54,7 +54,7 @@ func receive[T any](t *testing.T, from <-chan T, within time.Duration) (value T)
 	select {
 	case value = <-from:
 	case <-time.After(within):
-		t.Fatalf("nothing has happened for %v", within)
+		t.Fatalf("received nothing within %v", within)
 	}
 	return value
 }
@@ -76,23 +76,23 @@ func awaitFinished(t *testing.T, c *client.Client) {
 			return
 		}
 	}
-	t.Fatal("jobs are left")
+	t.Fatal("unfinished jobs remain")
 }
 
-func TestJobsAreDoneOnceWhileLeadersDie(t *testing.T) {
+func TestJobsRunOnceAcrossLeaderKills(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const jobs = 60
-		cluster, begun := servertest.Start(t, service(), 3), make(chan begunJob, 2*jobs)
+		cluster, started := servertest.Start(t, service(), 3), make(chan startedJob, 2*jobs)
 		c := cluster.Client(nettest.Dialer(t))
 		submit(t, c, jobs)
 		for range 3 {
-			startWorker(t, cluster.Client(nettest.Dialer(t)), time.Hour, time.Millisecond, begun)
+			startWorker(t, cluster.Client(nettest.Dialer(t)), time.Hour, time.Millisecond, started)
 		}
 		seen := map[uint64]bool{}
 		for n := range jobs {
-			job := receive(t, begun, time.Minute)
+			job := receive(t, started, time.Minute)
 			if seen[job.ID] {
-				t.Errorf("job %d is begun twice", job.ID)
+				t.Errorf("job %d was started twice", job.ID)
 			}
 			seen[job.ID] = true
 			if n%15 == 5 {
@@ -106,7 +106,7 @@ func TestJobsAreDoneOnceWhileLeadersDie(t *testing.T) {
 	})
 }
 
-// lossyDialer makes connections that break now and then, with an answer that has arrived.
+// lossyDialer creates connections that periodically drop a received response and close.
 type lossyDialer struct {
 	client.Dialer
 	reads atomic.Int64
@@ -127,21 +127,21 @@ func (d *lossyDialer) DialContext(ctx context.Context, network, address string) 
 
 func (c lossyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if count := c.reads.Add(1); err == nil && (count%13 == 0 || count%17 == 0) { // uneven gaps hit every kind of answer
+	if count := c.reads.Add(1); err == nil && (count%13 == 0 || count%17 == 0) { // uneven gaps hit every kind of response
 		return 0, errors.Join(io.ErrUnexpectedEOF, c.Close())
 	}
 	return n, err
 }
 
-func TestLostAnswerTakesNoSecondJob(t *testing.T) {
+func TestLostResponseDoesNotClaimSecondJob(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const jobs = 40
-		cluster, begun := servertest.Start(t, service(), 1), make(chan begunJob, jobs)
+		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, jobs)
 		c := cluster.Client(nettest.Dialer(t))
 		submit(t, c, jobs)
-		startWorker(t, cluster.Client(&lossyDialer{Dialer: nettest.Dialer(t)}), time.Hour, 0, begun)
+		startWorker(t, cluster.Client(&lossyDialer{Dialer: nettest.Dialer(t)}), time.Hour, 0, started)
 		for id := range uint64(jobs) {
-			if job := receive(t, begun, time.Minute); job.ID != id+1 {
+			if job := receive(t, started, time.Minute); job.ID != id+1 {
 				t.Fatalf("got job %d, want %d", job.ID, id+1)
 			}
 		}
@@ -149,19 +149,19 @@ func TestLostAnswerTakesNoSecondJob(t *testing.T) {
 	})
 }
 
-func TestDeadWorkersJobGoesToAnother(t *testing.T) {
+func TestDeadWorkersJobIsReassigned(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		cluster, begun := servertest.Start(t, service(), 3), make(chan begunJob, 10)
+		cluster, started := servertest.Start(t, service(), 3), make(chan startedJob, 10)
 		c := cluster.Client(nettest.Dialer(t))
-		kill := startWorker(t, c, 3*time.Second, time.Hour, begun)
+		kill := startWorker(t, c, 3*time.Second, time.Hour, started)
 		submit(t, c, 1)
-		first := receive(t, begun, time.Second)
-		startWorker(t, c, 3*time.Second, time.Second, begun)
-		if time.Sleep(10 * time.Second); len(begun) > 0 {
-			t.Fatal("a worker that lives has lost its job")
+		first := receive(t, started, time.Second)
+		startWorker(t, c, 3*time.Second, time.Second, started)
+		if time.Sleep(10 * time.Second); len(started) > 0 {
+			t.Fatal("a live worker lost its job")
 		}
 		kill()
-		if second := receive(t, begun, 4*time.Second); second.ID != first.ID || second.Token <= first.Token {
+		if second := receive(t, started, 4*time.Second); second.ID != first.ID || second.Token <= first.Token {
 			t.Errorf("%+v after %+v, want the same job with a greater token", second.Lease, first.Lease)
 		}
 		call(t, c, queue.Finish, queue.FinishArgs{Token: first.Token}, queue.ErrLost)
@@ -170,15 +170,15 @@ func TestDeadWorkersJobGoesToAnother(t *testing.T) {
 }
 
 // One worker is busy and one is idle when the cluster goes down, for longer than the lease and than the Timeout of their client.
-func TestWorkersOutlastAnOutage(t *testing.T) {
+func TestWorkersSurviveAnOutage(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		cluster, begun := servertest.Start(t, service(), 1), make(chan begunJob, 10)
+		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, 10)
 		c := cluster.Client(nettest.Dialer(t))
 		for range 2 {
-			startWorker(t, c, 3*time.Second, time.Hour, begun)
+			startWorker(t, c, 3*time.Second, time.Hour, started)
 		}
 		submit(t, c, 1)
-		busy := receive(t, begun, time.Second)
+		busy := receive(t, started, time.Second)
 		time.Sleep(time.Second / 2)
 		cluster.Kill(0)
 		receive(t, busy.ctx.Done(), time.Until(busy.Until)+time.Millisecond)
@@ -187,33 +187,33 @@ func TestWorkersOutlastAnOutage(t *testing.T) {
 		submit(t, c, 1)
 		time.Sleep(30 * time.Second)
 		running := 0
-		for len(begun) > 0 {
-			if (<-begun).ctx.Err() == nil {
+		for len(started) > 0 {
+			if (<-started).ctx.Err() == nil {
 				running++
 			}
 		}
 		if running != 2 {
-			t.Errorf("%d jobs run, want 2", running)
+			t.Errorf("%d jobs are running, want 2", running)
 		}
 	})
 }
 
-func TestWorkerStopsWhenItsRenewalIsRefused(t *testing.T) {
+func TestWorkerStopsWhenRenewalIsRejected(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		c, begun := servertest.Start(t, service(), 1).Client(nettest.Dialer(t)), make(chan begunJob, 10)
-		startWorker(t, c, 9*time.Second, time.Hour, begun)
+		c, started := servertest.Start(t, service(), 1).Client(nettest.Dialer(t)), make(chan startedJob, 10)
+		startWorker(t, c, 9*time.Second, time.Hour, started)
 		submit(t, c, 1)
-		job := receive(t, begun, time.Second)
+		job := receive(t, started, time.Second)
 		call(t, c, queue.Finish, queue.FinishArgs{Token: job.Token}, nil)
 		receive(t, job.ctx.Done(), 4*time.Second)
 	})
 }
 
-func TestIdleWorkerWritesNothingAndOutlastsItsSession(t *testing.T) {
+func TestIdleWorkerWritesNothingAndSurvivesSessionExpiry(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		cluster, begun := servertest.Start(t, service(), 1), make(chan begunJob, 10)
+		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, 10)
 		c, group := cluster.Client(nettest.Dialer(t)), cluster.Servers[0].Node().Group(1)
-		startWorker(t, c, time.Minute, 0, begun)
+		startWorker(t, c, time.Minute, 0, started)
 		time.Sleep(10 * time.Second)
 		before := group.Status().LastIndex
 		time.Sleep(61 * time.Minute)
@@ -221,7 +221,7 @@ func TestIdleWorkerWritesNothingAndOutlastsItsSession(t *testing.T) {
 			t.Errorf("the log has grown from %d to %d", before, after)
 		}
 		submit(t, c, 1)
-		receive(t, begun, 100*time.Millisecond)
+		receive(t, started, 100*time.Millisecond)
 		awaitFinished(t, c)
 	})
 }

@@ -115,7 +115,7 @@ func mustSet(t *testing.T, c statemachine.Caller, key, value string) {
 	}
 }
 
-func TestWriteElsewhereRunsNoRead(t *testing.T) {
+func TestUnrelatedWriteDoesNotRerunWatch(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var runs atomic.Int64
 		counted := statemachine.Read("list", func(s *State, a ListArgs) ([]Setting, error) {
@@ -139,17 +139,17 @@ func TestWriteElsewhereRunsNoRead(t *testing.T) {
 		runs.Store(0)
 		for _, key := range []string{"app/name", "mail/host"} {
 			mustSet(t, s, key, "x")
-			time.Sleep(time.Second) // of the virtual clock
+			time.Sleep(time.Second) // virtual time
 		}
 		mustSet(t, s, "db/port", "5432")
 		expect(Setting{"db/host", "one", 1}, Setting{"db/port", "5432", 5})
 		if n := runs.Load(); n != 1 {
-			t.Errorf("the read has run %d times after one write under its prefix", n)
+			t.Errorf("the read ran %d times after one write under its prefix, want 1", n)
 		}
 	})
 }
 
-func TestEachChangeArrivesWhileLeadersDie(t *testing.T) {
+func TestEachChangeSurvivesLeaderKills(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const writes = 120
 		cluster := servertest.Start(t, service(), 3)
@@ -180,7 +180,7 @@ func TestEachChangeArrivesWhileLeadersDie(t *testing.T) {
 		if err := <-ended; !errors.Is(err, context.Canceled) || !slices.Equal(got, want) {
 			t.Errorf("%v after %+v", err, got)
 		}
-		err = EachChange(t.Context(), c, writes+1, func(Change) { t.Error("a change has come") })
+		err = EachChange(t.Context(), c, writes+1, func(Change) { t.Error("received an unexpected change") })
 		if !errors.Is(err, ErrMissed) {
 			t.Errorf("got %v, want %v", err, ErrMissed)
 		}

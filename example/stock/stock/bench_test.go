@@ -32,8 +32,8 @@ func inMemory() server.Service {
 	return server.Typed(func() *memory { return &memory{Items: map[string]int64{}} }, moveInMemory, countInMemory)
 }
 
-// BenchmarkService has 256 callers change random items of a million, and ask for some, in a cluster of three nodes in this process:
-// with the state on disk and in memory.
+// BenchmarkService compares on-disk and in-memory state on three in-process nodes. 256 callers update and read random items out of a
+// million.
 func BenchmarkService(b *testing.B) {
 	for _, kind := range []struct {
 		name    string
@@ -53,7 +53,7 @@ func BenchmarkService(b *testing.B) {
 func callAll(b *testing.B, c *smtest.Cluster, reads int) {
 	var next atomic.Int64
 	var calling sync.WaitGroup
-	begun := time.Now()
+	start := time.Now()
 	for range 256 {
 		calling.Go(func() {
 			for next.Add(1) <= int64(b.N) {
@@ -72,5 +72,5 @@ func callAll(b *testing.B, c *smtest.Cluster, reads int) {
 		})
 	}
 	calling.Wait()
-	b.ReportMetric(float64(b.N)/time.Since(begun).Seconds(), "calls/s")
+	b.ReportMetric(float64(b.N)/time.Since(start).Seconds(), "calls/s")
 }

@@ -19,7 +19,7 @@ func service() server.Service {
 	return server.OnDisk(bolt.Buckets(stock.Bucket), stock.Move, stock.Count, stock.Total)
 }
 
-// TestCluster kills every node, one after the other, and loses nothing.
+// TestCluster kills each node in turn, and checks that no write is lost.
 func TestCluster(t *testing.T) {
 	c := smtest.NewCluster(t, service(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
@@ -36,7 +36,7 @@ func TestCluster(t *testing.T) {
 		c.WaitReady(uint64(round) + 1)
 	}
 	if _, err := stock.Move.Call(ctx, c.Client(), stock.Change{Item: "1", Count: -7}); !errors.Is(err, stock.ErrShort) {
-		t.Errorf("%v, want %v", err, stock.ErrShort)
+		t.Errorf("got %v, want %v", err, stock.ErrShort)
 	}
 	for id := range uint64(3) {
 		if n, err := stock.Total.Call(ctx, c.Server(id+1), struct{}{}); err != nil || n != 600 {

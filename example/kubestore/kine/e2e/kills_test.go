@@ -149,7 +149,7 @@ func TestLeaderKills(t *testing.T) {
 			compareLines(t, events, w.want)
 			for i, log := range logs {
 				if awaitEvent(t, log, "last") != events {
-					t.Errorf("watcher %d received other events than kubectl, or in another order", i)
+					t.Errorf("watcher %d received different events from kubectl, or in a different order", i)
 				}
 			}
 			remaining := map[string][]string{}

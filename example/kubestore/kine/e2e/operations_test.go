@@ -86,7 +86,7 @@ func TestRestoreKeepsHistory(t *testing.T) {
 }
 
 // The history of one key fills the memory, as it would if the API server did not compact.
-func TestCompactionEndsFullMemory(t *testing.T) {
+func TestCompactionFreesFullMemory(t *testing.T) {
 	t.Setenv("CONNECT_STATE_STORAGE", "memory")
 	t.Setenv("GOMEMLIMIT", "256MiB")
 	c, value := dialKubernetes(t, startKubestore(t)), make([]byte, 256<<10)

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// The answers of the libraries are compared with those of Redis in example/kv, and their bounds are tested in package script.
+// The libraries' results are compared with Redis in example/kv, and their limits are tested in package script.
 
-// TestMathIsTheSameEverywhere fails on a processor, or with a release of Go, that would compute other bits.
-func TestMathIsTheSameEverywhere(t *testing.T) {
+// TestMathIsDeterministic fails if a processor or Go release computes results that are not bit-identical.
+func TestMathIsDeterministic(t *testing.T) {
 	functions := []func(float64) float64{exp, log, log10, sin, cos, tan, asin, acos, sinh, cosh, tanh,
 		func(x float64) float64 { return atan2(x, -0.3) },
 		func(x float64) float64 { return Power(noMeter{}, 1.1, x) },

@@ -12,23 +12,23 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// TestCompileSurvivesDamage changes a script at random. The result must compile, or be refused with a line of its own.
-func TestCompileSurvivesDamage(t *testing.T) {
+// TestCompileMutatedSource mutates a script at random. The result must compile, or be rejected with a valid line number.
+func TestCompileMutatedSource(t *testing.T) {
 	fulltest.Only(t)
 	words := strings.Fields(`local a , t = 0 , { 1 , x = -0 , [ 'k\n' ] = ... ; } local function f ( b , ... ) return a .. arg . n .. [==[s]==] end
 		function t . g ( ) a , t [ 1 ] = # t , not a end function t : m ( ) return self end --[[ c ]] for i = 1 , 0x2 , .5 do if i < 2 then break
 		elseif i ~= a or nil then f "s" else t : m { } end end for k , v in pairs ( t ) do while false do end end
 		repeat local z = 0 * -0 ^ 2 % 1e1 until z and true do return f ( ( f ( ) ) ) end`)
 	strays := append(strings.Fields(`[ [= [[ ]] ' " \ \300 -- --[[ . 0 e`), "\x00", "\r", "\n", "\xff")
-	refusal, r, e := regexp.MustCompile(`^ERR Error compiling script \(new function\): user_script:[1-9]: `), rand.New(rand.NewPCG(1, 2)), new(Engine)
+	compileError, r, e := regexp.MustCompile(`^ERR Error compiling script \(new function\): user_script:[1-9]: `), rand.New(rand.NewPCG(1, 2)), new(Engine)
 	compiled := 0
 	for range 10_000 {
-		damaged := slices.Clone(words)
+		mutated := slices.Clone(words)
 		for range 1 + r.IntN(2) {
 			other := [][]string{words, words, strays, {""}}[r.IntN(4)]
-			damaged[r.IntN(len(damaged))] = other[r.IntN(len(other))]
+			mutated[r.IntN(len(mutated))] = other[r.IntN(len(other))]
 		}
-		source := strings.Join(damaged, " ")
+		source := strings.Join(mutated, " ")
 		if r.IntN(8) == 0 {
 			source = source[:r.IntN(len(source))]
 		}
@@ -38,7 +38,7 @@ func TestCompileSurvivesDamage(t *testing.T) {
 			if _, err := e.Run(s, Call{Host: spender{leave: 10_000}}); err != nil && strings.Contains(err.Error(), "fault") {
 				t.Fatalf("%q: %v", source, err)
 			}
-		} else if !refusal.MatchString(err.Error()) {
+		} else if !compileError.MatchString(err.Error()) {
 			t.Fatalf("%q: %v", source, err)
 		}
 	}
@@ -59,8 +59,9 @@ func TestLongestChainsRun(t *testing.T) {
 	}
 }
 
-// TestCompileCostsWhatIsCharged compiles the densest sources. They may take an eighth more than their price, which the race detector needs.
-func TestCompileCostsWhatIsCharged(t *testing.T) {
+// TestCompileAllocationsMatchCharge compiles the densest sources. They may allocate an eighth more than is charged, to allow for the
+// race detector.
+func TestCompileAllocationsMatchCharge(t *testing.T) {
 	fill := func(start, piece string, tokens int, end string) string {
 		return start + strings.Repeat(piece, tokensMax/8/tokens) + end
 	}
@@ -75,12 +76,12 @@ func TestCompileCostsWhatIsCharged(t *testing.T) {
 		_, _, err := compile(source, chunkNamed("=test"), 0)
 		runtime.ReadMemStats(&after)
 		if bytes := int(after.TotalAlloc - before.TotalAlloc); err != nil || bytes > sourceBytes*len(source)*9/8 {
-			t.Errorf("%.40s: %d bytes for each of the source, %v", source, bytes/len(source), err)
+			t.Errorf("%.40s: allocated %d bytes per source byte, error %v", source, bytes/len(source), err)
 		}
 	}
 }
 
-// stackWatcher answers every command with the size of all stacks.
+// stackWatcher responds to every command with the total size of all goroutine stacks.
 type stackWatcher struct{ echo }
 
 func (stackWatcher) Run([]string, Meter) (any, error) {
@@ -89,8 +90,9 @@ func (stackWatcher) Run([]string, Meter) (any, error) {
 	return int64(stats.StackInuse), nil
 }
 
-// TestStackIsWhatIsCharged recurses until the stack overflows. Go ends the process if a stack grows over 128 MiB on a 32-bit machine.
-func TestStackIsWhatIsCharged(t *testing.T) {
+// TestStackSizeMatchesCharge recurses until the Lua stack overflows. Go aborts the process if a stack exceeds 128 MiB on a 32-bit
+// machine.
+func TestStackSizeMatchesCharge(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection delays the freeing of outgrown stacks
 	runtime.GC()
 	e := new(Engine)

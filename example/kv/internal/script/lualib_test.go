@@ -10,19 +10,19 @@ import (
 
 const testSteps, testBytes = 300_000, 2 << 20
 
-// runPoor runs a script with a small budget, and also returns what is left of that.
-func runPoor(t *testing.T, e *Engine, source string) (answer any, left meter, err error) {
+// runWithSmallBudget runs a script with a small budget, and also returns the remaining budget.
+func runWithSmallBudget(t *testing.T, e *Engine, source string) (response any, left meter, err error) {
 	t.Helper()
 	s, err := e.Compile(source, "s")
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err = e.withMachine(Call{Host: echo{}}, func(m *machine) (any, error) {
+	response, err = e.withMachine(Call{Host: echo{}}, func(m *machine) (any, error) {
 		m.steps, m.bytes = testSteps, testBytes
 		defer func() { left = m.meter }()
 		return m.callForResponse("s", m.expose(&function{prototype: s.body, globals: m.globals}))
 	})
-	return answer, left, err
+	return response, left, err
 }
 
 func TestEveryLibraryCallIsBounded(t *testing.T) {
@@ -65,18 +65,18 @@ func TestEveryLibraryCallIsBounded(t *testing.T) {
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, _, err := runPoor(t, new(Engine), source)
+		_, _, err := runWithSmallBudget(t, new(Engine), source)
 		runtime.ReadMemStats(&after)
 		if !errors.Is(err, errSteps) && !errors.Is(err, errBytes) {
-			t.Errorf("%s: %v, want it to end at a bound", source, err)
+			t.Errorf("%s: got %v, want a step or memory limit error", source, err)
 		}
-		if taken := after.TotalAlloc - before.TotalAlloc; taken > 8*testBytes {
-			t.Errorf("%s has allocated %d bytes, with a bound of %d", source, taken, testBytes)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 8*testBytes {
+			t.Errorf("%s allocated %d bytes, with a limit of %d", source, allocated, testBytes)
 		}
 	}
 }
 
-func TestNestingIsBoundedWhateverTheSettings(t *testing.T) {
+func TestNestingLimitIgnoresSettings(t *testing.T) {
 	for source, want := range map[string]string{
 		`local t = {} t[1] = t cjson.encode_max_depth(1e9) cjson.encode(t)`: "excessive nesting (4001)",
 		`cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e5))`:          "too many nested data structures (4001)",
@@ -88,12 +88,12 @@ func TestNestingIsBoundedWhateverTheSettings(t *testing.T) {
 	}
 }
 
-func TestLibrariesForgetAScript(t *testing.T) {
+func TestLibraryStateIsResetBetweenScripts(t *testing.T) {
 	e := new(Engine)
 	run := func() string {
-		return fmt.Sprint(runPoor(t, e, `local seen = cjson.encode(1/3) .. ('ab'):match('a(.)') cjson.encode_number_precision(2) return seen`))
+		return fmt.Sprint(runWithSmallBudget(t, e, `local seen = cjson.encode(1/3) .. ('ab'):match('a(.)') cjson.encode_number_precision(2) return seen`))
 	}
 	if first, second := run(), run(); second != first {
-		t.Errorf("answer, steps and bytes are %s, and the first time %s", second, first)
+		t.Errorf("second run: result, steps and bytes = %s, want %s", second, first)
 	}
 }

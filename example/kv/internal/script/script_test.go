@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// echo answers every command with its words.
+// echo responds to every command with the command's words.
 type echo struct{}
 
 func (echo) Run(words []string, _ Meter) (any, error) { return words, nil }
@@ -23,11 +23,11 @@ func evaluate(e *Engine, source string) string {
 	if err != nil {
 		return err.Error()
 	}
-	answer, err := e.Run(s, Call{Host: echo{}})
+	response, err := e.Run(s, Call{Host: echo{}})
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint(answer)
+	return fmt.Sprint(response)
 }
 
 func TestLanguage(t *testing.T) {
@@ -81,7 +81,7 @@ func TestCacheCountsHeader(t *testing.T) {
 	}
 }
 
-// spender lets a script use up all but some of its steps with a command, so that a test need not wait for them.
+// spender is a host whose commands consume most of a script's steps, so that tests reach the limit quickly.
 type spender struct {
 	echo
 	leave int
@@ -92,7 +92,7 @@ func (s spender) Run(_ []string, m Meter) (any, error) {
 	return nil, nil
 }
 
-func TestNothingOutlastsTheBounds(t *testing.T) {
+func TestRunawayScriptsAreAborted(t *testing.T) {
 	e := new(Engine)
 	for _, source := range []string{
 		"while true do end", "repeat until false", "for i = 1, 2, 0 do end for i = 2, 1, 0 do end", "for _ in type, 1 do end",
@@ -120,8 +120,8 @@ func TestNothingOutlastsTheBounds(t *testing.T) {
 	}
 }
 
-// TestPricesStay pins the budget and what a script pays from it. If this changes, nodes of two releases may disagree on the same log.
-func TestPricesStay(t *testing.T) {
+// TestCostsAreStable pins the budget and a script's cost. If either changes, nodes of two releases may diverge on the same log.
+func TestCostsAreStable(t *testing.T) {
 	body, _, err := compile(`
 		local t, s = {1, 2, x = 3}, ''
 		for i = 1, 300 do t[i], t['k' .. i], s = i % 7, function() return i end, s .. 'abcdefgh' end

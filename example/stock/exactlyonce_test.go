@@ -15,27 +15,27 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-var crowd = flag.Int("stock.clients", 4500, "how many clients TestOnceWithManyClients has")
+var clientCount = flag.Int("stock.clients", 4500, "how many clients TestOnceWithManyClients has")
 
-func TestOnceThroughKills(t *testing.T) {
+func TestExactlyOnceAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
 	countThroughKills(t, 8, 2)
 }
 
-// TestOnceWithManyClients has more clients than the 4,096 sessions that a group keeps at first.
+// TestOnceWithManyClients uses more clients than a group's initial capacity of 4,096 sessions.
 func TestOnceWithManyClients(t *testing.T) {
 	proctest.Long(t)
-	countThroughKills(t, *crowd, 2)
+	countThroughKills(t, *clientCount, 2)
 }
 
-// thrifty is the dialer of one client. It refuses a second socket while all clients have many, so that 10,000 of them fit a limit
-// of 20,000 open files.
-type thrifty struct {
+// limitedDialer is the dialer of one client. It denies a second socket while the total is high, so that 10,000 clients fit within a
+// limit of 20,000 open files.
+type limitedDialer struct {
 	own atomic.Int64
 	all *atomic.Int64
 }
 
-func (d *thrifty) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (d *limitedDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if d.own.Load() > 0 && d.all.Load() > 14_000 {
 		return nil, errors.New("the test has too many sockets")
 	}
@@ -77,7 +77,7 @@ func countThroughKills(t *testing.T, clients, kills int) {
 	calls := make([]atomic.Int64, clients)
 	for i := range calls {
 		calling.Go(func() {
-			cl, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max, Dialer: &thrifty{all: &sockets}})
+			cl, err := client.Open(client.Options{Addresses: addresses, Timeout: waittest.Max, Dialer: &limitedDialer{all: &sockets}})
 			if err != nil {
 				t.Error(err)
 				return
@@ -92,10 +92,10 @@ func countThroughKills(t *testing.T, clients, kills int) {
 			}
 		})
 	}
-	allGoOn := func() {
+	awaitProgress := func() {
 		for i := range calls {
-			if calls[i].Load() < 2 { // the first answer may precede the kill
-				c.Await("each client has two answers", func() bool { return calls[i].Load() >= 2 || ctx.Err() != nil })
+			if calls[i].Load() < 2 { // the first response may precede the kill
+				c.Await("each client has two responses", func() bool { return calls[i].Load() >= 2 || ctx.Err() != nil })
 			}
 		}
 	}
@@ -105,12 +105,12 @@ func countThroughKills(t *testing.T, clients, kills int) {
 			total += calls[i].Swap(0)
 		}
 	}
-	allGoOn()
+	awaitProgress()
 	for range kills {
 		leader := c.AwaitLeader()
 		c.Kill(leader)
 		collect()
-		allGoOn()
+		awaitProgress()
 		c.Start(leader)
 		c.Ready()
 	}

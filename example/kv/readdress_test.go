@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestAllMachinesMove starts copies of all directories at new addresses, while the originals serve at the old ones.
-func TestAllMachinesMove(t *testing.T) {
+// TestAllAddressesChange starts copies of all directories at new addresses, while the originals serve at the old ones.
+func TestAllAddressesChange(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
@@ -29,7 +29,7 @@ func TestAllMachinesMove(t *testing.T) {
 	old.Ready()
 	replyOf(t, old.Nodes[0], "INCR writes")
 
-	moved := copyFile(t, old, func(copied, _ []harness.Member) { copied[1].Join, copied[2].Join = true, true })
+	moved := copyClusterConfig(t, old, func(copied, _ []harness.Member) { copied[1].Join, copied[2].Join = true, true })
 	for i, n := range old.Nodes {
 		old.Kill(n)
 		if err := os.CopyFS(moved.Nodes[i].Dir, os.DirFS(n.Dir)); err != nil {
@@ -40,22 +40,22 @@ func TestAllMachinesMove(t *testing.T) {
 	moved.StartAll()
 	for _, c := range []*proctest.Cluster{moved, old} {
 		c.Ready()
-		c.Await("all groups have the addresses of the file", func() bool {
+		c.Await("all groups use the addresses in the cluster file", func() bool {
 			return !slices.ContainsFunc(c.Nodes, func(n *proctest.Node) bool { return !reportsAddresses(n, c.Nodes) })
 		})
 		if reply := replyOf(t, c.Nodes[1], "INCR writes"); reply != ":2" {
-			t.Errorf("the second write of this cluster: %s", reply)
+			t.Errorf("INCR = %s, want :2", reply)
 		}
-		said := o.Run("status --wait --admin", c.Nodes[0].Admin)
+		output := o.Run("status --wait --admin", c.Nodes[0].Admin)
 		for _, n := range c.Nodes {
-			if !strings.Contains(said, n.Admin) {
-				t.Errorf("connect status lacks %s:\n%s", n.Admin, said)
+			if !strings.Contains(output, n.Admin) {
+				t.Errorf("connect status lacks %s:\n%s", n.Admin, output)
 			}
 		}
 	}
 }
 
-// reportsAddresses reports whether both groups of a node have all members at their addresses.
+// reportsAddresses reports whether both groups of a node list every member with its current addresses.
 func reportsAddresses(n *proctest.Node, members []*proctest.Node) bool {
 	isAt := func(m admin.Member, n *proctest.Node) bool {
 		return m.Peer == n.Peer && m.Client == n.Client && m.Admin == n.Admin

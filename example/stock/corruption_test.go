@@ -14,10 +14,10 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// smallBudget makes sure that the log begins after the first commands soon.
+// smallBudget is a configuration that makes nodes truncate their logs early.
 const smallBudget = "[snapshot]\nentries = 50\n[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n"
 
-// fill has clients write until the log of every running node has let go of its beginning twice, and returns what there is.
+// fill writes until every running node has truncated more than 100 log entries, and returns the item counts.
 func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
 	t.Helper()
 	var running []*proctest.Node
@@ -26,16 +26,16 @@ func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
 			running = append(running, n)
 		}
 	}
-	begins := map[uint64]uint64{}
+	firstIndex := map[uint64]uint64{}
 	for _, n := range running {
 		s, _ := n.Status()
-		begins[n.ID] = s.FirstIndex
+		firstIndex[n.ID] = s.FirstIndex
 	}
 	b := startBuyers(t, 4, running)
 	for _, n := range running {
 		c.Await(fmt.Sprintf("node %d truncates its log", n.ID), func() bool {
 			s, ok := n.Status()
-			return ok && s.FirstIndex > begins[n.ID]+100
+			return ok && s.FirstIndex > firstIndex[n.ID]+100
 		})
 	}
 	return b.stop()
@@ -43,20 +43,20 @@ func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
 
 func statePath(n *proctest.Node) string { return filepath.Join(n.Dir, "state", "1") }
 
-// says reports whether a node has logged some words.
-func says(t *testing.T, n *proctest.Node, words string) bool {
+// hasLogged reports whether a node's log contains text.
+func hasLogged(t *testing.T, n *proctest.Node, text string) bool {
 	t.Helper()
 	log, err := os.ReadFile(n.Log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bytes.Contains(log, []byte(words))
+	return bytes.Contains(log, []byte(text))
 }
 
-// harms is what can happen to the state of a node that does not run.
-func harms(older string) map[string]func(*proctest.Node) error {
+// stateFaults returns functions that corrupt, delete or roll back the state of a stopped node.
+func stateFaults(older string) map[string]func(*proctest.Node) error {
 	return map[string]func(*proctest.Node) error{
-		"damaged": func(n *proctest.Node) error {
+		"corrupted": func(n *proctest.Node) error {
 			return os.WriteFile(filepath.Join(statePath(n), "state.db"), bytes.Repeat([]byte{0x5a}, 1<<20), 0o600)
 		},
 		"missing": func(n *proctest.Node) error { return os.RemoveAll(statePath(n)) },
@@ -69,35 +69,35 @@ func harms(older string) map[string]func(*proctest.Node) error {
 	}
 }
 
-// A node whose state is of no use gets that of another one, and serves again.
+// A node with an unusable state receives a snapshot from a peer, and serves again.
 func TestPeersReplaceAState(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	c := proctest.New(t, proctest.Self(t), 3, smallBudget)
 	c.StartAll()
 	c.Ready()
-	hit, older := c.Nodes[1], t.TempDir()
+	victim, older := c.Nodes[1], t.TempDir()
 	fill(t, c)
-	c.Kill(hit)
-	if err := os.CopyFS(older, os.DirFS(statePath(hit))); err != nil {
+	c.Kill(victim)
+	if err := os.CopyFS(older, os.DirFS(statePath(victim))); err != nil {
 		t.Fatal(err)
 	}
-	c.Start(hit)
+	c.Start(victim)
 	c.Ready()
-	for name, harm := range harms(older) {
+	for name, inject := range stateFaults(older) {
 		counted := fill(t, c)
-		c.Kill(hit)
-		if err := harm(hit); err != nil {
+		c.Kill(victim)
+		if err := inject(victim); err != nil {
 			t.Fatal(err)
 		}
-		c.Start(hit)
+		c.Start(victim)
 		c.Ready()
-		check(t, hit, counted)
+		check(t, victim, counted)
 		if t.Failed() {
 			t.Fatalf("the state was %s", name)
 		}
 	}
-	c.Await("the node says that its state was damaged", func() bool { return says(t, hit, "on-disk state is corrupt") })
+	c.Await("the node logs the corruption", func() bool { return hasLogged(t, victim, "on-disk state is corrupt") })
 	c.Await("no snapshot is left", func() bool { return snapshots(t, c) == 0 })
 }
 
@@ -118,8 +118,8 @@ func snapshots(t *testing.T, c *proctest.Cluster) (count int) {
 	return count
 }
 
-// A single node has no peer: it says what is wrong and does not begin with less than it had.
-func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
+// A single node has no peer to repair it. It must report the problem instead of starting with missing data.
+func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 1, smallBudget)
 	n, older := c.Nodes[0], t.TempDir()
@@ -134,26 +134,26 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 	c.Ready()
 	counted := fill(t, c)
 	c.Kill(n)
-	whole := t.TempDir()
-	if err := os.CopyFS(whole, os.DirFS(statePath(n))); err != nil {
+	intact := t.TempDir()
+	if err := os.CopyFS(intact, os.DirFS(statePath(n))); err != nil {
 		t.Fatal(err)
 	}
-	for name, harm := range harms(older) {
-		if err := harm(n); err != nil {
+	for name, inject := range stateFaults(older) {
+		if err := inject(n); err != nil {
 			t.Fatal(err)
 		}
-		for range 2 { // it refuses again
+		for range 2 { // the second start must fail too
 			c.Start(n)
-			if code := c.Wait(n); code != 1 || !says(t, n, "no usable snapshot covers the entries before it") {
+			if code := c.Wait(n); code != 1 || !hasLogged(t, n, "no usable snapshot covers the entries before it") {
 				t.Fatalf("%s: exit code %d", name, code)
 			}
 		}
 	}
-	// With its state it goes on.
+	// The node starts again once its intact state is back.
 	if err := os.RemoveAll(statePath(n)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(statePath(n), os.DirFS(whole)); err != nil {
+	if err := os.CopyFS(statePath(n), os.DirFS(intact)); err != nil {
 		t.Fatal(err)
 	}
 	c.Start(n)
@@ -179,7 +179,7 @@ func TestNewMember(t *testing.T) {
 	c.Await("no snapshot is left", func() bool { return snapshots(t, c) == 0 })
 	c.Kill(joined)
 	if got, want := o.Run("replay", program, joined.Dir, "count item-0"), fmt.Sprintln(counted["item-0"]); got != want {
-		t.Errorf("the replay answers %q, want %q", got, want)
+		t.Errorf("replay printed %q, want %q", got, want)
 	}
 	c.Start(joined)
 	c.Ready()

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A grammar has the alternatives of each rule of testdata/scripts.grammar, each as often as its weight says.
+// A grammar holds the alternatives of each rule in testdata/scripts.grammar, each repeated according to its weight.
 type grammar struct{ all, plain map[string][]string }
 
 func readGrammar(t *testing.T) grammar {
@@ -43,11 +43,11 @@ func readGrammar(t *testing.T) grammar {
 	return g
 }
 
-// A randomScript is drawn from a grammar.
+// A randomScript is generated from a grammar.
 type randomScript struct {
 	grammar
 	*rand.Rand
-	forms  string // of its commands
+	forms  string // templates for its commands
 	source []byte
 }
 

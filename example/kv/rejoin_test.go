@@ -11,15 +11,16 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var patiently = flag.Bool("lost.default", false, "TestTwoLostDirectoriesOfFive waits for the default of replace_after")
+var useDefaultDelay = flag.Bool("lost.default", false, "TestTwoLostDirectoriesOfFive waits for the default of replace_after")
 
-// TestTwoLostDirectoriesOfFive deletes the directories of two of five members under load, first the leader's, and starts each node
-// again as it was. Both become voters of all groups without an operator. Then two others die, so every write needs both new disks.
+// TestTwoLostDirectoriesOfFive deletes the directories of two of five members under load, the leader's first, and restarts both with
+// the same configuration. They must become voters of all groups automatically. Then two other nodes are killed, so every write needs
+// both rejoined members.
 func TestTwoLostDirectoriesOfFive(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	extra := "[snapshot]\nentries = 200\n"
-	if !*patiently {
+	if !*useDefaultDelay {
 		extra += proctest.FastRejoin
 	}
 	d := newDrill(t, 5, extra)
@@ -57,11 +58,11 @@ func TestTwoLostDirectoriesOfFive(t *testing.T) {
 	d.awaitWrites(50)
 	stop()
 	writers.Wait()
-	untils := map[uint64]time.Time{}
+	cutoffs := map[uint64]time.Time{}
 	for _, g := range d.groups {
-		untils[g] = time.Now().Add(time.Hour) // no write may be missing
+		cutoffs[g] = time.Now().Add(time.Hour) // no write may be missing
 	}
 	for _, n := range slices.Concat(lost, nodes[4:]) {
-		d.check(n, untils)
+		d.check(n, cutoffs)
 	}
 }

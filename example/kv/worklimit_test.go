@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A short command must not keep the nodes busy for long, and changes nothing if it is refused.
+// A short command must not keep the nodes busy for long, and must change nothing if it is rejected.
 func TestWorkIsBounded(t *testing.T) {
 	s := newStore()
 	for _, line := range []string{"setrange large 1048575 x", "setrange long 8192 x", "pfadd sketch x", "set target stays",

@@ -6,12 +6,11 @@ import (
 	"strings"
 )
 
-// forms has the commands to draw, of each type of value. Capitals stand for an argument that is drawn: a key K, a
-// field or member F, a text V, an integer N, a number X, an index I, a pattern P, a duration D, a moment T, a
-// score S, a weight W, a bound of scores B or of members M, a key L of a sorted set with equal scores, an offset O of bits,
-// an encoding E and a value U of BITFIELD, a text Q of few letters. Brackets are around what may be left out, parentheses around a choice,
-// and + repeats what is before it.
-// Streams have a key Y, an ID J of an entry, a new ID A, a bound R of IDs, a group G and a consumer C.
+// forms has the command templates for each value type. Capital letters are random arguments: key K, field or member F, string V,
+// integer N, float X, index I, pattern P, duration D, timestamp T, score S, weight W, score bound B, member bound M, key L of a sorted
+// set with equal scores, bit offset O, BITFIELD encoding E and value U, and string Q from a small alphabet. Streams use key Y, entry
+// ID J, new ID A, ID bound R, group G and consumer C. Brackets mark optional parts, parentheses mark alternatives, and + repeats the
+// preceding part.
 var forms = map[string]string{
 	"strings": `
 		set K V; set K V; set K N; set K V [(nx|xx)] [get] [(ex D|px 90000|exat T|pxat 4102444800000|keepttl)]
@@ -106,7 +105,7 @@ var forms = map[string]string{
 		(zunionstore|zinterstore) K 2 K K aggregate (min|max) withscores`,
 }
 
-// drawn has the forms of commands whose answers are random.
+// drawn has the templates of commands whose responses are random.
 var drawn = map[string]string{
 	"strings": "randomkey", "keys": "randomkey; scan 0 count N; expire K D; expire K D (nx|gt); ttl K; pttl K",
 	"hashes":  "hrandfield K [(N|N withvalues|2 withvalues|-3 withvalues)]; hscan K 0 count 2",
@@ -117,8 +116,8 @@ var drawn = map[string]string{
 	"sortedsets": "zrandmember K [N]; zrandmember K (2|-3) [withscores]; zscan K 0 count 2; zadd K 0.1 F",
 }
 
-// drawOf returns a random command of one type of value. Few names are drawn, so that commands meet. Once in a while a
-// word is missing, or one too many.
+// drawOf returns a random command from the templates. It uses few names, so that commands interact. Occasionally it drops words or
+// adds an extra one.
 func drawOf(r *rand.Rand, forms string) []string {
 	lines := strings.FieldsFunc(forms, func(c rune) bool { return c == ';' || c == '\n' })
 	form := ""
@@ -136,13 +135,13 @@ func drawOf(r *rand.Rand, forms string) []string {
 	return words
 }
 
-// drawer draws the words of a form.
+// drawer expands a template.
 type drawer struct {
 	*rand.Rand
 	rest string
 }
 
-// words draws until one of the bytes in end.
+// words expands the template up to one of the bytes in end.
 func (d *drawer) words(end string) (words []string) {
 	for {
 		d.rest = strings.TrimLeft(d.rest, " \t")
@@ -162,7 +161,7 @@ func (d *drawer) words(end string) (words []string) {
 	}
 }
 
-// part draws one word, choice or what may be left out.
+// part expands one word, alternative or optional part.
 func (d *drawer) part() []string {
 	switch d.rest[0] {
 	case '[':

@@ -15,38 +15,38 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// words is what a process has said so far.
-type words struct {
-	mu   sync.Mutex
-	said bytes.Buffer
+// outputBuffer collects a process's output. It is safe for concurrent use.
+type outputBuffer struct {
+	mu     sync.Mutex
+	output bytes.Buffer
 }
 
-func (w *words) Write(p []byte) (int, error) {
+func (w *outputBuffer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.said.Write(p)
+	return w.output.Write(p)
 }
 
-func (w *words) String() string {
+func (w *outputBuffer) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.said.String()
+	return w.output.String()
 }
 
-// followed returns up to which index of a group a directory leads.
-func followed(t *testing.T, o *proctest.Operator, dir string, group uint64) uint64 {
+// backedUpIndex returns the last index of a group that a backup directory contains.
+func backedUpIndex(t *testing.T, o *proctest.Operator, dir string, group uint64) uint64 {
 	t.Helper()
-	code, said := o.Try("backup verify --json", dir)
-	var shown struct {
+	code, output := o.Try("backup verify --json", dir)
+	var report struct {
 		Groups []struct{ Group, Index uint64 }
 	}
 	if code != 0 {
-		return 0 // there is no whole backup yet, or a file was replaced meanwhile
+		return 0 // there is no full backup yet, or a file was replaced concurrently
 	}
-	if err := json.Unmarshal([]byte(said), &shown); err != nil {
+	if err := json.Unmarshal([]byte(output), &report); err != nil {
 		t.Fatal(err)
 	}
-	for _, g := range shown.Groups {
+	for _, g := range report.Groups {
 		if g.Group == group {
 			return g.Index
 		}
@@ -54,9 +54,8 @@ func followed(t *testing.T, o *proctest.Operator, dir string, group uint64) uint
 	return 0
 }
 
-// A directory follows a cluster through the end of the member that it comes from, and through a time in which the log
-// has gone too far. Then every node is killed while a client writes, and a new cluster has what was written up to a
-// moment before.
+// A continuous backup survives the loss of its source member, and the truncation of entries that it has not copied yet. Then every
+// node is killed while a client writes. The restored cluster must have all writes up to shortly before the kill.
 func TestFollowAndRestore(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
@@ -65,17 +64,17 @@ func TestFollowAndRestore(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	dir := filepath.Join(c.Dir, "backups")
-	var said words
+	var output outputBuffer
 	follower := exec.Command(o.Binary, "backup", "--follow", dir, "--config", c.Config)
-	follower.Stdout, follower.Stderr = &said, &said
+	follower.Stdout, follower.Stderr = &output, &output
 	if err := follower.Start(); err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- follower.Wait() }()
 	t.Cleanup(func() { _ = follower.Process.Kill() })
-	writer := startCounting(t, c)
-	isFollowed := func() {
+	writer := startIncrementer(t, c)
+	awaitBackup := func() {
 		t.Helper()
 		var applied uint64
 		for _, n := range c.Nodes {
@@ -83,24 +82,24 @@ func TestFollowAndRestore(t *testing.T) {
 				applied = max(applied, s.Applied)
 			}
 		}
-		c.Await("the directory has what was written", func() bool {
-			return followed(t, o, dir, 1) >= applied
+		c.Await("the backup has caught up", func() bool {
+			return backedUpIndex(t, o, dir, 1) >= applied
 		})
 	}
-	isFollowed()
+	awaitBackup()
 	o.Run("group create 2 --admin", c.Nodes[0].Admin) // its entry in the log names the old members
 	in(t, c.Nodes[0], 2, "set name second")
-	c.Await("the directory has the new group", func() bool { return followed(t, o, dir, 2) >= 3 })
+	c.Await("the directory has the new group", func() bool { return backedUpIndex(t, o, dir, 2) >= 3 })
 
 	c.Kill(c.Nodes[2])
-	isFollowed()
+	awaitBackup()
 	c.Start(c.Nodes[2])
 
 	if err := follower.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	stopped := followed(t, o, dir, 1)
-	c.Await("every log begins later", func() bool {
+	stopped := backedUpIndex(t, o, dir, 1)
+	c.Await("every log is truncated past the backup", func() bool {
 		for _, n := range c.Nodes {
 			if s, ok := n.Status(); !ok || s.FirstIndex <= stopped+2 {
 				return false
@@ -111,13 +110,13 @@ func TestFollowAndRestore(t *testing.T) {
 	if err := follower.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	isFollowed()
-	if !strings.Contains(said.String(), "is no longer available") {
-		t.Errorf("it does not say that it has missed a part of the log: %s", &said)
+	awaitBackup()
+	if !strings.Contains(output.String(), "is no longer available") {
+		t.Errorf("the output does not report the gap in the log: %s", &output)
 	}
 
 	acknowledged, at := writer.last.Load(), time.Now()
-	isFollowed()
+	awaitBackup()
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
@@ -126,24 +125,24 @@ func TestFollowAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-ended; err != nil {
-		t.Errorf("the follower ends with %v: %s", err, &said)
+		t.Errorf("backup --follow exited with %v: %s", err, &output)
 	}
-	writer.cancel() // but for the command under way, which goes on with the new cluster
+	writer.cancel() // the in-flight command continues on the new cluster
 	c.Restore(o, dir)
 	writer.stop(t)
 	restored := writer.last.Load() - 1
-	t.Logf("%d of %d writes are there; those of the last %v may be missing\n%s", restored, before, killed.Sub(at), &said)
+	t.Logf("%d of %d writes were restored; those of the last %v may be missing\n%s", restored, before, killed.Sub(at), &output)
 	if got := in(t, c.Nodes[0], 2, "strlen name")[0]; got != ":6" {
-		t.Errorf("the name in the new group has the length %s, want 6", got)
+		t.Errorf("new group: strlen name = %s, want 6", got)
 	}
 	if restored < acknowledged {
-		t.Errorf("%d writes are there, and %d were in the directory", restored, acknowledged)
+		t.Errorf("restored %d writes, want at least %d", restored, acknowledged)
 	}
 }
 
-// TestBackupsOutliveTheirCluster has all data directories disappear, after which the nodes begin an empty cluster of the same
-// name. Neither the follower nor a backup to the same file may replace what is left of the old one.
-func TestBackupsOutliveTheirCluster(t *testing.T) {
+// All data directories are lost, so the nodes bootstrap an empty cluster with the same ID. Neither backup --follow nor a backup to the
+// same file may overwrite the old cluster's backups.
+func TestNewClusterDoesNotOverwriteBackups(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
@@ -153,14 +152,14 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 	in(t, c.Nodes[0], 1, "set name first")
 	dir, file := filepath.Join(c.Dir, "backups"), filepath.Join(c.Dir, "all.backup")
 	o.Run("backup --output", file, "--config", c.Config)
-	var said words
+	var output outputBuffer
 	follower := exec.Command(o.Binary, "backup", "--follow", dir, "--whole", "1s", "--config", c.Config)
-	follower.Stdout, follower.Stderr = &said, &said
+	follower.Stdout, follower.Stderr = &output, &output
 	if err := follower.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = follower.Process.Kill() })
-	c.Await("there is a whole backup", func() bool { return followed(t, o, dir, 1) > 0 })
+	c.Await("a full backup exists", func() bool { return backedUpIndex(t, o, dir, 1) > 0 })
 
 	for _, n := range c.Nodes {
 		c.Kill(n)
@@ -174,23 +173,23 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 	c.Ready()
 	ended := make(chan error, 1)
 	go func() { ended <- follower.Wait() }()
-	c.Await("the follower refuses the new cluster", func() bool { return len(ended) > 0 })
-	if err := <-ended; proctest.ExitCode(err) != 1 || !strings.Contains(said.String(), "bootstrapped again") {
-		t.Errorf("the follower ends with %v: %s", err, &said)
+	c.Await("the follower rejects the new cluster", func() bool { return len(ended) > 0 })
+	if err := <-ended; proctest.ExitCode(err) != 1 || !strings.Contains(output.String(), "bootstrapped again") {
+		t.Errorf("backup --follow exited with %v: %s", err, &output)
 	}
-	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "bootstrapped again") {
-		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
+	if code, output := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(output, "bootstrapped again") {
+		t.Errorf("backup of the new cluster: exit code %d, want 1: %s", code, output)
 	}
 	for _, backup := range []string{file, dir} {
 		c.Restore(o, backup)
 		if got := in(t, c.Nodes[0], 1, "strlen name")[0]; got != ":5" {
-			t.Errorf("the name in %s has the length %s, want 5", backup, got)
+			t.Errorf("restored from %s: strlen name = %s, want 5", backup, got)
 		}
 	}
 }
 
-// TestBackupOutlivesItsMembers has a cluster begin anew under ids that the one before did not have, as with a new cluster file.
-func TestBackupOutlivesItsMembers(t *testing.T) {
+// The cluster bootstraps again with different member IDs, as it would with a new cluster file.
+func TestNewMemberIDsDoNotOverwriteBackup(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
@@ -206,10 +205,10 @@ func TestBackupOutlivesItsMembers(t *testing.T) {
 	c.Kill(n)
 	c.Become(n, 2)
 	n.Join = false
-	c.Add(0) // which writes the configuration
+	c.Add(0) // rewrites the cluster file
 	c.StartAll()
 	c.Ready()
-	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "bootstrapped again") {
-		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
+	if code, output := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(output, "bootstrapped again") {
+		t.Errorf("backup of the new cluster: exit code %d, want 1: %s", code, output)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// TestFirstRelease starts a node on the data of one of the first release: a snapshot, and a log with commands that
-// follow it. Some of them were refused there, and are carried out today.
+// TestFirstRelease starts a node on data from the first release: a snapshot and the log after it. The log contains commands that the
+// release rejected, but that are valid today.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	addresses := porttest.Addresses(t, 3)
@@ -42,10 +42,10 @@ func TestFirstRelease(t *testing.T) {
 	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	answers := conn.In
-	for _, q := range []struct{ question, want string }{
+	responses := conn.In
+	for _, q := range []struct{ command, want string }{
 		{"get plain", `"value"`},
-		{"get n", `"42"`}, // SET n 7 EX 100 was refused
+		{"get n", `"42"`}, // SET n 7 EX 100 was rejected
 		{"ttl n", "(integer) -1"},
 		{"get fresh", "(nil)"},
 		{"get empty", `""`},
@@ -53,33 +53,33 @@ func TestFirstRelease(t *testing.T) {
 		{"dbsize", "(integer) 33"},
 		{"incr hits", "(integer) 13"},
 	} {
-		if _, err := io.WriteString(conn, q.question+"\r\n"); err != nil {
+		if _, err := io.WriteString(conn, q.command+"\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		if got := show(t, answers, ""); got != q.want {
-			t.Errorf("%s: got %s, want %s", q.question, got, q.want)
+		if got := show(t, responses, ""); got != q.want {
+			t.Errorf("%s: got %s, want %s", q.command, got, q.want)
 		}
 	}
-	partOlder(t, node)
+	separateDatabases(t, node)
 }
 
-// partOlder parts the databases of an older cluster while clients use them.
-func partOlder(t *testing.T, n *proctest.Node) {
+// separateDatabases runs PARTDB on a legacy cluster while clients are connected.
+func separateDatabases(t *testing.T, n *proctest.Node) {
 	t.Helper()
-	zero := newDialog(t, n).say(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
+	zero := newDialog(t, n).exchange(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
 		"move n 1 = (error) ERR there is only one database", "copy n m db 1 = (error) ERR syntax",
 		`eval "redis.call('select', 3)" 0 = (error) ERR there is only one database`)
-	one := newDialog(t, n).say("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
-		say("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
-		say("multi = OK", "exec = (nil array)", "watch none = OK")
-	waiter := newDialog(t, n).say("select 1 = OK").startWaiting(n, "blpop jobs 0")
-	zero.say("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are now separate: the keys are in database 1",
+	one := newDialog(t, n).exchange("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
+		exchange("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
+		exchange("multi = OK", "exec = (nil array)", "watch none = OK")
+	waiter := newDialog(t, n).exchange("select 1 = OK").startWaiting(n, "blpop jobs 0")
+	zero.exchange("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are now separate: the keys are in database 1",
 		"dbsize = (integer) 0", "rpush jobs wrong = (integer) 1", "select 2 = OK")
-	one.say("multi = OK", "exec = (nil array)", "incr n = (integer) 44", "rpush jobs right = (integer) 1")
-	waiter.say(`= ["jobs" "right"]`)
+	one.exchange("multi = OK", "exec = (nil array)", "incr n = (integer) 44", "rpush jobs right = (integer) 1")
+	waiter.exchange(`= ["jobs" "right"]`)
 }
 
-// unpack writes a file of the data directory. The segments of the log end with zeros, which are not packed.
+// unpack decompresses a file into the data directory. It restores the trailing zeros of WAL segments, which are not stored.
 func unpack(t *testing.T, from, to string) {
 	t.Helper()
 	packed, err := os.Open(from)

@@ -23,8 +23,8 @@ var (
 		"\x00", "\x00\x00", ".\x00", "1\x00", "'a\x00b'", "\x1b", "\x7f", "\xff", "\v", "\f", "\\\n", "\\\r\n", "\n(", "[[\r\na\n\rb]]")
 )
 
-// damage drops, doubles, swaps or inserts a token or a byte, or cuts off the end.
-func damage(r *rand.Rand, source string) string {
+// mutate drops, duplicates, swaps or inserts a token or a byte, or truncates the source.
+func mutate(r *rand.Rand, source string) string {
 	parts := luaToken.FindAllString(source, -1)
 	if r.IntN(3) == 0 {
 		parts = make([]string, len(source))
@@ -35,7 +35,7 @@ func damage(r *rand.Rand, source string) string {
 	if len(parts) == 0 {
 		return source
 	}
-	at := len(parts) - 1 - r.IntN(1+r.IntN(len(parts))) // more often late, because all scripts begin alike
+	at := len(parts) - 1 - r.IntN(1+r.IntN(len(parts))) // biased toward the end, because all scripts start alike
 	switch other := min(at+1+r.IntN(2), len(parts)-1); r.IntN(8) {
 	case 0:
 		parts[at] = ""
@@ -59,8 +59,8 @@ func damage(r *rand.Rand, source string) string {
 
 func pickOne(r *rand.Rand, of []string) string { return of[r.IntN(len(of))] }
 
-// spread ends a line after some tokens of a script, which keeps its meaning.
-func spread(r *rand.Rand, source string) string {
+// insertLineBreaks adds line breaks after random tokens, without changing the script's meaning.
+func insertLineBreaks(r *rand.Rand, source string) string {
 	parts, rarity := luaToken.FindAllString(source, -1), 1+r.IntN(4)
 	for i := 1; i < len(parts); i++ {
 		isCall := parts[i] == "(" || strings.TrimSpace(parts[i]) == "" && i+1 < len(parts) && parts[i+1] == "("
@@ -71,7 +71,7 @@ func spread(r *rand.Rand, source string) string {
 	return strings.Join(parts, "")
 }
 
-// mayQuoteLineEnd matches a source whose error may quote a line end. FUNCTION LOAD of Redis sends that as it is, which breaks the protocol.
+// mayQuoteLineEnd matches a source whose error may quote a line break. Redis's FUNCTION LOAD sends it unescaped, which breaks RESP.
 var mayQuoteLineEnd = regexp.MustCompile(`\\[nr01x\r\n]|\[=*\[`)
 
 // compileOnly returns one of the commands that compile a source. None runs it.
@@ -95,8 +95,8 @@ func compileOnly(r *rand.Rand, source string) []string {
 	return []string{"script", "load", source}
 }
 
-// compareWithRedis sends the commands that draw returns for each number to a node and to Redis, and wants the same answer to the last.
-// It leaves a number out if the answers to its earlier commands differ. It tries -kv.scripts numbers divided by divisor, rounded up.
+// compareWithRedis sends the commands that draw returns for each script number to a node and to Redis, and compares the last
+// responses. It skips a number if the earlier responses differ. The count of numbers is -kv.scripts divided by divisor, rounded up.
 func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.Rand) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -106,7 +106,7 @@ func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.R
 	c.Ready()
 	ours, theirs := dialRaw(t, c.Nodes[0].Client), dialRaw(t, *redis)
 	const batch = 50
-	count, equal, refused, leftOut := (*scriptN+divisor-1)/divisor, 0, 0, 0
+	count, equal, rejected, skipped := (*scriptN+divisor-1)/divisor, 0, 0, 0
 	for first, end := *firstScript, *firstScript+count; first < end; first += batch {
 		commands, starts := [][]string{{"script", "flush"}}, []int{1}
 		for number := first; number < min(first+batch, end); number++ {
@@ -117,63 +117,63 @@ func compareWithRedis(t *testing.T, divisor int, draw func(number int, r *rand.R
 		for i := range len(starts) - 1 {
 			switch start, last := starts[i], starts[i+1]-1; {
 			case !slices.Equal(got[start:last], want[start:last]):
-				leftOut++
+				skipped++
 			case got[last] != inOneLine(want[last]):
 				t.Errorf("script %d: %q\n%s", first+i, commands[last], firstDifference(got[last], want[last]))
 			default:
-				if equal++; aRefusal.MatchString(want[last]) {
-					refused++
+				if equal++; compileError.MatchString(want[last]) {
+					rejected++
 				}
 			}
 		}
 	}
-	t.Logf("%d of %d scripts give the same, %d of them a syntax error; %d were left out", equal, count, refused, leftOut)
-	if leftOut > 1+count/20 {
-		t.Error("too many scripts were left out")
+	t.Logf("%d of %d scripts match, %d of them with a syntax error; %d were skipped", equal, count, rejected, skipped)
+	if skipped > 1+count/20 {
+		t.Error("too many scripts were skipped")
 	}
 }
 
-// inOneLine replaces the carriage returns within an error, as the store does. Redis quotes them from a damaged first line.
-func inOneLine(answer string) string {
-	if answer[0] != '-' {
-		return answer
+// inOneLine replaces the carriage returns within an error, as the store does. Redis quotes them from a malformed first line.
+func inOneLine(response string) string {
+	if response[0] != '-' {
+		return response
 	}
-	return strings.ReplaceAll(strings.TrimSuffix(answer, "\r\n"), "\r", " ") + "\r\n"
+	return strings.ReplaceAll(strings.TrimSuffix(response, "\r\n"), "\r", " ") + "\r\n"
 }
 
-var aRefusal = regexp.MustCompile(`Error compiling| near '|has more than|syntax levels`)
+var compileError = regexp.MustCompile(`Error compiling| near '|has more than|syntax levels`)
 
-func TestRandomScriptsDamaged(t *testing.T) {
+func TestRandomScriptsMutated(t *testing.T) {
 	g := readGrammar(t)
 	compareWithRedis(t, 4, func(number int, r *rand.Rand) [][]string {
 		source := string(g.draw(number).source)
 		if r.IntN(2) == 0 {
-			source = spread(r, source)
+			source = insertLineBreaks(r, source)
 		}
 		for range 1 + r.IntN(4)/3 {
-			source = damage(r, source)
+			source = mutate(r, source)
 		}
 		return [][]string{compileOnly(r, source)}
 	})
 }
 
-// TestRandomScriptsOverManyLines compares the lines that errors report at run time. It runs each script as it is drawn first, and
-// leaves those that differ then to TestRandomScriptsWithRedis.
+// TestRandomScriptsOverManyLines compares the line numbers in runtime errors. It first runs each script unmodified, and skips those
+// that already differ, which TestRandomScriptsWithRedis covers.
 func TestRandomScriptsOverManyLines(t *testing.T) {
 	g := readGrammar(t)
 	compareWithRedis(t, 5, func(number int, r *rand.Rand) [][]string {
 		plain, fill := g.draw(number).command(), []string{"eval", "math.randomseed(1) " + fillScript, "0"}
 		long := slices.Clone(plain)
-		long[1] = spread(r, plain[1])
+		long[1] = insertLineBreaks(r, plain[1])
 		return [][]string{{"flushall"}, fill, plain, {"flushall"}, fill, long}
 	})
 }
 
-func TestRandomScriptsWithDamagedHeaders(t *testing.T) {
+func TestRandomScriptsWithMutatedHeaders(t *testing.T) {
 	headers := []string{"#!lua", "#!lua flags=no-writes,allow-oom", `#!lua "flags=" flags='no-cluster'`, "#!lua name=a", `#!LUA NAME="\x61\b"`,
 		`#!lua 'name=a\'b'`}
 	compareWithRedis(t, 10, func(_ int, r *rand.Rand) [][]string {
-		source := damage(r, damage(r, pickOne(r, headers)+pickOne(r, lineEnds))) + pickOne(r, []string{"", "return", "return +"})
+		source := mutate(r, mutate(r, pickOne(r, headers)+pickOne(r, lineEnds))) + pickOne(r, []string{"", "return", "return +"})
 		if r.IntN(2) == 0 || mayQuoteLineEnd.MatchString(strings.ReplaceAll(source, `\x61`, "")) {
 			return [][]string{{"script", "load", source}}
 		}
@@ -186,7 +186,7 @@ func TestRandomScriptsAtLimits(t *testing.T) {
 	compareWithRedis(t, 10, func(_ int, r *rand.Rand) [][]string {
 		source := nearLimit(r)
 		if r.IntN(2) == 0 {
-			source = spread(r, source)
+			source = insertLineBreaks(r, source)
 		}
 		return [][]string{compileOnly(r, source)}
 	})

@@ -7,13 +7,13 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// awaitSubscribers waits until a node counts so many subscribers of the channel a. A loaded machine may silence a live member for an
-// election timeout, so a lower count may come first. The tests of package server check on a virtual clock that it does not otherwise.
+// awaitSubscribers waits until a node reports want subscribers of channel a. On a loaded machine a live member may be unresponsive for
+// an election timeout, so lower counts are tolerated. Package server checks exact counts on a virtual clock.
 func awaitSubscribers(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) {
 	t.Helper()
 	d := newDialog(t, n)
 	c.Await(fmt.Sprintf("node %d counts %d", n.ID, want), func() bool {
-		return show(t, d.say("pubsub numsub a").In, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
+		return show(t, d.exchange("pubsub numsub a").In, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
 	})
 }
 
@@ -23,7 +23,7 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	for i, n := range c.Nodes {
-		newDialog(t, n).say(`subscribe a = ["subscribe"`)
+		newDialog(t, n).exchange(`subscribe a = ["subscribe"`)
 		awaitSubscribers(t, c, c.Nodes[(i+1)%3], i+1)
 	}
 	leader := c.AwaitLeader()
@@ -38,13 +38,13 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 	awaitSubscribers(t, c, leader, 2)
 }
 
-// TestUpgradeCountsNoSubscriberOnAnOlderNode also wants the older node unharmed by the question.
+// TestUpgradeCountsNoSubscriberOnAnOlderNode also checks that the request for counts does not disrupt the older node.
 func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.StartAll()
 	c.Ready()
 	restartWith(t, c, proctest.Self(t), c.Nodes[:2]...)
-	newDialog(t, c.Nodes[0]).say(`subscribe a = ["subscribe"`)
+	newDialog(t, c.Nodes[0]).exchange(`subscribe a = ["subscribe"`)
 	awaitSubscribers(t, c, c.Nodes[1], 1)
 	afterSelect(t, c.Nodes[2], 0, "set k one")
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// An operator undoes a FLUSHALL, and then tries an earlier moment. The follower is killed in between, and is started again
-// without --keep.
+// An operator undoes a FLUSHALL, and then restores to an earlier time. Before that, backup --follow is killed and restarted without
+// --keep.
 func TestRestoreUntil(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
@@ -29,28 +29,28 @@ func TestRestoreUntil(t *testing.T) {
 	n, dir := c.Nodes[0], filepath.Join(c.Dir, "backups")
 	o.Run("group create 2 --admin", n.Admin)
 	in(t, n, 2, "set name a")
-	var said words
+	var output outputBuffer
 	follow := func(flags ...string) *exec.Cmd {
 		follower := exec.Command(o.Binary, append([]string{"backup", "--follow", dir, "--config", c.Config}, flags...)...)
-		follower.Stdout, follower.Stderr = &said, &said
+		follower.Stdout, follower.Stderr = &output, &output
 		if err := follower.Start(); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = follower.Process.Kill() })
 		return follower
 	}
-	// isKept waits until the directory has the present moment, although nothing is written.
-	isKept := func() {
+	// awaitCoverage waits until the backup covers the current time, even without new writes.
+	awaitCoverage := func() {
 		now := time.Now()
 		c.Await("the directory is up to date", func() bool {
-			var shown struct{ Ranges []struct{ To time.Time } }
+			var report struct{ Ranges []struct{ To time.Time } }
 			code, text := o.Try("backup verify --json", dir)
-			return code == 0 && json.Unmarshal([]byte(text), &shown) == nil && len(shown.Ranges) > 0 &&
-				shown.Ranges[len(shown.Ranges)-1].To.After(now)
+			return code == 0 && json.Unmarshal([]byte(text), &report) == nil && len(report.Ranges) > 0 &&
+				report.Ranges[len(report.Ranges)-1].To.After(now)
 		})
 	}
 	follower := follow("--keep", "1d")
-	isKept()
+	awaitCoverage()
 	in(t, n, 1, "set name a")
 	early := time.Now()
 	in(t, n, 1, "set name ab")
@@ -58,17 +58,17 @@ func TestRestoreUntil(t *testing.T) {
 	in(t, n, 1, "flushall")
 	in(t, n, 2, "set name abc")
 	o.Run("group create 3 --admin", n.Admin)
-	isKept()
+	awaitCoverage()
 	_, _ = follower.Process.Kill(), follower.Wait()
 	follower = follow("--whole", "1s")
-	c.Await("there is another whole backup", func() bool { return strings.Count(said.String(), "full backup of") > 1 })
+	c.Await("a second full backup exists", func() bool { return strings.Count(output.String(), "full backup of") > 1 })
 
 	found := o.Run("backup log", dir, "--command FLUSHALL")
 	flushed, _, _ := strings.Cut(found, " ")
 	if strings.Count(found, "\n") != 1 || !strings.Contains(found, "group 1") {
 		t.Fatalf("the log has: %s", found)
 	}
-	var again string // the flag that a restore prints for the next try
+	var again string // the --after flag that a restore prints for the next attempt
 	restore := func(until string) (generation string) {
 		t.Helper()
 		for _, n := range c.Nodes {
@@ -79,7 +79,7 @@ func TestRestoreUntil(t *testing.T) {
 		}
 		at, err := time.Parse(time.RFC3339, until)
 		flag := again
-		for i, n := range c.Nodes { // each machine has its own zone
+		for i, n := range c.Nodes { // each machine uses a different time zone
 			text := o.Run("restore", dir, "--until", at.In(time.FixedZone("", 3600*i)).Format(time.RFC3339Nano), "--config", c.Config,
 				"--id", fmt.Sprint(n.ID), "--data", n.Dir, flag)
 			again = regexp.MustCompile(`--after \S+`).FindString(text)
@@ -93,32 +93,32 @@ func TestRestoreUntil(t *testing.T) {
 		c.Ready()
 		return generation
 	}
-	hasLength := func(want string) {
+	checkLength := func(want string) {
 		t.Helper()
 		for _, n := range c.Nodes {
 			for _, group := range []int{1, 2} {
 				if got := in(t, n, group, "strlen name")[0]; got != want {
-					t.Errorf("group %d on node %d: the name has the length %s, want %s", group, n.ID, got, want)
+					t.Errorf("group %d on node %d: strlen name = %s, want %s", group, n.ID, got, want)
 				}
 			}
 		}
 	}
 	first := restore(flushed)
-	hasLength(":2")
+	checkLength(":2")
 	o.Run("group create 3 --admin", n.Admin) // it did not exist yet
 	in(t, n, 3, "set name new")
 	if err := follower.Wait(); proctest.ExitCode(err) != 1 {
-		t.Errorf("the follower meets the restored cluster and ends with %v: %s", err, &said)
+		t.Errorf("after the restore, backup --follow exited with %v, want exit code 1: %s", err, &output)
 	}
 	if second := restore(early.Format(time.RFC3339Nano)); second <= first {
-		t.Errorf("the second try has %s, so a forgotten member of %s counts as the later one", second, first)
+		t.Errorf("the second restore has %s, want one later than %s", second, first)
 	}
-	hasLength(":1")
+	checkLength(":1")
 
 	for _, until := range []time.Time{early.Add(-time.Hour), time.Now()} {
 		code, text := o.Try("restore", dir, "--until", until.Format(time.RFC3339Nano), "--config", c.Config, "--data", t.TempDir())
 		if code != 1 || !strings.Contains(text, "valid ranges for --until") {
-			t.Fatalf("a moment that is not kept: %d, %s", code, text)
+			t.Fatalf("time outside the retained range: exit code %d, %s", code, text)
 		}
 		if _, closest, ok := strings.Cut(text, "closest earlier restore point:"); ok != until.After(early) {
 			t.Errorf("for %v: %s", until, text)
@@ -128,7 +128,7 @@ func TestRestoreUntil(t *testing.T) {
 	}
 }
 
-// The history is bounded: once a later whole backup is old enough, the first one goes.
+// The first full backup is pruned once a later one is older than the retention period.
 func TestKeptHistoryExpires(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
@@ -142,7 +142,7 @@ func TestKeptHistoryExpires(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = follower.Process.Kill() })
-	c.Await("the first whole backup is gone", func() bool {
+	c.Await("the first full backup is pruned", func() bool {
 		files, err := backup.List(backup.Local{}, dir)
 		return err == nil && files[0].Number > 1
 	})
@@ -158,21 +158,21 @@ func TestKeptHistoryExpires(t *testing.T) {
 	o.Run("restore", dir, "--until", newest.Taken.Add(-2*time.Second).Format(time.RFC3339Nano), "--config", c.Config, "--data", t.TempDir())
 }
 
-// A member that is cut off still sends its log, and says that this may not be everything.
-func TestLogOfAMemberThatIsCutOff(t *testing.T) {
+// A partitioned member still serves its log, but marks it as possibly incomplete.
+func TestLogBackupFromPartitionedMember(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
 	c.Ready()
 	lags := func() bool {
-		answer, err := http.Post("http://"+c.Nodes[0].Admin+"/v1/backup/log", "application/json",
+		response, err := http.Post("http://"+c.Nodes[0].Admin+"/v1/backup/log", "application/json",
 			strings.NewReader(`{"have":[{"group":1,"index":1,"term":1}]}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		b, err := backup.NewReader(answer.Body)
+		defer response.Body.Close()
+		b, err := backup.NewReader(response.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -184,5 +184,5 @@ func TestLogOfAMemberThatIsCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.Await("the member says that it lags", lags)
+	c.Await("the member reports that it is lagging", lags)
 }

@@ -27,36 +27,36 @@ func replyOf(t *testing.T, n *proctest.Node, command string) string {
 	return reply
 }
 
-// awaitRefusal waits until /readyz of a node has a refusal with some text, and returns all that it says.
-func awaitRefusal(t *testing.T, n *proctest.Node, text string) (why string) {
+// awaitRejection waits until a node's /readyz reports a rejection by peers that contains text, and returns the response.
+func awaitRejection(t *testing.T, n *proctest.Node, text string) (reason string) {
 	t.Helper()
-	proctest.Within(t, time.Minute, "the node is refused with "+text, func() bool {
+	proctest.Within(t, time.Minute, "the node is rejected with "+text, func() bool {
 		_, body := n.Get("/readyz")
-		why = string(body)
-		return strings.Contains(why, "rejected by peers") && strings.Contains(why, text)
+		reason = string(body)
+		return strings.Contains(reason, "rejected by peers") && strings.Contains(reason, text)
 	})
-	return why
+	return reason
 }
 
-// awaitDirectories waits until all nodes of a cluster know each other's data directories.
+// awaitDirectories waits until the cluster has recorded the incarnation of every member's data directory.
 func awaitDirectories(t *testing.T, c *proctest.Cluster) {
 	t.Helper()
 	o := proctest.NewOperator(t, "../../cmd/connect")
-	proctest.Within(t, time.Minute, "the cluster knows the directories", func() bool {
-		_, said := o.Try("member list --json --admin", c.Nodes[0].Admin)
-		return strings.Count(said, `"incarnation":`)-strings.Count(said, `"incarnation":0`) == len(c.Nodes)
+	proctest.Within(t, time.Minute, "all incarnations are recorded", func() bool {
+		_, output := o.Try("member list --json --admin", c.Nodes[0].Admin)
+		return strings.Count(output, `"incarnation":`)-strings.Count(output, `"incarnation":0`) == len(c.Nodes)
 	})
 }
 
-// copyFile returns a cluster with the id of another one and addresses of its own, but for those that keep takes over.
-func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []harness.Member)) *proctest.Cluster {
+// copyClusterConfig returns a cluster with the same ID as another. It has new addresses, except for those that keep copies.
+func copyClusterConfig(t *testing.T, of *proctest.Cluster, keep func(copied, original []harness.Member)) *proctest.Cluster {
 	t.Helper()
 	members := proctest.New(t, "", len(of.Nodes), "").Members() // only for their addresses
 	keep(members, of.Members())
 	return proctest.NewWith(t, proctest.Self(t), "test", members, "")
 }
 
-// TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still has addresses of a cluster that serves.
+// TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still contains addresses of a running cluster.
 func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
@@ -74,16 +74,16 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			staging := copyFile(t, production, keep)
+			staging := copyClusterConfig(t, production, keep)
 			n := staging.Nodes[0]
 			staging.Start(n)
-			if why := awaitRefusal(t, n, ""); strings.Contains(why, "member replace") {
-				t.Errorf("/readyz leads into the other cluster: %s", why)
+			if reason := awaitRejection(t, n, ""); strings.Contains(reason, "member replace") {
+				t.Errorf("/readyz suggests joining the other cluster: %s", reason)
 			}
 			if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
 				t.Errorf("the Redis protocol: %s", reply)
 			}
-			// This client repeats a command until its time is over, so that is its only way to fail.
+			// This client retries until its timeout, so that is the only way it can fail.
 			binary, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: 300 * time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
@@ -92,9 +92,9 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 			if r, err := binary.Write(t.Context(), client.Command("SET", "written", "here")); err == nil {
 				t.Errorf("the binary protocol: %q", r.Answer)
 			}
-			code, said := o.Try("status --config", staging.Config)
-			if code != 1 || !strings.Contains(said, "Two clusters with one id") || strings.Contains(said, "connect member") {
-				t.Errorf("connect status ends with %d and says\n%s", code, said)
+			code, output := o.Try("status --config", staging.Config)
+			if code != 1 || !strings.Contains(output, "Two clusters with one id") || strings.Contains(output, "connect member") {
+				t.Errorf("connect status: exit code %d, output:\n%s", code, output)
 			}
 		})
 	}
@@ -104,8 +104,8 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	}
 }
 
-// TestLostDirectoryWithAddressesOfAnotherCluster has a member come back empty, with a file in which the other members have admin
-// or client addresses of another cluster with the same id. Its clients must not get there.
+// A member restarts with an empty directory. Its cluster file lists admin or client addresses of another cluster with the same ID. Its
+// clients' requests must not reach that cluster.
 func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -125,7 +125,7 @@ func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 		}
 		c := proctest.NewWith(t, proctest.Self(t), "test", nodes, "[raft]\nreplace_after = \"never\"\n")
 		c.Start(c.Nodes[0])
-		c.Nodes[0].AwaitNotReady(`replace_after is "never"`) // from now on it looks for a member for its clients
+		c.Nodes[0].AwaitNotReady(`replace_after is "never"`) // it now looks for a member to serve its clients
 		if reply := replyOf(t, lost, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
 			t.Errorf("with the %s admin addresses: %s", name, reply)
 		}
@@ -133,8 +133,8 @@ func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 	}
 }
 
-// TestNodesThatBootstrappedAloneSaySo gives a common file to nodes that each began as a cluster of one.
-func TestNodesThatBootstrappedAloneSaySo(t *testing.T) {
+// TestSeparatelyBootstrappedNodesReportConflict gives one cluster file to nodes that each bootstrapped a single-node cluster.
+func TestSeparatelyBootstrappedNodesReportConflict(t *testing.T) {
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
@@ -149,13 +149,13 @@ func TestNodesThatBootstrappedAloneSaySo(t *testing.T) {
 	}
 	c.StartAll()
 	for _, n := range c.Nodes {
-		awaitRefusal(t, n, "two clusters")
+		awaitRejection(t, n, "two clusters")
 		if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
-			t.Errorf("node %d answers %s", n.ID, reply)
+			t.Errorf("node %d: SET = %s, want CLOSED", n.ID, reply)
 		}
 	}
-	code, said := o.Try("status --config", c.Config)
-	if code != 1 || !strings.Contains(said, "3 of 3 members are not healthy") || !strings.Contains(said, "Two clusters with one id") {
-		t.Errorf("connect status ends with %d and says\n%s", code, said)
+	code, output := o.Try("status --config", c.Config)
+	if code != 1 || !strings.Contains(output, "3 of 3 members are not healthy") || !strings.Contains(output, "Two clusters with one id") {
+		t.Errorf("connect status: exit code %d, output:\n%s", code, output)
 	}
 }
