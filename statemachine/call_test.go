@@ -31,26 +31,26 @@ var (
 
 const nameToPut = "a name of some length"
 
-// TestAllocationsOfACall compares a typed command with a machine of bytes that does the same work.
-func TestAllocationsOfACall(t *testing.T) {
+// TestCallAllocations compares a typed command with an untyped machine that does the same work.
+func TestCallAllocations(t *testing.T) {
 	m, err := statemachine.NewMachine(func() *shelf { return new(shelf) }, put)
 	if err != nil {
 		t.Fatal(err)
 	}
-	caller, byHand, command := &local{machine: m}, &rawShelf{}, []byte("\x03"+nameToPut)
+	caller, raw, command := &local{machine: m}, &rawShelf{}, []byte("\x03"+nameToPut)
 	typed := testing.AllocsPerRun(1000, func() { _, err = put.Call(t.Context(), caller, putArgs{3, nameToPut}) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	least := testing.AllocsPerRun(1000, func() { _, err = byHand.Apply(statemachine.Meta{}, bytes.Clone(command)) })
-	if typed > least+2 {
-		t.Errorf("%v allocations, and %v by hand: want at most 2 more", typed, least)
+	baseline := testing.AllocsPerRun(1000, func() { _, err = raw.Apply(statemachine.Meta{}, bytes.Clone(command)) })
+	if typed > baseline+2 {
+		t.Errorf("got %v allocations, want at most 2 more than the untyped machine's %v", typed, baseline)
 	}
 }
 
-// BenchmarkCall shows what types cost, from the caller to the state machine and back. "typed" is a command, "bytes" brings its
-// encoding to the same machine, and "by hand" is a machine of bytes that does the same work. The memory of a command passes to
-// the node, so all of them need new memory for each.
+// BenchmarkCall measures the overhead of a typed call. "typed" calls a command, "bytes" sends the pre-encoded command to the same
+// machine, and "by hand" uses an equivalent untyped machine. The node takes ownership of a command's buffer, so all variants allocate
+// one per call.
 func BenchmarkCall(b *testing.B) {
 	b.Run("number", func(b *testing.B) {
 		benchmarkCall(b, func() *counter { return new(counter) }, add, 7)
@@ -95,7 +95,7 @@ func benchmarkBytes(b *testing.B, name string, m statemachine.Machine, command [
 	})
 }
 
-// rawCounter is a counter of bytes.
+// rawCounter is an untyped counter.
 type rawCounter struct {
 	statemachine.Machine
 	n uint64
@@ -106,7 +106,7 @@ func (r *rawCounter) Apply(_ statemachine.Meta, command []byte) ([]byte, error) 
 	return binary.BigEndian.AppendUint64(nil, r.n), nil
 }
 
-// rawShelf has names at places. A command is a place and the name to put there, and its answer the one that was there.
+// rawShelf is an untyped shelf. A command is an index and the name to store there; the response is the previous name.
 type rawShelf struct {
 	statemachine.Machine
 	names [16]string
@@ -115,6 +115,6 @@ type rawShelf struct {
 func (r *rawShelf) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
 	place := command[0] % 16
 	before := r.names[place]
-	r.names[place] = string(command[1:]) // the command's memory is not the machine's to keep
+	r.names[place] = string(command[1:]) // copy, because the machine must not retain the command's buffer
 	return []byte(before), nil
 }

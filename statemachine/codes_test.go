@@ -8,11 +8,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// declare returns the panic of NewError, "" if there is none.
-func declare(code, text string) (refusal string) {
+// declare returns the panic message of NewError, or "" if it does not panic.
+func declare(code, text string) (message string) {
 	defer func() {
 		if v := recover(); v != nil {
-			refusal = fmt.Sprint(v)
+			message = fmt.Sprint(v)
 		}
 	}()
 	_ = statemachine.NewError(code, text)
@@ -22,16 +22,16 @@ func declare(code, text string) (refusal string) {
 var (
 	declaredClosed  = declare("CLOSED", "the shop is shut")
 	declaredAllowed = declare("ERR", "no") + declare("WRONGTYPE", "no") + declare("SESSIONEXPIRED", "log in") + declare("UPGRADING", "")
-	// The compiler names this function after the initialization of the package.
+	// The compiler gives this closure a name derived from the package initializer, although it runs later.
 	declareLater = func() string { return declare("CLOSED", "the shop is shut") }
 )
 
-func TestCodesOfTheClusterAreRefusedWhenDeclared(t *testing.T) {
+func TestReservedCodesAreRejectedAtInit(t *testing.T) {
 	t.Parallel()
 	if !regexp.MustCompile(`codes_test\.go:\d+: .*CLOSED.*choose another code`).MatchString(declaredClosed) {
-		t.Errorf("CLOSED in a variable: %q", declaredClosed)
+		t.Errorf("declaring CLOSED: panic = %q, want a reserved code error", declaredClosed)
 	}
-	if refusal := declaredAllowed + declareLater(); refusal != "" {
-		t.Error(refusal)
+	if message := declaredAllowed + declareLater(); message != "" {
+		t.Error(message)
 	}
 }

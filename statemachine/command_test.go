@@ -97,26 +97,26 @@ func open(t *testing.T) *local {
 	return &local{m, statemachine.Meta{Time: time.Unix(1000, 0).UTC()}}
 }
 
-// TestTypedCommands calls commands with their types, and gets their errors back as what they are.
+// TestTypedCommands checks that typed calls return typed results, and errors that match with errors.Is.
 func TestTypedCommands(t *testing.T) {
 	l, ctx := open(t), t.Context()
 	want := hold{"ann", time.Unix(1060, 0).UTC()}
 	if h, err := reserve.Call(ctx, l, reserveArgs{"1A", "ann", time.Minute}); err != nil || h != want {
-		t.Errorf("%v, %v, want %v", h, err, want)
+		t.Errorf("got %v, %v, want %v", h, err, want)
 	}
 	h, err := reserve.Call(ctx, l, reserveArgs{"1A", "bob", time.Minute})
 	if !errors.Is(err, errTaken) || errors.Is(err, errTooShort) || err.Error() != errTaken.Error() || h != want {
-		t.Errorf("%v, %v, want %v and %v", h, err, want, errTaken)
+		t.Errorf("got %v, %v, want %v and %v", h, err, want, errTaken)
 	}
 	if _, err := reserve.Call(ctx, l, reserveArgs{Seat: "1A"}); !errors.Is(err, errTooShort) {
-		t.Errorf("%v, want %v", err, errTooShort)
+		t.Errorf("got %v, want %v", err, errTooShort)
 	}
 	if h, err := holder.Call(ctx, l, "1A"); err != nil || h != want {
-		t.Errorf("%v, %v, want %v", h, err, want)
+		t.Errorf("got %v, %v, want %v", h, err, want)
 	}
 }
 
-// TestWake ends a lease before the first command after its time, and not earlier.
+// TestWake checks that a lease expires before the first command at or after its deadline, and not earlier.
 func TestWake(t *testing.T) {
 	l, ctx := open(t), t.Context()
 	if _, err := reserve.Call(ctx, l, reserveArgs{"1A", "ann", time.Minute}); err != nil {
@@ -133,17 +133,17 @@ func TestWake(t *testing.T) {
 	}
 }
 
-// restless wants to be called at one of two times that have both passed.
-type restless struct{ Calls int }
+// alwaysOverdue alternates between two wake times that are both in the past.
+type alwaysOverdue struct{ Calls int }
 
-func (r *restless) NextWake() time.Time    { return time.Unix(int64(100+r.Calls%2), 0) }
-func (r *restless) Wake(statemachine.Meta) { r.Calls++ }
+func (r *alwaysOverdue) NextWake() time.Time    { return time.Unix(int64(100+r.Calls%2), 0) }
+func (r *alwaysOverdue) Wake(statemachine.Meta) { r.Calls++ }
 
-// TestWakeEnds although the state never names a time to come.
-func TestWakeEnds(t *testing.T) {
-	calls := statemachine.Read("calls", func(r *restless, _ struct{}) (int, error) { return r.Calls, nil })
-	touch := statemachine.Write("touch", func(r *restless, _ statemachine.Meta, _ struct{}) (int, error) { return r.Calls, nil })
-	m, err := statemachine.NewMachine(func() *restless { return new(restless) }, calls, touch)
+// TestWakeLoopTerminates checks that Apply returns even if NextWake never returns a future time.
+func TestWakeLoopTerminates(t *testing.T) {
+	calls := statemachine.Read("calls", func(r *alwaysOverdue, _ struct{}) (int, error) { return r.Calls, nil })
+	touch := statemachine.Write("touch", func(r *alwaysOverdue, _ statemachine.Meta, _ struct{}) (int, error) { return r.Calls, nil })
+	m, err := statemachine.NewMachine(func() *alwaysOverdue { return new(alwaysOverdue) }, calls, touch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,8 +153,8 @@ func TestWakeEnds(t *testing.T) {
 	}
 }
 
-// TestWholeState writes a state without methods of its own and reads it into a machine that was used.
-func TestWholeState(t *testing.T) {
+// TestRestoreReplacesState snapshots a state without its own Snapshot method, and restores it into a nonempty machine.
+func TestRestoreReplacesState(t *testing.T) {
 	l, used, ctx := open(t), open(t), t.Context()
 	for _, at := range []struct {
 		*local
@@ -173,43 +173,43 @@ func TestWholeState(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := used.machine.Snapshot(&again); err != nil || !bytes.Equal(written, again.Bytes()) {
-		t.Errorf("%x, %v, want %x", again.Bytes(), err, written)
+		t.Errorf("got %x, %v, want %x", again.Bytes(), err, written)
 	}
 	if h, err := holder.Call(ctx, used, "2B"); err != nil || h != (hold{}) {
-		t.Errorf("the used state still has %v, %v", h, err)
+		t.Errorf("the old entry survived the restore: %v, %v", h, err)
 	}
 }
 
-// turns has a first entry whenever it has a name for it, but for the time in which it is read.
-type turns struct {
+// deadlines requires Until to contain First. A partially restored value violates that, so its NextWake panics.
+type deadlines struct {
 	First string
 	Until map[string]*time.Time
 }
 
-func (s *turns) NextWake() (next time.Time) {
+func (s *deadlines) NextWake() (next time.Time) {
 	if s.First != "" {
 		next = *s.Until[s.First]
 	}
 	return next
 }
 
-func (s *turns) Wake(statemachine.Meta) {}
+func (s *deadlines) Wake(statemachine.Meta) {}
 
-// TestStateThatCannotBeReadIsNotAsked when it wants to be called: the error of Restore would be lost in a panic.
-func TestStateThatCannotBeReadIsNotAsked(t *testing.T) {
-	first := statemachine.Read("first", func(s *turns, _ struct{}) (string, error) { return s.First, nil })
-	m, err := statemachine.NewMachine(func() *turns { return new(turns) }, first)
+// Calling NextWake after a failed Restore would hide the error behind a panic.
+func TestFailedRestoreDoesNotCallNextWake(t *testing.T) {
+	first := statemachine.Read("first", func(s *deadlines, _ struct{}) (string, error) { return s.First, nil })
+	m, err := statemachine.NewMachine(func() *deadlines { return new(deadlines) }, first)
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := []byte("\x01\x82\x61a\x61b") // whose second field is a text
+	newer := []byte("\x01\x82\x61a\x61b") // the second field is a string
 	if err := m.Restore(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "run the version that wrote it") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("Restore = %v, want an incompatible version error", err)
 	}
 }
 
-// TestStateWithAnUnknownColor is that of a newer program, which has named it.
-func TestStateWithAnUnknownColor(t *testing.T) {
+// TestRestoreUnknownEnumValue restores a value that only a newer version can decode.
+func TestRestoreUnknownEnumValue(t *testing.T) {
 	type wall struct{ Color color }
 	show := statemachine.Read("show", func(w *wall, _ struct{}) (color, error) { return w.Color, nil })
 	m, err := statemachine.NewMachine(func() *wall { return new(wall) }, show)
@@ -219,18 +219,18 @@ func TestStateWithAnUnknownColor(t *testing.T) {
 	err = m.Restore(strings.NewReader("\x01\x81\x67color 2"))
 	if errcode.Of(err) != errcode.IncompatibleBinary || !strings.Contains(err.Error(), "run the version that wrote it") ||
 		!strings.Contains(err.Error(), "unknown color") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("Restore = %v, want an incompatible version error with its cause", err)
 	}
 }
 
 type hidden struct{ count int }
 
-// TestRefusedServices finds what cannot work before a command is applied.
-func TestRefusedServices(t *testing.T) {
+// TestNewMachineRejectsInvalidServices checks that invalid declarations fail before any command is applied.
+func TestNewMachineRejectsInvalidServices(t *testing.T) {
 	count := statemachine.Read("count", func(h *hidden, _ struct{}) (int, error) { return h.count, nil })
 	shout := statemachine.Read("SHOUT", func(*seats, func()) (error, error) { return nil, nil })
 	byPointer := statemachine.Read("by", func(*seats, *reserveArgs) (int, error) { return 0, nil })
-	var later func(*seats, statemachine.Meta, string) (int, error) // set when the command is declared already
+	var later func(*seats, statemachine.Meta, string) (int, error) // still nil when the command is declared
 	early := statemachine.Write("early", later)
 	for _, test := range []struct {
 		make func() (statemachine.Machine, error)
@@ -257,13 +257,13 @@ func TestRefusedServices(t *testing.T) {
 		_, err := test.make()
 		for _, want := range test.want {
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%v: want %q", err, want)
+				t.Errorf("NewMachine = %v, want %q", err, want)
 			}
 		}
 	}
 }
 
-// TestUnknownCommands stop a machine, because to go on would let the replicas differ; unknown reads do not.
+// An unknown write stops the machine, because skipping it would make replicas diverge. An unknown read does not.
 func TestUnknownCommands(t *testing.T) {
 	older, err := statemachine.NewMachine(newSeats, holder)
 	if err != nil {
@@ -275,30 +275,30 @@ func TestUnknownCommands(t *testing.T) {
 	}
 	if _, err := older.Apply(statemachine.Meta{Index: 7}, request.Command); err == nil ||
 		!strings.Contains(err.Error(), `command "reserve" at index 7`) {
-		t.Errorf("%v, want one that names the command", err)
+		t.Errorf("Apply = %v, want an error that names the command", err)
 	}
-	if answer, err := older.Query(request.Command); err != nil {
+	if response, err := older.Query(request.Command); err != nil {
 		t.Errorf("a read has stopped the machine: %v", err)
-	} else if _, err := reserve.DecodeResponse(answer); err == nil {
-		t.Error("an unknown read was answered")
+	} else if _, err := reserve.DecodeResponse(response); err == nil {
+		t.Error("an unknown read succeeded")
 	}
 }
 
-// tree is an answer that may be nested too deep, and picky are arguments whose check panics.
+// tree is a response that can be nested too deeply. panickingArgs has a Validate method that can panic.
 type (
-	tree  struct{ Next *tree }
-	picky struct{ Level *int }
+	tree          struct{ Next *tree }
+	panickingArgs struct{ Level *int }
 )
 
-func (p picky) Validate() error {
+func (p panickingArgs) Validate() error {
 	if *p.Level < 0 {
 		return errTooShort
 	}
 	return nil
 }
 
-// TestAnswersWithoutAForm concern their callers, and do not stop the machine.
-func TestAnswersWithoutAForm(t *testing.T) {
+// A response that cannot be encoded is an error for its caller, and does not stop the machine.
+func TestUnencodableResponse(t *testing.T) {
 	deep := func(n int) (top *tree, _ error) {
 		for range n {
 			top = &tree{top}
@@ -318,31 +318,31 @@ func TestAnswersWithoutAForm(t *testing.T) {
 		}
 		_, err := c.Call(t.Context(), l, 10_000)
 		if _, ok := errors.AsType[*statemachine.Error](err); !ok || !strings.Contains(err.Error(), "nested deeper") {
-			t.Errorf("%v, want an error of the service that tells", err)
+			t.Errorf("Call = %v, want a service error about nesting", err)
 		}
 	}
 }
 
-// grade is written by a table that does not have every grade.
+// grade has a MarshalText method that panics for unknown values.
 type grade int
 
 func (g grade) MarshalText() ([]byte, error) { return []byte([]string{"low", "high"}[g]), nil }
 
 func (g *grade) UnmarshalText([]byte) error { return nil }
 
-// TestAnswerWhoseMethodPanics does not stop the machine either.
-func TestAnswerWhoseMethodPanics(t *testing.T) {
+// A panic while a response is marshaled does not stop the machine either.
+func TestResponseMarshalPanics(t *testing.T) {
 	rate := statemachine.Write("rate", func(_ *seats, _ statemachine.Meta, n int) (grade, error) { return grade(n), nil })
 	m, err := statemachine.NewMachine(newSeats, rate)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := rate.Call(t.Context(), &local{machine: m}, 2); err == nil || !strings.Contains(err.Error(), "was carried out") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("Call = %v, want an error stating that the write was applied", err)
 	}
 }
 
-// color is written whatever it is, and read only if it is known.
+// color marshals any value, but unmarshals only known ones.
 type color int
 
 func (c color) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "color %d", int(c)), nil }
@@ -355,24 +355,24 @@ func (c *color) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// TestArgumentsThatCannotBeRead are refused: in the log they would stop the machine on every node.
-func TestArgumentsThatCannotBeRead(t *testing.T) {
+// Arguments that cannot be decoded are rejected up front. In the log, they would stop the machine on every node.
+func TestUndecodableArgumentsAreRejected(t *testing.T) {
 	paint := statemachine.Write("paint", func(*seats, statemachine.Meta, []color) (int, error) { return 0, nil })
 	if _, err := paint.With([]color{1}); err != nil {
 		t.Error(err)
 	}
 	if _, err := paint.With([]color{1, 2}); err == nil || !strings.Contains(err.Error(), "unknown color") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("With = %v, want an unknown color error", err)
 	}
 }
 
-// TestChecksThatPanic refuse what a client has sent, and do not end the process.
-func TestChecksThatPanic(t *testing.T) {
-	d := typed.DeclarationOf(statemachine.Write("pick", func(*seats, statemachine.Meta, picky) (int, error) { return 0, nil }))
+// A panic in Validate rejects the request, and does not crash the process.
+func TestValidatePanics(t *testing.T) {
+	d := typed.DeclarationOf(statemachine.Write("pick", func(*seats, statemachine.Meta, panickingArgs) (int, error) { return 0, nil }))
 	_, err := d.EncodeRESP(nil, typed.Identity{})
 	for _, err := range []error{err, d.Check([]byte{0x80})} {
 		if err == nil || !strings.Contains(err.Error(), "panicked while decoding or validating the arguments of 'pick'") {
-			t.Errorf("%v, want one that tells", err)
+			t.Errorf("got %v, want an error that reports the panic", err)
 		}
 	}
 }

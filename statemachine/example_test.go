@@ -19,7 +19,7 @@ type SellArgs struct {
 	Count int
 }
 
-var errSoldOut = statemachine.NewError("SOLDOUT", "there are not so many")
+var errSoldOut = statemachine.NewError("SOLDOUT", "not enough stock")
 
 func (s *Stock) sell(_ statemachine.Meta, a SellArgs) (left int, err error) {
 	if s.Pieces[a.Name] < a.Count {
@@ -36,7 +36,7 @@ var (
 	count = statemachine.Read("count", (*Stock).count)
 )
 
-// The commands of a state are called with their types. In a program the caller is a client.Client or a server.Server; here it is
+// Commands are called with typed arguments and results. In a real program the caller is a client.Client or a server.Server; here it is
 // a machine without a cluster.
 func Example() {
 	machine, err := statemachine.NewMachine(newStock, sell, count)
@@ -54,6 +54,6 @@ func Example() {
 	fmt.Println(left, err)
 	// Output:
 	// 1 <nil>
-	// 1 there are not so many true
+	// 1 not enough stock true
 	// 1 <nil>
 }

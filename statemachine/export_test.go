@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// SetBlockReadTime sets for how long a block may read, until the test ends.
+// SetBlockReadTime sets the time limit for the reads of a transaction, until the test ends.
 func SetBlockReadTime(t *testing.T, d time.Duration) {
 	t.Helper()
 	before := blockReadTime

@@ -33,7 +33,7 @@ type item struct {
 // Copy must never be called: package btree would do so if it saw the method.
 func (*item) Copy() *item { panic("an element was copied by its own method") }
 
-// change changes everything in place.
+// change modifies the item and the memory it references in place.
 func (it *item) change(r *rand.Rand) {
 	if it.History = append(it.History, r.IntN(1000)); r.IntN(2) == 0 {
 		it.History[0]++
@@ -125,14 +125,14 @@ func (w *warehouse) step(meta statemachine.Meta, seed uint64) (int, error) {
 	case 9:
 		if m != w.Pointed {
 			for k, it := range m.From(key) {
-				if *m, *other = *other, *m; k > key+5 { // under the running loop
+				if *m, *other = *other, *m; k > key+5 { // swap the Maps during the loop
 					break
 				}
 				it.change(r)
 			}
 		}
 	case 10:
-		if r.IntN(10) == 0 && m != w.Pointed { // a Map moves into an element, and another comes out
+		if r.IntN(10) == 0 && m != w.Pointed { // swap a Map with one that is stored in an element
 			archived := w.Archive.At(key % 2)
 			w.Archive.Set(key%2, *m)
 			*m = archived
@@ -164,7 +164,7 @@ func snapshotOf(t *testing.T, m statemachine.Machine) []byte {
 	return b.Bytes()
 }
 
-// pacedWriter takes one write for each tick.
+// pacedWriter accepts one write per tick.
 type pacedWriter struct {
 	written bytes.Buffer
 	ticks   <-chan struct{}
@@ -175,8 +175,8 @@ func (w *pacedWriter) Write(p []byte) (int, error) {
 	return w.written.Write(p)
 }
 
-// Frozen states are written as they were, while commands change elements in place and move Maps around, further freezes begin, and
-// snapshots are restored. The live state ends as one that was never frozen.
+// A snapshot must match the state at the time of its freeze, while commands modify elements in place and move Maps, further freezes
+// start, and snapshots are restored. The live state must end up equal to one that was never frozen.
 func TestStateWithReferencesIsFrozen(t *testing.T) {
 	fulltest.Only(t)
 	for seed := range uint64(8) {
@@ -196,7 +196,7 @@ func TestStateWithReferencesIsFrozen(t *testing.T) {
 				writers.Go(func() {
 					w := &pacedWriter{ticks: ticks}
 					if err := write(w); err != nil || !bytes.Equal(w.written.Bytes(), want) {
-						t.Errorf("seed %d: the state after command %d was not written as it was frozen: %v", seed, i+1, err)
+						t.Errorf("seed %d: the snapshot after command %d differs from the frozen state: %v", seed, i+1, err)
 					}
 				})
 			case n == 4:
@@ -221,14 +221,14 @@ func TestStateWithReferencesIsFrozen(t *testing.T) {
 	}
 }
 
-// direct is a machine whose commands and reads are functions of the test.
+// direct is a machine whose writes and reads run functions supplied by the test.
 type direct[S any] struct {
 	statemachine.Machine
 	t    *testing.T
 	next func(*S)
 
 	command, query []byte
-	gaveUp         string // what the machine has reported
+	disabled       string // the reasons passed to OnDisable
 }
 
 func newDirect[S any](t *testing.T, state *S) *direct[S] {
@@ -239,7 +239,7 @@ func newDirect[S any](t *testing.T, state *S) *direct[S] {
 	d.command = must[statemachine.Request](t)(write.With(struct{}{})).Command
 	d.query = must[statemachine.Request](t)(read.With(struct{}{})).Command
 	d.Machine.(interface{ Freezer() *value.Freezer }).Freezer().OnDisable = func(field, reason, _ string) {
-		d.gaveUp += field + ": " + reason
+		d.disabled += field + ": " + reason
 	}
 	return d
 }
@@ -279,61 +279,61 @@ func TestElementIsReplacedThroughACopyAfterAFreeze(t *testing.T) {
 	}
 	var written bytes.Buffer
 	if err := write(&written); err != nil || !bytes.Equal(written.Bytes(), want) {
-		t.Errorf("the state was not written as it was frozen: %v", err)
+		t.Errorf("the snapshot differs from the frozen state: %v", err)
 	}
 }
 
-// moody has marshal methods that count their calls in the value itself, and may fail.
-type moody struct {
-	mood  string
+// faultyValue has marshal methods that count their calls in the value itself, and may fail.
+type faultyValue struct {
+	mode  string
 	calls int
 }
 
-func (m *moody) MarshalText() ([]byte, error) {
-	switch m.calls++; m.mood {
+func (m *faultyValue) MarshalText() ([]byte, error) {
+	switch m.calls++; m.mode {
 	case "fails":
 		return nil, errors.New("it fails")
 	case "panics":
 		panic("it panics")
 	}
-	return []byte(m.mood), nil
+	return []byte(m.mode), nil
 }
 
-func (m *moody) UnmarshalText(text []byte) error { m.mood = string(text); return nil }
+func (m *faultyValue) UnmarshalText(text []byte) error { m.mode = string(text); return nil }
 
-type moods struct {
-	Items statemachine.Map[int, *moody]
-	Field *moody
+type faultyState struct {
+	Items statemachine.Map[int, *faultyValue]
+	Field *faultyValue
 }
 
-func newMoods(count int) *moods {
-	s := new(moods)
+func newFaultyState(count int) *faultyState {
+	s := new(faultyState)
 	for key := range count {
-		s.Items.Set(key, &moody{mood: "fine"})
+		s.Items.Set(key, &faultyValue{mode: "fine"})
 	}
 	return s
 }
 
-// A marshal method that fails or panics fails the snapshot, and neither the command that has caused the call nor the next snapshot.
+// A marshal method that fails or panics fails only the current snapshot, not the command that triggered it or the next snapshot.
 func TestMarshalMethodFailsOnlyItsSnapshot(t *testing.T) {
-	for _, mood := range []string{"fails", "panics"} {
+	for _, mode := range []string{"fails", "panics"} {
 		for _, caller := range []string{"freeze", "command", "writer"} {
-			state := newMoods(3)
+			state := newFaultyState(3)
 			bad := state.Items.At(1)
 			if caller == "freeze" {
-				bad = new(moody)
+				bad = new(faultyValue)
 				state.Field = bad
 			}
-			bad.mood = mood
+			bad.mode = mode
 			d := newDirect(t, state)
 			write := d.freeze()
 			if caller == "command" {
-				d.apply(func(s *moods) { s.Items.At(1).mood = "fine" })
+				d.apply(func(s *faultyState) { s.Items.At(1).mode = "fine" })
 			}
-			if err := write(io.Discard); err == nil || !strings.Contains(err.Error(), "it "+mood) {
-				t.Errorf("the %s calls a method that %s, and the snapshot ends with %v", caller, mood, err)
+			if err := write(io.Discard); err == nil || !strings.Contains(err.Error(), "it "+mode) {
+				t.Errorf("the %s calls a method that %s: snapshot error = %v, want that failure", caller, mode, err)
 			}
-			d.apply(func(*moods) { bad.mood = "fine" })
+			d.apply(func(*faultyState) { bad.mode = "fine" })
 			if err := d.freeze()(io.Discard); err != nil {
 				t.Errorf("the next snapshot: %v", err)
 			}
@@ -342,15 +342,15 @@ func TestMarshalMethodFailsOnlyItsSnapshot(t *testing.T) {
 }
 
 // An element is encoded once for a snapshot, never for a read, and not after the snapshot has ended.
-func TestOnlyCommandsKeepElements(t *testing.T) {
-	state := newMoods(2)
+func TestOnlyWritesPreserveFrozenElements(t *testing.T) {
+	state := newFaultyState(2)
 	first, second, d := state.Items.At(0), state.Items.At(1), newDirect(t, state)
 	write := d.freeze()
-	d.read(func(s *moods) { s.Items.At(0) })
+	d.read(func(s *faultyState) { s.Items.At(0) })
 	if first.calls != 0 {
 		t.Error("an element was encoded for a read")
 	}
-	d.apply(func(s *moods) { s.Items.At(0); s.Items.At(0) })
+	d.apply(func(s *faultyState) { s.Items.At(0); s.Items.At(0) })
 	if err := write(io.Discard); err != nil || first.calls != 1 || second.calls != 1 {
 		t.Errorf("the elements were encoded %d and %d times: %v", first.calls, second.calls, err)
 	}
@@ -358,14 +358,14 @@ func TestOnlyCommandsKeepElements(t *testing.T) {
 	if err := errors.Join(closed.Close(), d.freeze()(w)); !errors.Is(err, io.ErrClosedPipe) {
 		t.Fatal(err)
 	}
-	if d.apply(func(s *moods) { s.Items.At(0) }); first.calls != 1 {
+	if d.apply(func(s *faultyState) { s.Items.At(0) }); first.calls != 1 {
 		t.Error("an element was encoded for a snapshot that has failed")
 	}
 }
 
 // With -race: the writer touches no memory while a command or a read does, even if elements share it or a marshal method changes it.
 func TestWriterExcludesCommandsAndReads(t *testing.T) {
-	state, shared := new(moods), &moody{mood: "fine"}
+	state, shared := new(faultyState), &faultyValue{mode: "fine"}
 	for key := range 20_000 {
 		state.Items.Set(key, shared)
 	}
@@ -373,8 +373,8 @@ func TestWriterExcludesCommandsAndReads(t *testing.T) {
 	write := d.freeze()
 	go func() { written <- write(io.Discard) }()
 	for len(written) == 0 {
-		d.apply(func(s *moods) { s.Items.At(0).mood = "good" })
-		d.read(func(s *moods) { _, _ = s.Items.At(0).MarshalText() })
+		d.apply(func(s *faultyState) { s.Items.At(0).mode = "good" })
+		d.read(func(s *faultyState) { _, _ = s.Items.At(0).MarshalText() })
 	}
 	if err := <-written; err != nil {
 		t.Error(err)
@@ -382,11 +382,11 @@ func TestWriterExcludesCommandsAndReads(t *testing.T) {
 }
 
 // A frozen state that is never written does not keep old elements alive.
-func TestAbandonedFreezeEnds(t *testing.T) {
-	state := newMoods(1)
+func TestAbandonedFreezeReleasesElements(t *testing.T) {
+	state := newFaultyState(1)
 	element, d := weak.Make(state.Items.At(0)), newDirect(t, state)
 	d.freeze()
-	d.apply(func(s *moods) { s.Items.Delete(0) })
+	d.apply(func(s *faultyState) { s.Items.Delete(0) })
 	isFreed := func() bool { runtime.GC(); return element.Value() == nil }
 	if err := waittest.Until(func() string { return "the deleted element stays in memory" }, isFreed); err != nil {
 		t.Error(err)
@@ -394,7 +394,8 @@ func TestAbandonedFreezeEnds(t *testing.T) {
 	runtime.KeepAlive(d)
 }
 
-// A state that would make commands wait for long is left to the node, whose members take turns. The machine names the field.
+// If freezing would block commands for long, the machine disables it and reports the field. Members then take blocking snapshots in
+// turn.
 func TestLargePartsAreNotFrozen(t *testing.T) {
 	type state struct {
 		Small []int
@@ -406,7 +407,7 @@ func TestLargePartsAreNotFrozen(t *testing.T) {
 	for _, test := range []struct {
 		want     string
 		fill     func(*state)
-		isFrozen bool // the size shows only while the first snapshot is written
+		isFrozen bool // the size is detected only during the first snapshot
 	}{
 		{"state.List: ", func(s *state) { s.List = []string{mebibyte, mebibyte} }, false},
 		{"state.Index: ", func(s *state) {
@@ -440,8 +441,8 @@ func TestLargePartsAreNotFrozen(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if d.freeze() != nil || strings.Count(d.gaveUp, "state.") != 1 || !strings.Contains(d.gaveUp, test.want) {
-			t.Errorf("%s: the state is frozen again, or the machine has reported %q", test.want, d.gaveUp)
+		if d.freeze() != nil || strings.Count(d.disabled, "state.") != 1 || !strings.Contains(d.disabled, test.want) {
+			t.Errorf("%s: freezing is still enabled, or the reported reason is wrong: %q", test.want, d.disabled)
 		}
 	}
 }

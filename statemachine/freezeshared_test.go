@@ -42,7 +42,7 @@ func checkShared[V any](t *testing.T, name string, create func() V, change func(
 		s.ByName.Set(1, v)
 		s.ByCard.Set(1, v)
 	}
-	for way, command := range map[string]func(*state){
+	for via, command := range map[string]func(*state){
 		"the first Map": func(s *state) { store(s, change(s.ByID.At(1))) },
 		"a later key":   func(s *state) { store(s, change(s.ByID.At(2))) },
 		"the last Map":  func(s *state) { store(s, change(s.ByCard.At(1))) },
@@ -53,7 +53,7 @@ func checkShared[V any](t *testing.T, name string, create func() V, change func(
 		},
 		"a field": func(s *state) { s.Field = change(s.Field); s.ByCard.Set(9, s.Field) },
 	} {
-		for _, isBegun := range []bool{false, true} {
+		for _, hasStarted := range []bool{false, true} {
 			s := &state{Field: create()}
 			s.Padding.Set(0, []string{strings.Repeat("x", 100<<10)})
 			s.ByCard.Set(9, s.Field)
@@ -61,18 +61,18 @@ func checkShared[V any](t *testing.T, name string, create func() V, change func(
 			d := newDirect(t, s)
 			want, write := snapshotOf(t, d), d.freeze()
 			w := &hookedWriter{hook: func() { d.apply(command); d.apply(command) }}
-			if !isBegun { // otherwise the writer has passed two of the Maps
+			if !hasStarted { // otherwise the writer has passed two of the Maps
 				w.hook()
 				w.hook = nil
 			}
 			if err := write(w); err != nil || w.hook != nil || !bytes.Equal(w.Bytes(), want) {
-				t.Errorf("%s, changed through %s (the writer has begun: %v): not written as it was frozen: %v", name, way, isBegun, err)
+				t.Errorf("%s, changed through %s (writer started: %v): the snapshot differs from the frozen state: %v", name, via, hasStarted, err)
 			}
 		}
 	}
 }
 
-// labels has marshal methods, and an empty one is written as the zero value is.
+// labels has marshal methods. An empty value has the same encoding as the zero value.
 type labels struct {
 	isSet bool // is followed by padding
 	names map[string]bool
@@ -87,7 +87,7 @@ func (l labels) MarshalText() ([]byte, error) {
 
 func (l *labels) UnmarshalText(text []byte) error { return json.Unmarshal(text, &l.names) }
 
-func TestSharedMemoryIsWrittenAsItWasFrozen(t *testing.T) {
+func TestFreezePreservesSharedMemory(t *testing.T) {
 	type counter struct{ N int }
 	checkShared(t, "a pointer", func() *counter { return new(counter) }, func(c *counter) *counter { c.N++; return c })
 	checkShared(t, "a slice", func() []int { return make([]int, 1, 4) }, func(l []int) []int { l[0]++; return append(l, 1) })
@@ -105,7 +105,7 @@ func TestSharedMemoryIsWrittenAsItWasFrozen(t *testing.T) {
 		func(l labeled) labeled { clear(l.Labels.names); return l })
 }
 
-// A list that was kept for one element may be too deep as the end of another. Such a snapshot could not be read.
+// A list that was preserved for one element may exceed the depth limit as the tail of another. Such a snapshot could not be restored.
 func TestSharedListIsTooDeep(t *testing.T) {
 	type link struct{ Next *link }
 	type state struct{ Lists statemachine.Map[int, *link] }
@@ -121,7 +121,7 @@ func TestSharedListIsTooDeep(t *testing.T) {
 	write := d.freeze()
 	d.apply(func(s *state) { s.Lists.At(0) })
 	if err := write(io.Discard); err == nil || !strings.Contains(err.Error(), "nested deeper") {
-		t.Errorf("the snapshot ends with %v", err)
+		t.Errorf("snapshot error = %v, want a nesting error", err)
 	}
 }
 
@@ -129,7 +129,7 @@ type pausing struct{ Lists statemachine.Map[int, []int] }
 
 func (*pausing) Freeze() func(io.Writer) error { return nil }
 
-func TestStateWithReferencesMayRefuseToFreeze(t *testing.T) {
+func TestStateCanOptOutOfFreezing(t *testing.T) {
 	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *pausing { return new(pausing) },
 		statemachine.Read("len", func(p *pausing, _ struct{}) (int, error) { return p.Lists.Len(), nil })))
 	if typed.FreezeOf(m) != nil {

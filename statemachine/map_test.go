@@ -77,7 +77,7 @@ func addPeople(t *testing.T, m statemachine.Machine, with func(person) (statemac
 	}
 }
 
-// A state of Maps is written while commands go on, as it was at that moment.
+// A frozen state of Maps is unaffected by commands that run while it is written.
 func TestStateOfMapsIsFrozen(t *testing.T) {
 	m := newRegister(t)
 	addPeople(t, m, addPerson.With, 0, 500)
@@ -96,7 +96,7 @@ func TestStateOfMapsIsFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(before.Bytes(), frozen.Bytes()) {
-		t.Errorf("%d bytes were written, want the %d of the state before", frozen.Len(), before.Len())
+		t.Errorf("the snapshot (%d bytes) differs from the frozen state (%d bytes)", frozen.Len(), before.Len())
 	}
 	again := newRegister(t)
 	addPeople(t, again, addPerson.With, 700, 720)
@@ -107,12 +107,12 @@ func TestStateOfMapsIsFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(before.Bytes(), restored.Bytes()) {
-		t.Error("the state is another one after it was restored")
+		t.Error("the state changed after a restore")
 	}
 }
 
-// A Map takes the place of a Go map, in a state that was stored before.
-func TestMapReadsWhatAGoMapWrote(t *testing.T) {
+// A Map can replace a Go map in a state that already has snapshots.
+func TestMapRestoresGoMapSnapshot(t *testing.T) {
 	old := must[statemachine.Machine](t)(statemachine.NewMachine(func() *oldRegister {
 		return &oldRegister{People: map[string]person{}, Groups: map[int64]string{}}
 	}, addOld))
@@ -133,11 +133,11 @@ func TestMapReadsWhatAGoMapWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(now.Bytes(), same.Bytes()) {
-		t.Error("the state is another one with Maps")
+		t.Error("the state restored from Go maps differs from the one built with Maps")
 	}
 }
 
-// A state that is nothing but a Map is one line.
+// A state can consist of a single embedded Map.
 func TestStateThatEmbedsAMap(t *testing.T) {
 	type state struct{ statemachine.Map[string, int] }
 	count := statemachine.Write("count", func(s *state, _ statemachine.Meta, key string) (int, error) {
@@ -156,7 +156,7 @@ func TestStateThatEmbedsAMap(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(written, restored.Bytes()) || !bytes.Contains(written, []byte("a")) {
-		t.Errorf("%q was written, and is %q once it was restored", written, restored.Bytes())
+		t.Errorf("snapshot = %q, but %q after a restore", written, restored.Bytes())
 	}
 }
 
@@ -180,30 +180,30 @@ func TestMapIsSorted(t *testing.T) {
 		from = append(from, key)
 	}
 	if i, _ := slices.BinarySearch(keys, "27"); !slices.Equal(from, keys[i:]) {
-		t.Errorf("from 27 on there are %v, want %v", from, keys[i:])
+		t.Errorf("From(27) = %v, want %v", from, keys[i:])
 	}
 	if elem, ok := m.Get(keys[0]); !ok || elem != want[keys[0]] || m.At(keys[0]) != elem || m.At("nothing") != 0 {
 		t.Errorf("%s is %d", keys[0], elem)
 	}
 }
 
-// TestEmptiedMapIsAsANewOne checks that an emptied Map and a new one have the same encoding in an answer.
-func TestEmptiedMapIsAsANewOne(t *testing.T) {
+// TestEmptiedMapEncodesLikeNewMap checks that an emptied Map and a new one have the same encoding in a response.
+func TestEmptiedMapEncodesLikeNewMap(t *testing.T) {
 	type part struct{ Items statemachine.Map[string, int] }
 	type state struct {
 		Count int
 		Part  part
 		Parts [2]part
 	}
-	empty := statemachine.Write("empty", func(s *state, _ statemachine.Meta, isRefused bool) (state, error) {
+	empty := statemachine.Write("empty", func(s *state, _ statemachine.Meta, isRejected bool) (state, error) {
 		s.Part.Items.Delete("a")
 		s.Parts[1].Items.Delete("a")
-		if isRefused {
+		if isRejected {
 			return *s, errors.New("refused")
 		}
 		return *s, nil
 	})
-	var answers [2][2][]byte
+	var responses [2][2][]byte
 	for i, newState := range []func() *state{
 		func() *state { return new(state) },
 		func() *state {
@@ -214,17 +214,17 @@ func TestEmptiedMapIsAsANewOne(t *testing.T) {
 		},
 	} {
 		m := must[statemachine.Machine](t)(statemachine.NewMachine(newState, empty))
-		for j, isRefused := range []bool{false, true} {
-			request := must[statemachine.Request](t)(empty.With(isRefused))
-			answers[i][j] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: uint64(j + 1)}, request.Command))
+		for j, isRejected := range []bool{false, true} {
+			request := must[statemachine.Request](t)(empty.With(isRejected))
+			responses[i][j] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: uint64(j + 1)}, request.Command))
 		}
 	}
-	if !reflect.DeepEqual(answers[0], answers[1]) {
-		t.Errorf("answers %x and %x, want the same", answers[0], answers[1])
+	if !reflect.DeepEqual(responses[0], responses[1]) {
+		t.Errorf("responses = %x and %x, want equal ones", responses[0], responses[1])
 	}
 }
 
-// TestMapChangesInALoop changes two equal maps in a loop over them. Their trees have different layouts.
+// TestMapChangesInALoop modifies two equal Maps while iterating over them. Their trees have different layouts.
 func TestMapChangesInALoop(t *testing.T) {
 	const size = 1000
 	var up, down statemachine.Map[int, int]
@@ -236,7 +236,7 @@ func TestMapChangesInALoop(t *testing.T) {
 		next := 0
 		for key, elem := range m.All() {
 			if key != next || elem != key/2 {
-				t.Fatalf("%s: %d is %d, want %d to be %d", name, key, elem, next, next/2)
+				t.Fatalf("%s: got entry %d=%d, want %d=%d", name, key, elem, next, next/2)
 			}
 			m.Delete(key)
 			m.Delete(key + 1)
@@ -261,8 +261,8 @@ func TestMapChangesInALoop(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfANewerProgram has an old program read a state in which the elements have a new field.
-func TestSnapshotOfANewerProgram(t *testing.T) {
+// TestRestoreSnapshotFromNewerVersion restores a snapshot whose elements have a new field into an older version.
+func TestRestoreSnapshotFromNewerVersion(t *testing.T) {
 	type (
 		oldJob   struct{ Name string }
 		oldState struct {
@@ -295,20 +295,20 @@ func TestSnapshotOfANewerProgram(t *testing.T) {
 		return errors.Join(newer.Snapshot(&snapshot), older.Restore(&snapshot))
 	}
 	if err := restore(newJob{Name: "a"}); err != nil {
-		t.Fatalf("the new field is not used yet: %v", err)
+		t.Fatalf("with the new field unset: Restore = %v, want nil", err)
 	}
-	answer := must[[]byte](t)(older.Query(must[statemachine.Request](t)(name.With("a")).Command))
-	if got, err := name.DecodeResponse(answer); got != "aa" || err != nil {
-		t.Errorf("%q, %v, want both jobs", got, err)
+	response := must[[]byte](t)(older.Query(must[statemachine.Request](t)(name.With("a")).Command))
+	if got, err := name.DecodeResponse(response); got != "aa" || err != nil {
+		t.Errorf("got %q, %v, want both jobs", got, err)
 	}
 	if err := restore(newJob{"a", []string{"b"}}); err == nil || !strings.Contains(err.Error(), "run the version that wrote it") {
-		t.Errorf("a field that is used: %v", err)
+		t.Errorf("with the new field set: Restore = %v, want an incompatible version error", err)
 	}
 }
 
-// TestMapTakesThePlaceOfAGoMap replaces a Go map by a Map in an answer, which changes its bytes. So the shape must change too:
-// members compare answers only while their shapes are equal.
-func TestMapTakesThePlaceOfAGoMap(t *testing.T) {
+// Replacing a Go map with a Map changes the encoding of a response. The shape must change too, because members compare responses only
+// while their shapes are equal.
+func TestReplacingGoMapChangesResponseShape(t *testing.T) {
 	type none struct{}
 	before := statemachine.Write("count", func(*none, statemachine.Meta, none) (map[string]int, error) {
 		return map[string]int{"b": 1, "aa": 2}, nil
@@ -319,19 +319,19 @@ func TestMapTakesThePlaceOfAGoMap(t *testing.T) {
 		return m, nil
 	})
 	request := must[statemachine.Request](t)(before.With(none{}))
-	var answers [2][]byte
+	var responses [2][]byte
 	for i, command := range []statemachine.On[*none]{before, after} {
 		m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *none { return new(none) }, command))
-		answers[i] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
+		responses[i] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
 	}
 	one, other := typed.DeclarationOf(before).Shape(), typed.DeclarationOf(after).Shape()
-	if !bytes.Equal(answers[0], answers[1]) && one == other {
-		t.Errorf("answers %x and %x, and both programs tell %s", answers[0], answers[1], one)
+	if !bytes.Equal(responses[0], responses[1]) && one == other {
+		t.Errorf("responses %x and %x differ, but both have the shape %s", responses[0], responses[1], one)
 	}
 }
 
-// TestMapThatIsChangedThroughACopy is not written: the Map has the wrong count, so the state could not be read.
-func TestMapThatIsChangedThroughACopy(t *testing.T) {
+// A Map that was modified through a copy has the wrong length, so its snapshot could not be restored.
+func TestSnapshotRejectsMapChangedThroughCopy(t *testing.T) {
 	type (
 		room struct {
 			Seats statemachine.Map[string, bool]
@@ -354,11 +354,11 @@ func TestMapThatIsChangedThroughACopy(t *testing.T) {
 		must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
 	}
 	if err := m.Snapshot(io.Discard); err == nil || !strings.Contains(err.Error(), "changed through a copy") {
-		t.Errorf("%v, want one that tells", err)
+		t.Errorf("Snapshot = %v, want an error about the copy", err)
 	}
 }
 
-// TestMapInJSON is for states that write themselves with package encoding/json, as they did with a Go map.
+// TestMapInJSON checks that a Map has the same JSON encoding as a Go map, for states whose snapshots use encoding/json.
 func TestMapInJSON(t *testing.T) {
 	var s register
 	must[int](t)(s.add(statemachine.Meta{}, person{Name: "ann"}))
@@ -366,7 +366,7 @@ func TestMapInJSON(t *testing.T) {
 	written := must[[]byte](t)(json.Marshal(s))
 	var old oldRegister
 	if err := json.Unmarshal(written, &old); err != nil || len(old.People) != 2 || old.Groups[6] != "robert" {
-		t.Errorf("%s is %+v with Go maps, %v", written, old, err)
+		t.Errorf("decoding %s into Go maps = %+v, %v", written, old, err)
 	}
 	var got register
 	got.People.Set("carl", person{})
@@ -374,6 +374,6 @@ func TestMapInJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again := must[[]byte](t)(json.Marshal(&got)); !bytes.Equal(again, written) {
-		t.Errorf("%s, want %s", again, written)
+		t.Errorf("got %s, want %s", again, written)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// With another form than in release 0.5, replicas would not be compared during a rolling upgrade.
+// If value.Form differed from release 0.5, replicas would not be compared during a rolling upgrade.
 func TestFormIsUnchanged(t *testing.T) {
 	type folder struct {
 		Children statemachine.Map[string, *folder]

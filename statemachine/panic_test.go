@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A machine with its own store may recover what its commands raise, and go on. Nodes of older releases do.
-func TestAPanicOfAWriteKeepsItsValue(t *testing.T) {
+// A machine with its own store may recover a command's panic and continue, as it can in older releases.
+func TestWritePanicPreservesValue(t *testing.T) {
 	t.Parallel()
 	abort := statemachine.Write("abort", func(*int, statemachine.Meta, int) (int, error) { panic(io.EOF) })
 	commands, err := statemachine.NewCommands(abort)
@@ -21,7 +21,7 @@ func TestAPanicOfAWriteKeepsItsValue(t *testing.T) {
 	}
 	defer func() {
 		if v := recover(); v != any(io.EOF) {
-			t.Errorf("recovered %#v", v)
+			t.Errorf("recover() = %#v, want io.EOF", v)
 		}
 	}()
 	_, _ = commands.Apply(new(int), statemachine.Meta{Index: 1}, request.Command)

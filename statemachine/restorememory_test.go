@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-type hoard struct {
+type blobState struct {
 	Items statemachine.Map[int, *[1024]byte]
 }
 
@@ -27,16 +27,16 @@ func (r collectingReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// A follower that installs a snapshot must not need memory for two states, also after it has frozen the old one.
-func TestRestoreKeepsNothingOfTheOldState(t *testing.T) {
+// A follower that installs a snapshot must not need memory for two states, even after it has frozen the old one.
+func TestRestoreReleasesOldState(t *testing.T) {
 	var item weak.Pointer[[1024]byte]
-	add := statemachine.Write("add", func(h *hoard, _ statemachine.Meta, _ struct{}) (bool, error) {
+	add := statemachine.Write("add", func(h *blobState, _ statemachine.Meta, _ struct{}) (bool, error) {
 		added := new([1024]byte)
 		h.Items.Set(1, added)
 		item = weak.Make(added)
 		return true, nil
 	})
-	m, err := statemachine.NewMachine(func() *hoard { return new(hoard) }, add)
+	m, err := statemachine.NewMachine(func() *blobState { return new(blobState) }, add)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// echo answers each command and each read with itself.
+// echo returns each command and query unchanged.
 type echo struct{}
 
 func (echo) Apply(_ statemachine.Meta, command string) (string, error) { return command, nil }
@@ -20,20 +20,19 @@ type plain struct{}
 
 func (plain) AppendCommand(dst []byte, command string) []byte        { return append(dst, command...) }
 func (plain) ParseCommand(src []byte) (string, error)                { return string(src), nil }
-func (plain) AppendAnswer(dst []byte, answer string, _ error) []byte { return append(dst, answer...) }
+func (plain) AppendAnswer(dst []byte, result string, _ error) []byte { return append(dst, result...) }
 
-// A codec of a program's own may begin its commands with any byte, also with one by which package server tells commands
-// apart.
-func TestCommandsOfAnyForm(t *testing.T) {
+// A custom codec may start its commands with any byte, including those that package server uses as format tags.
+func TestCustomCodecMayUseAnyFirstByte(t *testing.T) {
 	m := statemachine.FromStateMachine(echo{}, plain{})
 	for first := range 256 {
 		for _, command := range []string{string([]byte{byte(first)}), string([]byte{byte(first), 1, 2})} {
-			answer, err := m.Apply(statemachine.Meta{Index: 1}, []byte(command))
-			if err != nil || string(answer) != command {
-				t.Errorf("command %q: %q, %v", command, answer, err)
+			response, err := m.Apply(statemachine.Meta{Index: 1}, []byte(command))
+			if err != nil || string(response) != command {
+				t.Errorf("command %q: %q, %v", command, response, err)
 			}
-			if answer, err := m.Query([]byte(command)); err != nil || string(answer) != command {
-				t.Errorf("read %q: %q, %v", command, answer, err)
+			if response, err := m.Query([]byte(command)); err != nil || string(response) != command {
+				t.Errorf("read %q: %q, %v", command, response, err)
 			}
 		}
 	}

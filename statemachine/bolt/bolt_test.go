@@ -23,7 +23,7 @@ import (
 // This is not in a TestMain, because smtest skips its child process check in a package that has one.
 func init() { disktest.PreferMemory() }
 
-// The commands of the tests keep lists: a bucket for each, whose items are numbered.
+// The test commands manage lists. Each list is a bucket of numbered items.
 type item struct{ List, Text string }
 
 var (
@@ -48,7 +48,7 @@ var (
 		return text, err
 	})
 	crash = statemachine.Read("crash", func(tx *bbolt.Tx, _ struct{}) (int, error) {
-		return len(tx.Bucket([]byte("none")).Get([]byte("a"))), nil // which panics in bbolt
+		return len(tx.Bucket([]byte("none")).Get([]byte("a"))), nil // panics inside bbolt
 	})
 )
 
@@ -114,9 +114,9 @@ func snapshotOf(t *testing.T, m durable) []byte {
 	return b.Bytes()
 }
 
-// A power cut in a commit leaves some of its pages, and not the one that begins the new state: that is synced after the others.
-// So whatever there is, the state is that of the commit before.
-func TestPowerCutInACommit(t *testing.T) {
+// A power failure during a commit persists some data pages, but not the meta page, which is fsynced last. Whichever pages survive, the
+// state must be that of the previous commit.
+func TestPowerFailureDuringCommit(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	dir, r := t.TempDir(), rand.New(rand.NewPCG(1, 1))
@@ -134,12 +134,12 @@ func TestPowerCutInACommit(t *testing.T) {
 				copy(torn[page:page+4096], after[page:])
 			}
 		}
-		cut := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(cut, "state.db"), torn, 0o600))
-		found, records, err := open(t, cut)
+		crashDir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(crashDir, "state.db"), torn, 0o600))
+		found, records, err := open(t, crashDir)
 		must(t, err)
 		if at := string(records[0].Value); at != fmt.Sprint(i) || !bytes.Equal(snapshotOf(t, found), state) {
-			t.Fatalf("after a power cut in commit %d the state is another one than that of commit %d: %s", i+1, i, at)
+			t.Fatalf("after a power failure in commit %d, the state differs from that of commit %d: %s", i+1, i, at)
 		}
 		must(t, found.Close())
 		before, state = after, next
@@ -153,31 +153,31 @@ func read(t *testing.T, dir string) []byte {
 	return b
 }
 
-// TestDamage finds files that cannot be used, and tells them from one that another process has.
-func TestDamage(t *testing.T) {
+// TestOpenDetectsCorruption checks that Open reports corrupted files, and distinguishes them from a locked file.
+func TestOpenDetectsCorruption(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	m, _, err := open(t, dir)
 	must(t, err)
 	fill(t, m, "1", 2000)
 	if _, _, err := open(t, dir); err == nil || errors.Is(err, statemachine.ErrCorrupt) || !strings.Contains(err.Error(), "in use") {
-		t.Errorf("a state that is in use: %v", err)
+		t.Errorf("Open of a locked state = %v, want an in-use error", err)
 	}
 	must(t, m.Close())
-	whole := read(t, dir)
-	noise := bytes.Repeat([]byte{0xa5}, len(whole))
+	intact := read(t, dir)
+	noise := bytes.Repeat([]byte{0xa5}, len(intact))
 	for name, test := range map[string]struct {
-		data    []byte
-		doubted bool
+		data      []byte
+		isSuspect bool
 	}{
-		"noise":             {noise, false},
-		"cut off":           {whole[:50*4096], false},
-		"a page of noise":   {append(append(bytes.Clone(whole[:40*4096]), noise[:20*4096]...), whole[60*4096:]...), true},
-		"first pages wrong": {append(bytes.Clone(noise[:2*4096]), whole[2*4096:]...), false},
+		"noise":                {noise, false},
+		"truncated":            {intact[:50*4096], false},
+		"corrupted data pages": {append(append(bytes.Clone(intact[:40*4096]), noise[:20*4096]...), intact[60*4096:]...), true},
+		"corrupted meta pages": {append(bytes.Clone(noise[:2*4096]), intact[2*4096:]...), false},
 	} {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, "state.db"), test.data, 0o600))
-		if test.doubted {
+		if test.isSuspect {
 			must(t, os.WriteFile(filepath.Join(dir, "doubted"), nil, 0o600))
 		}
 		if _, _, err := open(t, dir); !errors.Is(err, statemachine.ErrCorrupt) {
@@ -186,8 +186,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// A panic of bbolt has the next start look at the whole state, which then is found to be whole.
-func TestDoubt(t *testing.T) {
+// A panic in bbolt makes the next Open verify the entire state, which here is intact.
+func TestPanicTriggersCheckOnNextOpen(t *testing.T) {
 	dir := t.TempDir()
 	m, _, err := open(t, dir)
 	must(t, err)
@@ -202,20 +202,20 @@ func TestDoubt(t *testing.T) {
 		must(t, err)
 		_, _ = m.View()(r.Command)
 	}()
-	doubt := filepath.Join(dir, "doubted")
-	if _, err := os.Stat(doubt); err != nil {
-		t.Errorf("the state is not doubted: %v", err)
+	marker := filepath.Join(dir, "doubted")
+	if _, err := os.Stat(marker); err != nil {
+		t.Errorf("the marker file is missing: %v", err)
 	}
 	must(t, m.Close())
 	m, _, err = open(t, dir)
 	must(t, err)
-	if _, err := os.Stat(doubt); err == nil || !bytes.Equal(snapshotOf(t, m), want) {
-		t.Error("the state is still doubted, or another one")
+	if _, err := os.Stat(marker); err == nil || !bytes.Equal(snapshotOf(t, m), want) {
+		t.Error("the marker file remains, or the state has changed")
 	}
 }
 
-// TestStreams refuses what is no state, and reads what a program without some bucket has written.
-func TestStreams(t *testing.T) {
+// TestRestoreValidatesStream checks that Restore rejects malformed snapshots, and accepts one that lacks a declared bucket.
+func TestRestoreValidatesStream(t *testing.T) {
 	m, _, err := open(t, t.TempDir())
 	must(t, err)
 	state := fill(t, m, "1", 100)
@@ -223,7 +223,7 @@ func TestStreams(t *testing.T) {
 		other, _, err := open(t, t.TempDir())
 		must(t, err)
 		if err := other.Restore(bytes.NewReader(broken)); err == nil {
-			t.Errorf("a state of %d bytes is read: %.20x", len(broken), broken)
+			t.Errorf("Restore accepted a malformed snapshot of %d bytes: %.20x", len(broken), broken)
 		}
 	}
 	must(t, m.Restore(bytes.NewReader([]byte{1, 0})))
@@ -234,13 +234,12 @@ func TestStreams(t *testing.T) {
 	}
 	must(t, m.Restore(bytes.NewReader(state)))
 	if !bytes.Equal(snapshotOf(t, m), state) {
-		t.Error("a state is written in another way after it was read")
+		t.Error("the snapshot changed after a restore")
 	}
 }
 
-// TestRemovedBucketIsThereAgain removes a bucket that every state has. A node that starts makes it, so the others have to do so
-// too.
-func TestRemovedBucketIsThereAgain(t *testing.T) {
+// TestDeletedDeclaredBucketIsRecreated deletes a declared bucket. A restarting node re-creates it, so running nodes must do the same.
+func TestDeletedDeclaredBucketIsRecreated(t *testing.T) {
 	t.Parallel()
 	clear := statemachine.Write("clear", func(tx *bbolt.Tx, _ statemachine.Meta, _ struct{}) (int, error) {
 		return 0, tx.DeleteBucket([]byte("lists"))
@@ -257,7 +256,7 @@ func TestRemovedBucketIsThereAgain(t *testing.T) {
 	must(t, err)
 	_, err = m.Apply(statemachine.Meta{Index: 2}, request.Command)
 	must(t, err)
-	fill(t, m, "a", 1) // which needs the bucket
+	fill(t, m, "a", 1) // needs the bucket
 	if after := snapshotOf(t, m); !bytes.Equal(before, after) {
 		t.Errorf("the state is %x, want %x", after, before)
 	}

@@ -221,8 +221,8 @@ func TestBucketWhosePagesAreAllEmpty(t *testing.T) {
 	}
 }
 
-// bbolt 1.5.0 skips nested buckets if their parent has uncommitted changes, and leaks their pages. The check after a panic
-// then takes the state for corrupted.
+// bbolt 1.5.0 skips nested buckets if their parent has uncommitted changes, and leaks their pages. The check after a panic then
+// reports the state as corrupted.
 func TestDeleteBucketFreesNestedBuckets(t *testing.T) {
 	s := newStore(t)
 	for _, path := range []string{"a/a", "a/b", "a/c"} {

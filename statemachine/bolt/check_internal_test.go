@@ -22,7 +22,7 @@ func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 // After a failed write, for example while the node closes, the rest of a large state is not read. Here reading the last
 // page would panic.
-func TestWalkEndsWithItsWriter(t *testing.T) {
+func TestWriteStateStopsAfterWriteError(t *testing.T) {
 	const pageBytes = 4096
 	path := filepath.Join(t.TempDir(), boltfile.BucketsFile)
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: pageBytes})
@@ -51,7 +51,7 @@ func TestWalkEndsWithItsWriter(t *testing.T) {
 	}
 	err = db.View(func(tx *bbolt.Tx) error { return writeState(tx, closed{}) })
 	if !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("%v, want that of the writer", err)
+		t.Errorf("writeState = %v, want io.ErrClosedPipe", err)
 	}
 	if err := db.Close(); err != nil {
 		t.Error(err)

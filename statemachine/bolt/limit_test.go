@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestLimitOfAddressSpace opens many states in a process with 8 GiB of addresses to spare, and checks that they leave room for the
-// heap. The limit is for a whole process, so the test runs in one of its own.
-func TestLimitOfAddressSpace(t *testing.T) {
+// TestAddressSpaceLimit opens many states with 8 GiB of free address space, and checks that enough remains for the heap. The limit
+// applies to the whole process, so the test runs in a child process.
+func TestAddressSpaceLimit(t *testing.T) {
 	const child = "BOLT_TEST_LIMIT"
 	if os.Getenv(child) == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
@@ -36,9 +36,9 @@ func TestLimitOfAddressSpace(t *testing.T) {
 		must(t, err)
 		fill(t, m, "a", 10)
 	}
-	room, err := syscall.Mmap(-1, 0, 4<<30, syscall.PROT_NONE, syscall.MAP_PRIVATE|syscall.MAP_ANON)
+	mapping, err := syscall.Mmap(-1, 0, 4<<30, syscall.PROT_NONE, syscall.MAP_PRIVATE|syscall.MAP_ANON)
 	if err != nil {
-		t.Fatalf("the states have left less than half of the addresses: %v", err)
+		t.Fatalf("less than half of the address space remains: %v", err)
 	}
-	must(t, syscall.Munmap(room))
+	must(t, syscall.Munmap(mapping))
 }

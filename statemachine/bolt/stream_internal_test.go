@@ -8,14 +8,14 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// TestRestoreOfSmallItemsCommitsOften reads streams of little more than a MiB whose items need much more in a transaction.
+// TestRestoreOfSmallItemsCommitsOften restores snapshots of about 1 MiB whose items need much more memory in a transaction.
 func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
 	fulltest.Only(t)
 	for _, test := range []struct {
 		name        string
-		count, most int // items in the stream, and in one transaction
+		count, most int // the total number of items, and the maximum per transaction
 		item        byte
-		after       []byte // what follows the name
+		after       []byte // the bytes after the name
 	}{
 		{"keys", 210_000, 100_000, itemPair, []byte{0}},
 		{"buckets", 50_000, 20_000, itemBucket, []byte{0, itemClose}},
@@ -35,7 +35,7 @@ func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
 			t.Fatal(err)
 		}
 		if commits := m.tx.ID() - first; commits < test.count/test.most {
-			t.Errorf("%d %s took %d commits, want one for %d at least", test.count, test.name, commits, test.most)
+			t.Errorf("%d %s took %d commits, want at least one per %d", test.count, test.name, commits, test.most)
 		}
 		var back bytes.Buffer
 		if err := m.Snapshot(&back); err != nil || !bytes.Equal(back.Bytes(), stream) {

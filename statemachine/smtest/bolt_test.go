@@ -50,7 +50,7 @@ func TestUnsafeBoltCallsAreReportedBeforeCommandsRun(t *testing.T) {
 	}
 }
 
-func TestUnsafeBoltCallIsReportedInACommandThatNeedsAnEarlierAnswer(t *testing.T) {
+func TestUnsafeBoltCallIsReportedInDependentCommand(t *testing.T) {
 	fulltest.Only(t)
 	push := statemachine.Write("push", func(tx *bbolt.Tx, _ statemachine.Meta, _ struct{}) (uint64, error) {
 		return tx.Bucket([]byte("jobs")).NextSequence()

@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// queue is a state with a mistake that its test chooses.
+// queue is a state with a bug that the test selects.
 type queue struct {
 	Items   map[string]time.Time
 	Taken   int
@@ -37,7 +37,7 @@ func (q *queue) put(m statemachine.Meta, name string) (time.Time, error) {
 	return at, nil
 }
 
-// take takes the item that was put first.
+// take removes the oldest item.
 func (q *queue) take(statemachine.Meta, struct{}) (string, error) {
 	first := ""
 	for name, at := range q.Items {
@@ -88,7 +88,7 @@ func drawQueue(r *rand.Rand) (statemachine.Request, error) {
 	return put.With(name)
 }
 
-// recorder is a test that may fail.
+// recorder is a testing.TB that records failures and logs instead of reporting them.
 type recorder struct {
 	testing.TB
 	failures []string
@@ -101,7 +101,7 @@ func (r *recorder) Errorf(format string, args ...any) {
 	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
 
-// TestCheck finds each of the usual mistakes, and none where there is none.
+// TestCheck verifies that Check detects each common bug, and accepts a correct state.
 func TestCheck(t *testing.T) {
 	smtest.OneProcess(t)
 	for mistake, want := range map[string]string{
@@ -125,7 +125,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// shelf writes its map as package gob does: in another order each time.
+// shelf encodes its map with gob, so the order of entries varies between snapshots.
 type shelf struct{ books map[string]int }
 
 func (s *shelf) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(s.books) }
@@ -142,8 +142,8 @@ func drawBook(r *rand.Rand) (statemachine.Request, error) {
 	return shelve.With(string(rune('a' + r.IntN(3))))
 }
 
-// TestStatesInAnyOrder are equal although they are written differently.
-func TestStatesInAnyOrder(t *testing.T) {
+// Equal states may have different snapshot bytes.
+func TestUnorderedSnapshotsAreAccepted(t *testing.T) {
 	fulltest.Only(t)
 	smtest.Check(t, newShelf, drawBook)
 	smtest.Simulate(t, server.Typed(newShelf, shelve), drawBook)

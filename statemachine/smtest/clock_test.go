@@ -18,7 +18,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// startWorker starts a goroutine that answers on the channels that it gets, until the test ends.
+// startWorker starts a goroutine that replies on each channel it receives, until the test ends.
 func startWorker(t *testing.T) chan<- chan int {
 	jobs, ended := make(chan chan int), make(chan struct{})
 	t.Cleanup(func() { close(jobs); <-ended })
@@ -31,7 +31,7 @@ func startWorker(t *testing.T) chan<- chan int {
 	return jobs
 }
 
-// TestWorkerOutsideTheState would crash in a bubble.
+// Communicating with an outside goroutine would crash in a synctest bubble.
 func TestWorkerOutsideTheState(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	jobs, r := startWorker(t), &recorder{TB: t}
@@ -43,7 +43,7 @@ func TestWorkerOutsideTheState(t *testing.T) {
 	})))
 	wantFailure(t, r)
 	if !strings.Contains(r.log, "were not tested with skewed clocks, because a goroutine that was started at clock_test.go:") {
-		t.Errorf("the log does not say that the clock is off:\n%s", r.log)
+		t.Errorf("the log does not report that clock skew was disabled:\n%s", r.log)
 	}
 }
 
@@ -52,7 +52,7 @@ var expired = statemachine.Write("do", func(d *desk, m meta, a order) (bool, err
 	return time.Now().After(m.Time), nil
 })
 
-// TestGoroutineOfAnotherTest does not hide a clock, because the child process does not have it.
+// Another test's goroutine does not prevent the clock check, because it does not exist in the child process.
 func TestGoroutineOfAnotherTest(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	if os.Getenv("CONNECT_CHECK_CHILD") == "" {
@@ -78,7 +78,7 @@ type journal struct {
 func (j *journal) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(j) }
 func (j *journal) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(j) }
 
-// dated is a correct state whose snapshots say when they were written, and hold a time in the local zone.
+// dated is a correct state whose snapshots contain their creation time, and a time in the local zone.
 type dated struct{ Last time.Time }
 
 func (d *dated) Snapshot(w io.Writer) error {
@@ -102,29 +102,29 @@ func TestChannelInTheState(t *testing.T) {
 	}, func(*rand.Rand) (statemachine.Request, error) { return note.With(0) })
 }
 
-// herald reaches the clients of its node, through channels that are none of its own.
-type herald struct {
+// publisher notifies its node's clients through channels that belong to the server.
+type publisher struct {
 	channels server.Channels
 	tracking server.Tracking
 }
 
-func (h *herald) Snapshot(io.Writer) error { return nil }
-func (h *herald) Restore(io.Reader) error  { return nil }
+func (h *publisher) Snapshot(io.Writer) error { return nil }
+func (h *publisher) Restore(io.Reader) error  { return nil }
 
-func TestAnnouncementsKeepOtherClocks(t *testing.T) {
+func TestServerChannelsDoNotDisableClockSkew(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
-	call := statemachine.Write("call", func(h *herald, _ meta, _ int) (bool, error) {
+	call := statemachine.Write("call", func(h *publisher, _ meta, _ int) (bool, error) {
 		h.channels.Publish(nil, nil)
 		return h.tracking.IsActive(), nil
 	})
 	r := &recorder{TB: t}
-	smtest.Check(r, func() *herald { return new(herald) }, func(*rand.Rand) (statemachine.Request, error) { return call.With(0) })
+	smtest.Check(r, func() *publisher { return new(publisher) }, func(*rand.Rand) (statemachine.Request, error) { return call.With(0) })
 	if len(r.failures) > 0 || strings.Contains(r.log, "the state has a") {
 		t.Errorf("%q\n%s", r.failures, r.log)
 	}
 }
 
-func TestSnapshotsWithTheirTime(t *testing.T) {
+func TestTimestampedSnapshots(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	note := statemachine.Write("note", func(d *dated, m meta, _ int) (bool, error) { d.Last = m.Time.Local(); return true, nil })
 	smtest.Check(t, func() *dated { return new(dated) }, func(*rand.Rand) (statemachine.Request, error) { return note.With(0) })
@@ -137,7 +137,7 @@ func TestClockOnDisk(t *testing.T) {
 	wantFailure(t, r, "cause is the clock", "time.Now at clock_test.go:")
 }
 
-// stamped is a correct state whose snapshots have a time, which advances whenever another copy is written.
+// stamped is a correct state whose snapshots have a timestamp, which advances whenever a different replica takes a snapshot.
 type stamped struct {
 	N     int
 	clock *stampClock
@@ -163,20 +163,20 @@ func (s *stamped) Restore(r io.Reader) error {
 
 func TestTimePassesBetweenTwoSnapshots(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
-	smtest.RealClock(t) // the copies share the clock, which the search for shared memory would report
+	smtest.RealClock(t) // the replicas share the clock, which the shared memory check would report
 	clock := new(stampClock)
 	add := statemachine.Write("add", func(s *stamped, _ meta, _ int) (int, error) { s.N++; return s.N, nil })
 	smtest.Check(t, func() *stamped { return &stamped{clock: clock} }, func(*rand.Rand) (statemachine.Request, error) { return add.With(0) })
 }
 
-// timed is a correct state whose snapshots have the time of a clock that all copies share.
+// timed is a correct state whose snapshots contain the time of a clock that all replicas share.
 type timed struct {
-	now   *int
-	asked []int // since the last snapshot
+	now     *int
+	queries []int // since the last snapshot
 }
 
 func (s *timed) Snapshot(w io.Writer) error {
-	s.asked = []int{}
+	s.queries = []int{}
 	_, err := fmt.Fprintln(w, *s.now)
 	return err
 }
@@ -188,10 +188,10 @@ func TestTimePassesDuringARead(t *testing.T) {
 	smtest.RealClock(t)
 	now := 0
 	look := statemachine.Read("look", func(s *timed, n int) (int, error) {
-		if s.asked != nil {
-			s.asked = append(s.asked, n)
+		if s.queries != nil {
+			s.queries = append(s.queries, n)
 		}
-		if len(s.asked) == 2 && s.asked[0] == n { // the first read that is repeated between two snapshots
+		if len(s.queries) == 2 && s.queries[0] == n { // the first read that is repeated between two snapshots
 			now = 1
 		}
 		return 0, nil

@@ -17,7 +17,7 @@ import (
 
 func seatsService() server.Service { return server.Typed(seats.New, seats.Reserve, seats.Holder) }
 
-// TestCluster kills the leader, cuts off the next one, and keeps every command.
+// TestCluster kills the leader, partitions the next one, and checks that no write is lost.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := smtest.NewCluster(t, seatsService(), 3)
@@ -41,7 +41,7 @@ func TestCluster(t *testing.T) {
 	second := c.Leader()
 	c.Partition(second)
 	if err := waittest.Until(c.String, func() bool { return !c.Server(second).IsLeader() }); err != nil {
-		t.Fatalf("a leader that was cut off still leads: %v", err)
+		t.Fatalf("the partitioned leader did not step down: %v", err)
 	}
 	reserve("3C")
 	c.Heal()

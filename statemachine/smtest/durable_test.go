@@ -35,14 +35,14 @@ func drawScores(r *rand.Rand) (statemachine.Request, error) {
 	return score.With(name)
 }
 
-// fileMachine writes its whole state with each commit, with a mistake that its test chooses.
+// fileMachine writes its whole state with each commit. It has a bug that the test selects.
 type fileMachine struct {
 	commands *statemachine.Commands[scores]
 	mistake  string
 	dir      string
 	scores   scores
 	records  map[string][]byte
-	before   map[string][]byte // records of the commit before, for "two files"
+	before   map[string][]byte // the previous commit's records, for "two files"
 }
 
 type saved struct {
@@ -80,7 +80,7 @@ func (m *fileMachine) Restore(r io.Reader) error {
 
 func (m *fileMachine) Open(dir string) (records []statemachine.Record, err error) {
 	s := saved{scores{}, map[string][]byte{}}
-	for _, name := range []string{"state", "records"} { // the second one is there with a mistake alone
+	for _, name := range []string{"state", "records"} { // the second file exists only with the "two files" bug
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err == nil {
 			err = json.Unmarshal(data, &s)
@@ -123,7 +123,7 @@ func (m *fileMachine) write(name string, s saved) error {
 
 func (m *fileMachine) Close() error { return nil }
 
-// TestCheckDurable finds what a machine on disk can do wrong, and nothing where it does nothing wrong.
+// TestCheckDurable verifies that CheckDurable detects each durability bug, and accepts a correct machine.
 func TestCheckDurable(t *testing.T) {
 	for mistake, want := range map[string]string{
 		"none":       "",

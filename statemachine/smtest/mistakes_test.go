@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// desk is a state to which each test brings a write with a mistake.
+// desk is a state for which each test supplies a buggy write.
 type desk struct {
 	Holds  statemachine.Map[string, hold]
 	Counts map[string]int
@@ -80,7 +80,7 @@ func TestMistakesInWrites(t *testing.T) {
 	}{
 		"none": {write: func(d *desk, m meta, _ order) (bool, error) { d.Last = m.Time.String(); return true, nil }},
 		"clock only for a metric": {write: func(d *desk, _ meta, a order) (bool, error) {
-			defer func(begun time.Time) { _, _ = fmt.Fprint(io.Discard, time.Since(begun)) }(time.Now())
+			defer func(start time.Time) { _, _ = fmt.Fprint(io.Discard, time.Since(start)) }(time.Now())
 			d.Counts[a.Key]++
 			return true, nil
 		}},
@@ -162,7 +162,7 @@ func TestMistakesInWrites(t *testing.T) {
 			h.Who = a.Who
 			return h.Who != "", nil
 		}, warning: "never changed the state.\nThe write may be modifying a copy of an element"},
-		"always refused": {write: func(*desk, meta, order) (bool, error) { return false, errNo },
+		"always rejected": {write: func(*desk, meta, order) (bool, error) { return false, errNo },
 			want: []string{"do (mistakes_test.go:", "never applied", `8000 "NO not now"`, "Earlier", `Exempt(t, "do")`}},
 		"error after a change": {write: func(d *desk, _ meta, a order) (bool, error) {
 			if d.Counts[a.Key] += a.Count; a.Count > 50 {
@@ -179,14 +179,14 @@ func TestMistakesInWrites(t *testing.T) {
 			warning: "state.Share is NaN after command 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if !slices.Contains([]string{"clock in a window", "random", "rare tie in a map", "always refused"}, name) {
+			if !slices.Contains([]string{"clock in a window", "random", "rare tie in a map", "always rejected"}, name) {
 				t.Setenv("CONNECT_SEED", "1") // the others need all seeds
 			}
 			r := &recorder{TB: t}
 			smtest.Check(r, newDesk, drawOrders(statemachine.Write("do", c.write)))
 			wantFailure(t, r, c.want...)
 			if c.want == nil && (!strings.Contains(r.log, c.warning) || strings.Contains(r.log, "warning") != (c.warning != "")) {
-				t.Errorf("the log lacks the warning %q, or has another:\n%s", c.warning, r.log)
+				t.Errorf("the log lacks the warning %q, or has an unexpected one:\n%s", c.warning, r.log)
 			}
 		})
 	}
@@ -216,7 +216,7 @@ func TestMistakesInNewStates(t *testing.T) {
 	}
 }
 
-// notebook is a machine of bytes with a mistake in who owns them.
+// notebook is an untyped machine with a buffer ownership bug.
 type notebook struct {
 	mistake string
 	last    []byte
@@ -239,7 +239,7 @@ func (n *notebook) Query([]byte) ([]byte, error)    { return nil, errors.ErrUnsu
 func (n *notebook) Snapshot(w io.Writer) error      { _, err := w.Write(n.last); return err }
 func (n *notebook) Restore(r io.Reader) (err error) { n.last, err = io.ReadAll(r); return err }
 
-func TestMistakesWithMemory(t *testing.T) {
+func TestBufferOwnershipMistakes(t *testing.T) {
 	for mistake, want := range map[string]string{"keeps": "bytes.Clone", "modifies": "modify a copy", "lends": "Return a copy"} {
 		r := &recorder{TB: t}
 		smtest.CheckMachine(r, func([]statemachine.Request) (statemachine.Machine, error) { return &notebook{mistake: mistake}, nil },
@@ -250,7 +250,7 @@ func TestMistakesWithMemory(t *testing.T) {
 	}
 }
 
-// kettle is a state with a lock, a wrong Hash if it has a seed, and half a Waker.
+// kettle is a state with a mutex. Its Hash is wrong if seed is set, and it has Wake but not NextWake.
 type kettle struct {
 	mu    sync.Mutex
 	isHot bool

@@ -22,9 +22,9 @@ import (
 )
 
 var (
-	// stamp is correct, and its source gives a reason for a child process.
+	// stamp is correct, but its source looks suspicious enough to trigger the child process check.
 	stamp = statemachine.Write("stamp", func(d *desk, m meta, a order) (bool, error) {
-		defer func(begun time.Time) { _, _ = fmt.Fprint(io.Discard, time.Since(begun)) }(time.Now())
+		defer func(start time.Time) { _, _ = fmt.Fprint(io.Discard, time.Since(start)) }(time.Now())
 		d.Holds.Set(a.Key, hold{a.Who, time.Unix(m.Time.Unix(), 0).UTC()})
 		return true, nil
 	})
@@ -32,7 +32,7 @@ var (
 	testKey = crand.Text()
 )
 
-func TestKeyOfTheTestIsNoMistake(t *testing.T) {
+func TestRandomTestFixtureOnlyWarns(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	r := &recorder{TB: t}
 	smtest.Check(r, func() *desk { return &desk{Last: testKey} }, drawOrders(stamp))
@@ -42,11 +42,11 @@ func TestKeyOfTheTestIsNoMistake(t *testing.T) {
 	}
 }
 
-// userVariable names the file in which TestOfAUser notes each of its runs.
+// userVariable names the file in which TestUserProcess records each of its runs.
 const userVariable = "SMTEST_USER_RUNS"
 
-// TestOfAUser holds the tests that asUser runs in a process of their own.
-func TestOfAUser(t *testing.T) {
+// TestUserProcess holds the tests that asUser runs in a subprocess.
+func TestUserProcess(t *testing.T) {
 	if os.Getenv(userVariable) == "" {
 		return
 	}
@@ -59,7 +59,7 @@ func TestOfAUser(t *testing.T) {
 	t.Run("stamp", func(t *testing.T) { smtest.Check(t, newDesk, drawOrders(stamp)) })
 	t.Run("locked", func(t *testing.T) {
 		if len(runs) > 0 {
-			time.Sleep(time.Hour) // for a lock that the first process holds
+			time.Sleep(time.Hour) // simulates waiting for a lock that the parent process holds
 		}
 		smtest.Check(t, newDesk, drawOrders(stamp))
 		smtest.Check(t, newDesk, drawOrders(stamp))
@@ -68,7 +68,7 @@ func TestOfAUser(t *testing.T) {
 		smtest.Check(t, newDesk, drawOrders(statemachine.Write("do", func(d *desk, _ meta, a order) (bool, error) {
 			for n := a.Count; n != 0; n-- {
 				if d.Counts[a.Key]++; n < 0 {
-					time.Sleep(time.Second) // spares the processor
+					time.Sleep(time.Second) // avoids a busy loop
 				}
 			}
 			return true, nil
@@ -124,7 +124,7 @@ func TestRacingReads(t *testing.T) {
 	}
 }
 
-// asUser runs a subtest of TestOfAUser in a directory, and returns its output and how often it began.
+// asUser runs a subtest of TestUserProcess in dir, and returns its output and the number of times it started.
 func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "runs")
@@ -132,17 +132,17 @@ func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=^TestOfAUser$/^"+subtest+"$")
+	c := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=^TestUserProcess$/^"+subtest+"$")
 	c.Dir, c.Env = dir, append(os.Environ(), userVariable+"="+file)
 	if subtest == "locked" || strings.HasPrefix(subtest, "endless") {
 		c.Env = append(c.Env, smtest.ImpatientVariable+"=1")
 	}
-	text, _ := c.CombinedOutput() // the text has the result
+	text, _ := c.CombinedOutput() // callers check the output
 	marks, _ := os.ReadFile(file)
 	return string(text), len(marks)
 }
 
-func TestChildRunsOnlyWithAReason(t *testing.T) {
+func TestChildProcessRunsOnlyWhenNeeded(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	withMain := t.TempDir()
@@ -153,16 +153,16 @@ func TestChildRunsOnlyWithAReason(t *testing.T) {
 		dir, subtest string
 		runs         int
 	}{{".", "plain", 1}, {".", "stamp", 2}, {withMain, "stamp", 1}} {
-		if output, runs := asUser(t, c.dir, c.subtest); runs != c.runs || !strings.Contains(output, "--- PASS: TestOfAUser/") {
+		if output, runs := asUser(t, c.dir, c.subtest); runs != c.runs || !strings.Contains(output, "--- PASS: TestUserProcess/") {
 			t.Errorf("%s in %s ran %d times, want %d:\n%s", c.subtest, c.dir, runs, c.runs, output)
 		}
 	}
 }
 
-func TestChildThatWaitsIsEnded(t *testing.T) {
+func TestBlockedChildProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	output, _ := asUser(t, ".", "locked")
-	for _, want := range []string{"--- PASS: TestOfAUser/locked", "call smtest.OneProcess(t)", "an earlier child process did not exit"} {
+	for _, want := range []string{"--- PASS: TestUserProcess/locked", "call smtest.OneProcess(t)", "an earlier child process did not exit"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
 		}
@@ -176,7 +176,7 @@ func TestWriteThatNeverReturns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			output, _ := asUser(t, ".", name)
-			for _, want := range []string{"--- FAIL: TestOfAUser/" + name, "a replica timed out", `"count":-1`, "(process_test.go:"} {
+			for _, want := range []string{"--- FAIL: TestUserProcess/" + name, "a replica timed out", `"count":-1`, "(process_test.go:"} {
 				if !strings.Contains(output, want) {
 					t.Errorf("the output lacks %q:\n%s", want, output)
 				}

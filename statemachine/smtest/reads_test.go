@@ -20,7 +20,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// loans is a state whose write is correct. Each test brings a read.
+// loans is a state with a correct write. Each test supplies a read.
 type loans struct {
 	Since map[string]time.Time
 	Asked int
@@ -47,7 +47,7 @@ func drawFrom(commands ...bookCommand) smtest.Draw {
 	}
 }
 
-// overdue asks whether a book was lent longer ago than a period.
+// overdue returns a read that reports whether a book was lent more than period ago.
 func overdue(period time.Duration) *statemachine.Command[*loans, string, bool] {
 	return ask(func(l *loans, book string) bool {
 		since, ok := l.Since[book]
@@ -69,7 +69,7 @@ func wantFailure(t *testing.T, r *recorder, texts ...string) {
 	t.Log(r.failures)
 }
 
-func TestReadsThatChange(t *testing.T) {
+func TestNondeterministicReads(t *testing.T) {
 	var calls atomic.Int64
 	clock := []string{"at clock time", "time.Now", "Waker", "Volatile"}
 	for name, c := range map[string]struct {
@@ -123,7 +123,7 @@ func TestReadsThatChange(t *testing.T) {
 	}
 }
 
-func TestReadsThatPass(t *testing.T) {
+func TestValidReads(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	for name, read := range map[string]bookCommand{
 		"deadline": ask(func(l *loans, book string) time.Time { return l.Since[book].Add(time.Hour) }),
@@ -165,8 +165,8 @@ func TestReadsOnAVirtualClock(t *testing.T) {
 	})
 }
 
-// TestStateOfTwoOrders has a snapshot that is rarely different, which is no change by a read.
-func TestStateOfTwoOrders(t *testing.T) {
+// A snapshot whose order occasionally varies must not be reported as a change made by a read.
+func TestSnapshotOrderIsNotBlamedOnReads(t *testing.T) {
 	count := statemachine.Read("count", func(s *shelf, book string) (int, error) { return s.books[book], nil })
 	smtest.Check(t, newShelf, func(r *rand.Rand) (statemachine.Request, error) {
 		return []bookCommand{shelve, count}[r.IntN(2)].With(string(rune('a' + r.IntN(2))))
@@ -181,7 +181,7 @@ func (calendar) Query([]byte) ([]byte, error)                    { return json.M
 func (calendar) Snapshot(io.Writer) error                        { return nil }
 func (calendar) Restore(io.Reader) error                         { return nil }
 
-func TestReadsOfWordsMayUseAClock(t *testing.T) {
+func TestUntypedReadsMayUseAClock(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	smtest.CheckMachine(t, func([]statemachine.Request) (statemachine.Machine, error) { return calendar{}, nil },
 		func(*rand.Rand) (statemachine.Request, error) {
@@ -189,7 +189,7 @@ func TestReadsOfWordsMayUseAClock(t *testing.T) {
 		})
 }
 
-func TestReadsThatChangeOnDisk(t *testing.T) {
+func TestNondeterministicReadsOnDisk(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	bucket := func(tx *bbolt.Tx) *bbolt.Bucket { return tx.Bucket([]byte("loans")) }
 	lend := statemachine.Write("lend", func(tx *bbolt.Tx, m statemachine.Meta, book string) (bool, error) {

@@ -53,8 +53,8 @@ func TestElementsThatShareMemory(t *testing.T) {
 			}
 			return visit.With(r.IntN(5))
 		})
-		if told := strings.Join(r.failures, "\n"); (told == "") != (test.want == "") || !strings.Contains(told, test.want) {
-			t.Errorf("%s: Check tells %q", name, told)
+		if got := strings.Join(r.failures, "\n"); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: Check reported %q", name, got)
 		}
 	}
 }

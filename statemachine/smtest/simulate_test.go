@@ -18,13 +18,13 @@ func TestFaults(t *testing.T) {
 	smtest.Simulate(t, seatsService(), drawSeats)
 }
 
-// mistakeVariable names the mistake of the queue that TestSimulate runs this program with.
+// mistakeVariable selects the bug in the subprocess that TestSimulate starts.
 const mistakeVariable = "SMTEST_MISTAKE"
 
 func TestMistake(t *testing.T) {
 	mistake := os.Getenv(mistakeVariable)
 	if mistake == "" {
-		t.Skip("it is run by TestSimulate")
+		t.Skip("runs only as a subprocess of TestSimulate")
 	}
 	if mistake == "clock in a read" {
 		read := overdue(time.Hour)
@@ -38,7 +38,7 @@ func TestMistake(t *testing.T) {
 	smtest.Simulate(t, server.Typed(newQueue(mistake), put, take, has), drawQueue)
 }
 
-// TestSimulate runs a test that has to fail.
+// TestSimulate runs TestMistake in a subprocess for each bug, and expects it to fail.
 func TestSimulate(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()

@@ -19,7 +19,7 @@ type invalid struct{ Max int }
 
 func (invalid) Validate() error { return errors.New("want a maximum\x1b[2J") }
 
-func TestCommandThatIsLeftOut(t *testing.T) {
+func TestNeverAppliedCommandIsReported(t *testing.T) {
 	smtest.OneProcess(t)
 	add := statemachine.Write("add", func(*shelf, meta, invalid) (int, error) { return 0, nil })
 	draw := func(r *rand.Rand) (statemachine.Request, error) {
@@ -38,7 +38,7 @@ func TestCommandThatIsLeftOut(t *testing.T) {
 	t.Run("exempt", func(t *testing.T) { smtest.Check(t, newShelf, draw) })
 }
 
-func TestErrorWithACodeOfTheCluster(t *testing.T) {
+func TestReservedErrorCodeIsReported(t *testing.T) {
 	smtest.OneProcess(t)
 	buy := statemachine.Write("buy", func(*shelf, meta, int) (int, error) { return 0, statemachine.NewError("CLOSED", "shut") })
 	r := &recorder{TB: t}
@@ -70,7 +70,7 @@ func TestEarlier(t *testing.T) {
 	smtest.Check(r, newDesk, draw)
 	wantFailure(t, r)
 	if !regexp.MustCompile(`redeem +\d{4} +\d{4} +0 +rejected: \d+ "NO not now"`).MatchString(r.log) {
-		t.Errorf("redeem was not applied and refused:\n%s", r.log)
+		t.Errorf("the log does not show both applied and rejected calls of redeem:\n%s", r.log)
 	}
 	t.Setenv("CONNECT_SEED", "1")
 	smtest.Simulate(t, server.Typed(newDesk, issue, redeem), draw)

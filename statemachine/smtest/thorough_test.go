@@ -153,7 +153,7 @@ func TestHistoryComparesTheStateType(t *testing.T) {
 	wantCountingHistory[struct{ Count, Sum, Note, Last int }](t, nil, "Last was field 3")
 }
 
-func TestFormsOfDiskDifferences(t *testing.T) {
+func TestDiskDifferenceVariants(t *testing.T) {
 	type state struct {
 		Lists statemachine.Map[int, []int]
 		Times statemachine.Map[int, time.Time]

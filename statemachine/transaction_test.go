@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// purse counts coins, and tells versions if it is a versioned one.
+// purse counts coins. versionedPurse also reports key versions.
 type purse struct{ Coins map[string]int }
 
 func (p *purse) add(_ statemachine.Meta, name string) (int, error) {
@@ -54,16 +54,16 @@ func part(t *testing.T, request statemachine.Request, err error) txn.Part {
 	return txn.Part{IsRead: request.IsRead, Command: request.Command}
 }
 
-func TestBlocks(t *testing.T) {
+func TestTransactionGuards(t *testing.T) {
 	versioned, err := statemachine.NewMachine(newVersionedPurse, addCoinTo, coinsIn)
 	plain, plainErr := statemachine.NewMachine(func() *purse { return &purse{map[string]int{}} }, addCoin, coins)
 	if err := errors.Join(err, plainErr); err != nil {
 		t.Fatal(err)
 	}
 	request, err := addCoin.With("a")
-	one := part(t, request, err)
+	write := part(t, request, err)
 	request, err = coins.With("a")
-	ask := part(t, request, err)
+	read := part(t, request, err)
 	request, err = coins.With("")
 	bad := part(t, request, err)
 	for _, test := range []struct {
@@ -71,28 +71,28 @@ func TestBlocks(t *testing.T) {
 		machine statemachine.Machine
 		guard   txn.Guard
 		index   uint64
-		want    []txn.Outcome // nil = it is not carried out
+		want    []txn.Outcome // nil if the guard rejects the transaction
 	}{
 		{"no guard", plain, txn.Guard{}, 7, []txn.Outcome{txn.Written, txn.Read, txn.Panicked, txn.Written}},
 		{"in the same entry", plain, txn.Guard{After: 6}, 7, nil},
 		{"in the next entry", plain, txn.Guard{After: 7}, 8, []txn.Outcome{txn.Written}},
 		{"an entry in between", plain, txn.Guard{After: 8}, 10, nil},
 		{"no versions", plain, txn.Guard{Keys: []txn.Key{{Name: "a", Version: 3}}}, 11, nil},
-		{"the version", versioned, txn.Guard{Keys: []txn.Key{{Name: "a"}, {Name: "b"}}}, 11,
+		{"matching versions", versioned, txn.Guard{Keys: []txn.Key{{Name: "a"}, {Name: "b"}}}, 11,
 			[]txn.Outcome{txn.Written}},
-		{"another version", versioned, txn.Guard{Keys: []txn.Key{{Name: "b"}, {Name: "a"}}}, 12, nil},
+		{"a changed version", versioned, txn.Guard{Keys: []txn.Key{{Name: "b"}, {Name: "a"}}}, 12, nil},
 	} {
-		b := txn.Txn{Guard: test.guard, Parts: []txn.Part{one}}
+		b := txn.Txn{Guard: test.guard, Parts: []txn.Part{write}}
 		if len(test.want) > 1 {
-			b.Parts = append(b.Parts, ask, bad, one)
+			b.Parts = append(b.Parts, read, bad, write)
 		}
 		encoded, err := test.machine.Apply(statemachine.Meta{Index: test.index}, b.Append(nil))
 		if err != nil {
 			t.Fatal(err)
 		}
-		answers, ok, err := txn.ParseResponses(encoded)
+		responses, ok, err := txn.ParseResponses(encoded)
 		var got []txn.Outcome
-		for _, a := range answers {
+		for _, a := range responses {
 			got = append(got, a.Outcome)
 		}
 		if err != nil || ok != (test.want != nil) || !slices.Equal(got, test.want) {
@@ -101,8 +101,8 @@ func TestBlocks(t *testing.T) {
 	}
 }
 
-// TestReplicasAgreeOnGuards has a machine apply entries with one command or several, among them blocks that depend on
-// the entry before. Others begin with a snapshot of it on the way, and have to give the same answers from there on.
+// TestReplicasAgreeOnGuards applies entries of one or more commands, including transactions guarded by the previous index. Further
+// replicas start from snapshots along the way, and must return the same responses from then on.
 func TestReplicasAgreeOnGuards(t *testing.T) {
 	newMachine := func() statemachine.Machine {
 		m, err := statemachine.NewMachine(func() *purse { return &purse{map[string]int{}} }, addCoin, coins)
@@ -112,32 +112,32 @@ func TestReplicasAgreeOnGuards(t *testing.T) {
 		return m
 	}
 	request, err := addCoin.With("a")
-	one := part(t, request, err)
+	write := part(t, request, err)
 	random := rand.New(rand.NewPCG(7, 8))
 	replicas := []statemachine.Machine{newMachine()}
-	applied, refused := 0, 0
+	applied, rejected := 0, 0
 	for index := uint64(2); index < 500; index++ {
 		for range 1 + random.IntN(3) {
-			command := one.Command
+			command := write.Command
 			if random.IntN(2) == 0 {
-				b := txn.Txn{Guard: txn.Guard{After: index - 1 - uint64(random.IntN(2))}, Parts: []txn.Part{one}}
+				b := txn.Txn{Guard: txn.Guard{After: index - 1 - uint64(random.IntN(2))}, Parts: []txn.Part{write}}
 				command = b.Append(nil)
 			}
-			var answers [][]byte
+			var responses [][]byte
 			for _, m := range replicas {
-				answer, err := m.Apply(statemachine.Meta{Index: index}, command)
+				response, err := m.Apply(statemachine.Meta{Index: index}, command)
 				if err != nil {
 					t.Fatal(err)
 				}
-				answers = append(answers, answer)
+				responses = append(responses, response)
 			}
-			if different := slices.CompactFunc(answers, bytes.Equal); len(different) > 1 {
-				t.Fatalf("at index %d the replicas answer %q", index, different)
+			if different := slices.CompactFunc(responses, bytes.Equal); len(different) > 1 {
+				t.Fatalf("at index %d the replicas returned %q", index, different)
 			}
-			if _, ok, err := txn.ParseResponses(answers[0]); err == nil && ok {
+			if _, ok, err := txn.ParseResponses(responses[0]); err == nil && ok {
 				applied++
 			} else if err == nil {
-				refused++
+				rejected++
 			}
 		}
 		if random.IntN(50) == 0 {
@@ -149,18 +149,18 @@ func TestReplicasAgreeOnGuards(t *testing.T) {
 			replicas = append(replicas, next)
 		}
 	}
-	if len(replicas) < 5 || applied < 50 || refused < 50 {
-		t.Errorf("%d replicas, %d blocks applied and %d refused: the test shows nothing", len(replicas), applied, refused)
+	if len(replicas) < 5 || applied < 50 || rejected < 50 {
+		t.Errorf("insufficient coverage: %d replicas, %d transactions applied and %d rejected", len(replicas), applied, rejected)
 	}
 }
 
-// TestReadsOfABlockAreBounded has a block with many large answers. What has no room is not even asked for, and the
-// writes are carried out all the same.
-func TestReadsOfABlockAreBounded(t *testing.T) {
+// TestTransactionReadsAreBounded runs a transaction with many large responses. Reads beyond the size limit are not executed, but the
+// writes are still applied.
+func TestTransactionReadsAreBounded(t *testing.T) {
 	statemachine.SetBlockReadTime(t, time.Hour)
-	asked := 0
+	reads := 0
 	large := statemachine.Read("large", func(*purse, struct{}) (string, error) {
-		asked++
+		reads++
 		return strings.Repeat("x", 20<<20), nil
 	})
 	m, err := statemachine.NewMachine(func() *purse { return &purse{map[string]int{}} }, addCoin, large)
@@ -168,17 +168,17 @@ func TestReadsOfABlockAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	request, err := addCoin.With("a")
-	one := part(t, request, err)
+	write := part(t, request, err)
 	request, err = large.With(struct{}{})
-	ask := part(t, request, err)
-	b := txn.Txn{Parts: []txn.Part{ask, ask, ask, ask, ask, one}}
+	read := part(t, request, err)
+	b := txn.Txn{Parts: []txn.Part{read, read, read, read, read, write}}
 	encoded, err := m.Apply(statemachine.Meta{Index: 2}, b.Append(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, _, err := txn.ParseResponses(encoded)
-	if err != nil || len(answers) != 6 || answers[0].Outcome != txn.Read || answers[4].Outcome != txn.TooLarge ||
-		answers[5].Outcome != txn.Written || asked != 3 {
-		t.Errorf("%d answers, %v; %d reads were carried out, want 3", len(answers), err, asked)
+	responses, _, err := txn.ParseResponses(encoded)
+	if err != nil || len(responses) != 6 || responses[0].Outcome != txn.Read || responses[4].Outcome != txn.TooLarge ||
+		responses[5].Outcome != txn.Written || reads != 3 {
+		t.Errorf("got %d responses, %v; %d reads were executed, want 3", len(responses), err, reads)
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// The tests in this file complete three different forms of each documented mistake.
+// The tests in this file bring the coverage of each documented mistake to three variants.
 
 // wantReport runs check with one seed. The test must fail with the text want, or only warn with it if it starts with "warning: ".
 // If want is empty, the test must neither fail nor warn.
@@ -46,8 +46,8 @@ func wantReport(t *testing.T, name, want string, check func(testing.TB)) {
 	})
 }
 
-// form is a write with a mistake, and the report that it must cause.
-type form struct {
+// variant is a write with a mistake, and the report that it must cause.
+type variant struct {
 	name, want string
 	write      func(d *desk, m meta, a order) (bool, error)
 }
@@ -56,10 +56,10 @@ const regionVariable = "SMTEST_REGION"
 
 var currency = os.Getenv("SMTEST_CURRENCY")
 
-func TestFormsOfWrites(t *testing.T) {
+func TestWriteMistakeVariants(t *testing.T) {
 	fulltest.Only(t)
 	const overwrites, unchanged = "warning: the same meta.Index", "warning: never changed the state"
-	for _, f := range []form{
+	for _, f := range []variant{
 		{"keys of a map", "the order of a Go map", func(d *desk, _ meta, a order) (bool, error) {
 			d.Counts[a.Key]++
 			d.List = slices.Collect(maps.Keys(d.Counts))
@@ -167,14 +167,14 @@ func (d desk) assignInCopy(_ meta, a order) (bool, error) {
 	return true, nil
 }
 
-func TestFormsOfConstructors(t *testing.T) {
+func TestConstructorMistakeVariants(t *testing.T) {
 	// The constructor is in a test file, so the difference is only a warning.
 	wantReport(t, "field", "warning: $SMTEST_BRANCH", func(t testing.TB) {
 		smtest.Check(t, func() *desk { return &desk{Counts: map[string]int{}, Last: os.Getenv("SMTEST_BRANCH")} }, drawOrders(countUp))
 	})
 }
 
-func TestFormsOfSharedMemory(t *testing.T) {
+func TestSharedMemoryVariants(t *testing.T) {
 	write := statemachine.Write("do", func(d *desk, _ meta, a order) (bool, error) {
 		d.List[0] += a.Key
 		d.Shared[""].Who += a.Who
@@ -193,7 +193,7 @@ func TestFormsOfSharedMemory(t *testing.T) {
 	})
 }
 
-func TestFormsOfReads(t *testing.T) {
+func TestReadMistakeVariants(t *testing.T) {
 	push := statemachine.Write("push", func(d *desk, _ meta, a order) (bool, error) { d.List = append(d.List, a.Key); return true, nil })
 	var isOdd bool
 	for name, c := range map[string]struct {
@@ -288,7 +288,7 @@ func (g *register) Hash() uint64 {
 
 var hashSeed = maphash.MakeSeed()
 
-func TestFormsOfSnapshots(t *testing.T) {
+func TestSnapshotMistakeVariants(t *testing.T) {
 	const unstable = "different values from Hash"
 	for mistake, want := range map[string]string{
 		"none":                             "",
@@ -321,7 +321,7 @@ func (g rawRegister) Apply(m meta, command []byte) ([]byte, error) {
 	return fmt.Append(nil, len(g.Lines), g.Totals[fmt.Sprint(command[0])]), err
 }
 
-func TestFormsOfRestores(t *testing.T) {
+func TestRestoreMistakeVariants(t *testing.T) {
 	const keepsData = "must replace the whole state"
 	for mistake, want := range map[string]string{"none": "", "appends": keepsData, "adds": keepsData, "only if empty": keepsData} {
 		newMachine := func([]statemachine.Request) (statemachine.Machine, error) {
@@ -335,7 +335,7 @@ func TestFormsOfRestores(t *testing.T) {
 	}
 }
 
-func TestFormsOfTimers(t *testing.T) {
+func TestTimerMistakeVariants(t *testing.T) {
 	for name, start := range map[string]func(k *kettle){
 		"reset timer": func(k *kettle) { time.AfterFunc(1000*time.Hour, func() { k.set(false) }).Reset(20 * time.Hour) },
 		"context": func(k *kettle) {
@@ -378,7 +378,7 @@ func checkArguments[A any](t testing.TB) {
 	smtest.Check(t, newDesk, func(*rand.Rand) (statemachine.Request, error) { return write.With(*new(A)) })
 }
 
-func TestFormsOfIgnoredMethods(t *testing.T) {
+func TestIgnoredMethodVariants(t *testing.T) {
 	wantReport(t, "promoted Validate", "", checkArguments[oneValidator])
 	wantReport(t, "ambiguous Validate", "warning: the Validate method of Capacity or Tenant", checkArguments[twoValidators])
 	wantReport(t, "Validate with another result", "warning: never calls the method Validate", checkArguments[boolValidator])
@@ -387,7 +387,7 @@ func TestFormsOfIgnoredMethods(t *testing.T) {
 		wantReport(t, method, "warning: never calls the method "+method, func(r testing.TB) {
 			smtest.Check(r, func() *misfit { return new(misfit) }, func(*rand.Rand) (statemachine.Request, error) { return freeze.With(0) })
 			if log := r.(*recorder).log; strings.Contains(log, "method Freeze") {
-				t.Errorf("a command was taken for an optional method:\n%s", log)
+				t.Errorf("a command was mistaken for an optional method:\n%s", log)
 			}
 		})
 	}
@@ -437,7 +437,7 @@ func (d *depot) store(m meta, key string) (int, error) {
 	return 0, nil
 }
 
-func TestFormsOfAdvice(t *testing.T) {
+func TestAdviceVariants(t *testing.T) {
 	fulltest.Only(t)
 	checks := statemachine.Timer("check", func(d *depot) *statemachine.Timers[string] { return &d.Checks }, func(*depot, meta, string) {})
 	orders := statemachine.Effect("order", func(d *depot) *statemachine.Outbox[string] { return &d.Orders },
