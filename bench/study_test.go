@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Outcomes are told apart by the names of their rows.
-func TestStudies(t *testing.T) {
+// Row names identify the outcomes, so they must be unique.
+func TestStudyRowNamesAreUnique(t *testing.T) {
 	for _, s := range allStudies(systems(), 10, "main") {
 		seen := make(map[[2]string]bool)
 		for _, job := range s.jobs {
@@ -21,11 +21,11 @@ func TestStudies(t *testing.T) {
 	}
 }
 
-// TestChoose checks that -rows must match a row. An empty study would erase the figures of a page.
-func TestChoose(t *testing.T) {
+// The -rows flag must match a row. An empty study would erase the published results.
+func TestFilterRows(t *testing.T) {
 	s := overload()
 	if err := s.filterRows(regexp.MustCompile(`^8,192 commands$`)); err != nil || len(s.jobs) != 1 {
-		t.Errorf("one row: %d turns, %v", len(s.jobs), err)
+		t.Errorf("one matching row: got %d jobs, %v; want 1 job", len(s.jobs), err)
 	}
 	if err := overload().filterRows(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"8,192 commands"`) {
 		t.Errorf("no row: %v", err)

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/bench/machine"
 )
 
-// A machine without the programs that tell the versions has no gaps in the line below the figures.
+// If the programs that report versions are missing, the versions are "unknown" rather than empty.
 func TestUnknownVersions(t *testing.T) {
 	t.Setenv("PATH", "")
 	facts, err := machine.Inspect(t.Context(), t.TempDir())
@@ -15,7 +15,7 @@ func TestUnknownVersions(t *testing.T) {
 	}
 	for _, system := range []string{"redis", "github.com/hashicorp/raft"} {
 		if version := facts.Versions[system]; version != "unknown" {
-			t.Errorf("the version of %s is %q", system, version)
+			t.Errorf("version of %s = %q, want unknown", system, version)
 		}
 	}
 }

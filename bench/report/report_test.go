@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// measured is a report of two systems, of which one has not done the second row.
+// measured returns a report of two systems, one of which has no result for the second row.
 func measured() *report.Report {
 	r := &report.Report{Repetitions: 3, Seconds: 1, Rows: []trial.Row{{Name: "write"}, {Name: "read & write"}},
 		Machine: machine.Info{Processor: "Abacus", Cores: 2, Commit: "c0ffee"},
@@ -33,7 +33,7 @@ func measured() *report.Report {
 	return r
 }
 
-func TestFigures(t *testing.T) {
+func TestThroughputTables(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.json")
 	if err := measured().Write(file); err != nil {
 		t.Fatal(err)
@@ -59,14 +59,14 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// The latencies beside the rate of reads and writes are those of both: the slow writes are not left out.
+// The latencies of a mixed workload cover both reads and writes.
 func TestMixedRow(t *testing.T) {
 	r := &report.Report{Rows: []trial.Row{{Name: "mixed"}}, Systems: []report.System{{Name: "x", Title: "X", Kind: "servers"}},
 		Runs: []report.Run{{System: "x", Outcome: trial.Outcome{Row: "mixed", Result: &load.Result{PerSecond: 100,
 			Reads: load.Latencies{Count: 90, P50: 1, P99: 2}, Writes: load.Latencies{Count: 10, P50: 5, P99: 20},
 			All: load.Latencies{Count: 100, P50: 1.1, P99: 15}}}}}}
 	if text := r.Throughput(""); !strings.Contains(text, "| mixed | 100 (1.1 / 15) |") {
-		t.Errorf("the figures are\n%s", text)
+		t.Errorf("Throughput() lacks the combined latencies:\n%s", text)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestHeadlines(t *testing.T) {
 	}, "p.svg")
 	if !strings.Contains(text, "| to write | 30,000 | X: 10,000 | × 3.0 | X does more. |\n") || strings.Contains(text, "to read") ||
 		!strings.Contains(text, "(p.svg)") {
-		t.Errorf("the headlines are\n%s", text)
+		t.Errorf("unexpected headlines:\n%s", text)
 	}
 }
 
@@ -116,13 +116,13 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// What was accepted is compared with the peak of the same run.
+// The accepted rate is compared with the peak throughput of the same run.
 func TestOverload(t *testing.T) {
 	r := &report.Report{Repetitions: 2, Seconds: 2, Rows: []trial.Row{{Name: "8,192 commands"}, {Name: "a failed one"}}}
-	add := func(peak, accepted, refused float64, missed uint64) {
+	add := func(peak, accepted, rejected float64, missed uint64) {
 		r.Runs = append(r.Runs, report.Run{System: report.Connect, Outcome: trial.Outcome{Row: "8,192 commands",
 			Result: &load.Result{PerSecond: peak, Writes: load.Latencies{Count: 1, P50: 1, P99: 2}},
-			Overload: &load.Result{Seconds: 2, PerSecond: accepted, RejectedPerSecond: refused, Missed: missed,
+			Overload: &load.Result{Seconds: 2, PerSecond: accepted, RejectedPerSecond: rejected, Missed: missed,
 				Writes: load.Latencies{Count: 1, P50: 3, P99: 7}, Rejections: load.Latencies{Count: 1, P99: 0.0123}}}})
 	}
 	add(1000, 900, 2100, 0)
@@ -139,7 +139,7 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-func TestPictures(t *testing.T) {
+func TestWriteCharts(t *testing.T) {
 	dir := t.TempDir()
 	if err := measured().WriteCharts(dir, "servers", []string{"write"}); err != nil {
 		t.Fatal(err)
@@ -179,13 +179,13 @@ func TestUpdate(t *testing.T) {
 		if err := os.WriteFile(page, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := errors.Join(s.Check(page), s.Update(page), s.Update(page)) // twice changes nothing more
+		err := errors.Join(s.Check(page), s.Update(page), s.Update(page)) // Update is idempotent
 		got, readErr := os.ReadFile(page)
 		if readErr != nil {
 			t.Fatal(readErr)
 		}
 		if want == "" && (err == nil || string(got) != text) || want != "" && (err != nil || string(got) != want) {
-			t.Errorf("%q becomes %q, and the error is %v", text, got, err)
+			t.Errorf("page %q after Update = %q, error %v", text, got, err)
 		}
 	}
 }

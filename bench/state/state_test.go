@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Replicas that have applied the same commands in another order are found.
+// Compare detects replicas that applied the same commands in a different order.
 func TestCompare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := state.Command(load.Request{Key: 1, Value: []byte("a")})
@@ -20,13 +20,13 @@ func TestCompare(t *testing.T) {
 		b.Apply(second)
 		c.Apply(second, first)
 		if err := state.Compare(t.Context(), 2, &a, &b); err != nil || string(b.Get(2)) != "b" || b.Get(3) != nil {
-			t.Errorf("%v, and key 2 is %q", err, b.Get(2))
+			t.Errorf("Compare = %v, Get(2) = %q; want nil, b", err, b.Get(2))
 		}
 		if err := state.Compare(t.Context(), 2, &a, &b, &c); err == nil || !strings.Contains(err.Error(), "replicas differ") {
-			t.Errorf("another order gives %v", err)
+			t.Errorf("Compare with a different order = %v, want a divergence", err)
 		}
 		if err := state.Compare(t.Context(), 3, &a, &b); err == nil {
-			t.Error("a lost write is not found")
+			t.Error("Compare did not detect a lost write")
 		}
 	})
 }

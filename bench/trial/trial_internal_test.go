@@ -13,14 +13,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// memory counts writes, and fails them when it is broken.
-type memory struct {
+// memorySystem counts writes. Its requests fail if broken is set.
+type memorySystem struct {
 	writes atomic.Uint64
 	broken error
 	closed bool
 }
 
-func (m *memory) Dial(context.Context, int) (load.Conn, error) {
+func (m *memorySystem) Dial(context.Context, int) (load.Conn, error) {
 	return &Caller{Do: func(_ context.Context, r load.Request) error {
 		time.Sleep(time.Millisecond)
 		if !r.IsRead {
@@ -30,14 +30,14 @@ func (m *memory) Dial(context.Context, int) (load.Conn, error) {
 	}}, nil
 }
 
-func (m *memory) Check(_ context.Context, written uint64) error {
+func (m *memorySystem) Check(_ context.Context, written uint64) error {
 	if written == 0 || written > m.writes.Load() {
 		return errors.New("writes are missing")
 	}
 	return nil
 }
 
-func (m *memory) Close() error {
+func (m *memorySystem) Close() error {
 	m.closed = true
 	return nil
 }
@@ -47,10 +47,10 @@ func TestTask(t *testing.T) {
 		{Name: "write", Plan: load.Plan{Clients: 4, Depth: 1, Keys: 10}},
 		{Name: "read", Plan: load.Plan{Clients: 4, Depth: 1, Keys: 10, Reads: 100}}}}
 	synctest.Test(t, func(t *testing.T) {
-		m, out := new(memory), new(bytes.Buffer)
+		m, out := new(memorySystem), new(bytes.Buffer)
 		err := task.run(t.Context(), func(context.Context, string) (System, error) { return m, nil }, out)
 		if err != nil || !m.closed {
-			t.Errorf("%v, closed %t", err, m.closed)
+			t.Errorf("run = %v, closed = %t; want nil, true", err, m.closed)
 		}
 		rows := 0
 		for lines := json.NewDecoder(out); lines.More(); rows++ {
@@ -58,26 +58,26 @@ func TestTask(t *testing.T) {
 			if err := lines.Decode(&outcome); err != nil {
 				t.Fatal(err)
 			}
-			// Each of 4 clients has an answer in every millisecond. Those in the very moments of the beginning and the end may count.
+			// Each of the 4 clients gets one response per millisecond. Responses exactly at the start or end may be counted.
 			if rate := outcome.Result.PerSecond; rate < 3996 || rate > 4004 {
-				t.Errorf("%s: %v a second, want 4,000", outcome.Row, rate)
+				t.Errorf("%s: rate = %v per second, want 4,000", outcome.Row, rate)
 			}
 		}
 		if rows != 2 {
 			t.Errorf("%d results, want 2", rows)
 		}
-		m = &memory{broken: errors.New("disk gone")}
+		m = &memorySystem{broken: errors.New("disk gone")}
 		err = task.run(t.Context(), func(context.Context, string) (System, error) { return m, nil }, out)
 		if err == nil || err.Error() != "write: disk gone" || !m.closed {
-			t.Errorf("the error is %v", err)
+			t.Errorf("run = %v, want the write error and a closed system", err)
 		}
 	})
 }
 
-// full is a memory that also takes requests directly, and then refuses every second one.
-type full struct{ memory }
+// overloadedSystem is a memorySystem that also accepts asynchronous requests, and rejects every second one.
+type overloadedSystem struct{ memorySystem }
 
-func (f *full) DialAsync(context.Context, int) (load.Conn, error) {
+func (f *overloadedSystem) DialAsync(context.Context, int) (load.Conn, error) {
 	requests := 0
 	return &Caller{Do: func(context.Context, load.Request) error {
 		if requests++; requests%2 == 0 {
@@ -88,13 +88,13 @@ func (f *full) DialAsync(context.Context, int) (load.Conn, error) {
 	}}, nil
 }
 
-// The load of an overload follows from the peak that was measured before it.
+// The offered load is a multiple of the previously measured peak.
 func TestOverload(t *testing.T) {
 	task := &Task{WarmUp: time.Second, Duration: time.Second, Rows: []Row{{Name: "write", Overload: 3,
 		Plan: load.Plan{Clients: 4, Depth: 1, Keys: 10}}}}
 	synctest.Test(t, func(t *testing.T) {
 		out := new(bytes.Buffer)
-		open := func(context.Context, string) (System, error) { return new(full), nil }
+		open := func(context.Context, string) (System, error) { return new(overloadedSystem), nil }
 		if err := task.run(t.Context(), open, out); err != nil {
 			t.Fatal(err)
 		}
@@ -105,11 +105,11 @@ func TestOverload(t *testing.T) {
 		// Requests come in batches, so the last one may be missing.
 		o := outcome.Overload
 		if o == nil || o.PerSecond < 5800 || o.PerSecond > 6200 || o.RejectedPerSecond < 5800 || o.RejectedPerSecond > 6200 {
-			t.Errorf("%+v, want 6,000 accepted and 6,000 refused a second", o)
+			t.Errorf("Overload = %+v, want 6,000 accepted and 6,000 rejected per second", o)
 		}
-		err := task.run(t.Context(), func(context.Context, string) (System, error) { return new(memory), nil }, out)
+		err := task.run(t.Context(), func(context.Context, string) (System, error) { return new(memorySystem), nil }, out)
 		if err == nil {
-			t.Error("a system that refuses nothing was overloaded")
+			t.Error("run succeeded for a system that cannot reject requests, want an error")
 		}
 	})
 }

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// Redis would write its log anew when it has doubled. That is a snapshot, and no system writes one while it is measured.
+// By default, Redis rewrites its log when it has doubled in size. That is a snapshot, which no system takes during a measurement.
 func TestLogIsNotRewritten(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skipf("there is no Redis to try its settings with: %v", err)
+		t.Skipf("redis-server is not installed: %v", err)
 	}
 	system, err := open(t.Context(), t.TempDir())
 	if err != nil {
@@ -26,7 +26,7 @@ func TestLogIsNotRewritten(t *testing.T) {
 	if _, err := io.WriteString(conn, "config get auto-aof-rewrite-percentage\r\nquit\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	if answer, err := io.ReadAll(conn); err != nil || !strings.Contains(string(answer), "\r\n0\r\n") {
-		t.Errorf("%q, %v", answer, err)
+	if reply, err := io.ReadAll(conn); err != nil || !strings.Contains(string(reply), "\r\n0\r\n") {
+		t.Errorf("auto-aof-rewrite-percentage = %q, %v; want 0", reply, err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A change that is left out counts until a later one arrives. A change that nothing follows is missing.
+// The delay of a skipped change lasts until a later change arrives. If none arrives, the change counts as missing.
 func TestDelays(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	c := changes{first: 5}
