@@ -9,21 +9,21 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestCloseEndsThePauseBetweenAttempts closes a client whose write has found no node for some time.
-func TestCloseEndsThePauseBetweenAttempts(t *testing.T) {
+// Close interrupts a write that is backing off because no node is reachable.
+func TestCloseInterruptsBackoff(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := open(t, &node{address: nettest.Address(t)})
 		const after = 2 * time.Second
-		begun := time.Now()
+		start := time.Now()
 		time.AfterFunc(after, func() { _ = c.Close() })
-		if _, err := c.Write(t.Context(), nil); !errors.Is(err, client.ErrClosed) || time.Since(begun) != after {
-			t.Errorf("%v after %v, want ErrClosed after %v", err, time.Since(begun), after)
+		if _, err := c.Write(t.Context(), nil); !errors.Is(err, client.ErrClosed) || time.Since(start) != after {
+			t.Errorf("Write = %v after %v, want ErrClosed after %v", err, time.Since(start), after)
 		}
 	})
 }
 
-// TestCloseEndsALogin closes a client while it logs in at a node that takes connections and says nothing.
-func TestCloseEndsALogin(t *testing.T) {
+// Close interrupts a login to a node that accepts connections but never responds.
+func TestCloseInterruptsLogin(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		l := nettest.Listen(t)
 		defer l.Close()
@@ -46,7 +46,7 @@ func TestCloseEndsALogin(t *testing.T) {
 		}
 		closed := time.Now()
 		if err := <-written; !errors.Is(err, client.ErrClosed) || time.Since(closed) > 0 {
-			t.Errorf("%v after %v, want ErrClosed at once", err, time.Since(closed))
+			t.Errorf("Write = %v after %v, want ErrClosed immediately", err, time.Since(closed))
 		}
 	})
 }

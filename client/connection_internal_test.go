@@ -62,27 +62,27 @@ func TestNothingIsSentAfterAFailedWrite(t *testing.T) {
 		_, err = f.wait(t.Context(), nil)
 	}
 	if !errors.Is(err, errNotSent) {
-		t.Errorf("%v, want errNotSent", err)
+		t.Errorf("got %v, want errNotSent", err)
 	}
 }
 
-// TestRoomForNodesEndsNoRequest has the client learn of so many nodes that it drops those without a connection. A stopping node
-// that still works on a request must not be dropped.
-func TestRoomForNodesEndsNoRequest(t *testing.T) {
+// The client discovers so many nodes that it evicts those without a connection. It must not evict a stopping node that is still
+// processing a request.
+func TestPeerEvictionKeepsInflightRequests(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		var begun uint64
+		var firstID uint64
 		reply := func(conn net.Conn, id uint64, status wire.Status) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: id, Kind: wire.Reply, Status: status}))
 		}
 		more := make(chan struct{})
 		address := answerOne(t, func(conn net.Conn, f wire.Frame) {
-			if begun == 0 {
-				begun = f.ID
+			if firstID == 0 {
+				firstID = f.ID
 				return
 			}
 			reply(conn, f.ID, wire.Closed)
 			<-more
-			reply(conn, begun, wire.OK)
+			reply(conn, firstID, wire.OK)
 		})
 		c := open(t, Options{Addresses: []string{address}})
 		p, err := c.peerAt(address)
@@ -108,8 +108,8 @@ func TestRoomForNodesEndsNoRequest(t *testing.T) {
 	})
 }
 
-// TestNewLoginStaysAtTheNode has the nearest node forget the client's login. The node accepts a new login, so reads stay there.
-func TestNewLoginStaysAtTheNode(t *testing.T) {
+// The nearest node drops the client's login but accepts a new one, so reads stay on that node.
+func TestReauthenticationDoesNotFailOver(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		l := nettest.Listen(t)
 		var served sync.WaitGroup
@@ -145,7 +145,7 @@ func TestNewLoginStaysAtTheNode(t *testing.T) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		})
 		c := open(t, Options{Addresses: []string{near, far}, Password: "x"})
-		defer c.Close() // before the node ends
+		defer c.Close() // before the node stops
 		if _, err := c.first.Read(t.Context(), nil, Stale(0)); err != nil {
 			t.Fatal(err)
 		}

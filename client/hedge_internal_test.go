@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// open opens a client on the network of the test, until the test ends.
+// open opens a client on the test's network, and closes it when the test ends.
 func open(t *testing.T, o Options) *Client {
 	t.Helper()
 	o.Dialer = nettest.Dialer(t)
@@ -57,9 +57,9 @@ func answerOne(t *testing.T, answer func(conn net.Conn, request wire.Frame)) (ad
 	return l.Addr().String()
 }
 
-// TestRefusalDoesNotSpeakForTheSecondNode has the first node refuse a session write that the second node has received too. The
-// second node may have applied the write, so its outcome is unknown.
-func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
+// The first node rejects a session write that was also hedged to the second node. The second node may have applied the write, so
+// its outcome is unknown.
+func TestRejectedHedgedWriteHasUnknownOutcome(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		second := make(chan struct{})
 		reply := func(conn net.Conn, f wire.Frame, status wire.Status) {
@@ -73,7 +73,7 @@ func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
 			<-second
 			reply(conn, f, wire.Refused)
 		})
-		other := answerOne(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, and the answer is lost
+		other := answerOne(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, but the response is lost
 		c := open(t, Options{Addresses: []string{first, other}})
 		c.hedges = deadline.Between(0, time.Millisecond)
 		if _, err := c.Read(t.Context(), nil); err != nil { // opens the connection to the first node
@@ -83,7 +83,7 @@ func TestRefusalDoesNotSpeakForTheSecondNode(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := s.Do(ctx, []byte("x")); !errors.Is(err, ErrUnknown) {
-			t.Errorf("%v, want ErrUnknown: the second node may have applied it", err)
+			t.Errorf("got %v, want ErrUnknown: the second node may have applied it", err)
 		}
 	})
 }

@@ -289,7 +289,7 @@ func TestWriteWithoutASessionDoesNotMove(t *testing.T) {
 		var first sync.WaitGroup
 		first.Go(func() {
 			if _, err := c.Write(t.Context(), []byte("x")); !errors.Is(err, client.ErrUnknown) {
-				t.Errorf("%v, want ErrUnknown", err)
+				t.Errorf("got %v, want ErrUnknown", err)
 			}
 		})
 		time.Sleep(electionTime + 100*time.Millisecond)

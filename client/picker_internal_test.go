@@ -12,20 +12,19 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestRouteReturnsToTheNearestNode checks that reads that any node can answer go back to the first address once that node works
-// again. Writes stay with the leader.
-func TestRouteReturnsToTheNearestNode(t *testing.T) {
+// Reads that any node can serve fail back to the first address once that node recovers. Writes stay with the leader.
+func TestPickerFailsBackToNearestNode(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		answer := func(conn net.Conn, f wire.Frame) {
+		respond := func(conn net.Conn, f wire.Frame) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		}
-		first, second := answerOne(t, answer), answerOne(t, answer)
+		first, second := answerOne(t, respond), answerOne(t, respond)
 		c := open(t, Options{Addresses: []string{first, second, nettest.Address(t)}})
 		near, leader := &c.first.near, &c.first.leader
 		for _, r := range []*picker{near, leader} {
 			r.failOver(first)
 			if got := r.next(); got != second {
-				t.Errorf("the next request goes to %s, which is not the next address", got)
+				t.Errorf("next() after failover = %s, want the second address", got)
 			}
 			r.mu.switchedAt = r.mu.switchedAt.Add(-failbackDelay - time.Second)
 		}
@@ -36,18 +35,18 @@ func TestRouteReturnsToTheNearestNode(t *testing.T) {
 		}
 		c.goroutines.Wait()
 		if got := near.next(); got != first {
-			t.Errorf("after a while a near read goes to %s", got)
+			t.Errorf("read target after the failback delay = %s, want the first address", got)
 		}
 		if got := leader.next(); got != second {
-			t.Errorf("after a while a write goes to %s, and the leader has not moved", got)
+			t.Errorf("write target after the failback delay = %s, want the unchanged leader", got)
 		}
 	})
 }
 
-// TestReturnCostsNoRead has the nearest node unreachable for good. Retrying that node must not delay a read.
-func TestReturnCostsNoRead(t *testing.T) {
+// The nearest node is permanently unreachable. Probing it must not delay a read.
+func TestFailbackDoesNotDelayReads(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		silent := nettest.Listen(t) // connections are made, and nothing answers
+		silent := nettest.Listen(t) // accepts connections but never responds
 		defer silent.Close()
 		other := answerOne(t, func(conn net.Conn, f wire.Frame) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
@@ -59,40 +58,39 @@ func TestReturnCostsNoRead(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), silenceStep/10) // a few round trips
 		defer cancel()
 		if _, err := c.first.Read(ctx, nil, Stale(0)); err != nil {
-			t.Errorf("the second node answers at once, and the read ended with %v", err)
+			t.Errorf("Read = %v, want an immediate response from the second node", err)
 		}
 	})
 }
 
-// TestEndedContextHidesNoReason checks that a request that runs out of time reports the last real failure, and not just the
-// ended context.
-func TestEndedContextHidesNoReason(t *testing.T) {
+// A request that times out reports the last real failure, not just the context's error.
+func TestContextErrorDoesNotMaskLastError(t *testing.T) {
 	c := open(t, Options{Addresses: []string{"127.0.0.1:1"}})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	reason := errors.New("unknown authority")
 	a := attempts{picker: &c.first.leader, lastErr: reason}
 	if _, done, err := c.first.attempt(ctx, &a); done || a.lastErr != reason {
-		t.Errorf("the reason is now %v, after %v", a.lastErr, err)
+		t.Errorf("lastErr = %v after error %v, want it unchanged", a.lastErr, err)
 	}
-	cutShort := &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
-	if _, done, err := a.failed(cutShort, false); done || a.lastErr != reason {
-		t.Errorf("after a dial that was cut short the reason is %v, and the request ended with %v", a.lastErr, err)
+	dialTimeout := &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+	if _, done, err := a.failed(dialTimeout, false); done || a.lastErr != reason {
+		t.Errorf("after a dial timeout: lastErr = %v, error %v; want lastErr unchanged", a.lastErr, err)
 	}
 }
 
-// A leader that is cut off from the others cannot tell the outcome of a write, and could not commit the next one either.
-func TestRouteLeavesANodeThatKnowsNeitherOutcomeNorLeader(t *testing.T) {
-	const cutOff, second, leader = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
+// A partitioned leader cannot determine the outcome of a write, and could not commit the next one either.
+func TestPickerFailsOverAfterUnknownOutcome(t *testing.T) {
+	const partitioned, second, leader = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
 	for _, test := range []struct{ named, next string }{{"", second}, {leader, leader}} {
-		c := open(t, Options{Addresses: []string{cutOff, second, leader}})
+		c := open(t, Options{Addresses: []string{partitioned, second, leader}})
 		a := attempts{picker: &c.first.leader, request: wire.Frame{Kind: wire.Write}}
 		reply := wire.Frame{Kind: wire.Reply, Status: wire.Unknown, Leader: test.named}
-		if _, done, err := c.first.handleResult(&a, cutOff, reply, nil); !done || !errors.Is(err, ErrUnknown) {
-			t.Fatalf("the write ended: %v, with %v", done, err)
+		if _, done, err := c.first.handleResult(&a, partitioned, reply, nil); !done || !errors.Is(err, ErrUnknown) {
+			t.Fatalf("handleResult = %v, %v; want true, ErrUnknown", done, err)
 		}
 		if got := a.picker.next(); got != test.next {
-			t.Errorf("after a node that names %q as the leader the next write goes to %s, want %s", test.named, got, test.next)
+			t.Errorf("leader hint %q: next() = %s, want %s", test.named, got, test.next)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestValue(t *testing.T) {
 	}
 	for _, broken := range []string{"", ":1", ":1\r\n:2\r\n", "$5\r\nab\r\n", "\x00abc", ":99999999999999999999\r\n"} {
 		if got, err := (client.Result{Answer: []byte(broken)}).Value(); err == nil {
-			t.Errorf("%q: %v and no error", broken, got)
+			t.Errorf("Value(%q) = %v, want an error", broken, got)
 		}
 	}
 }

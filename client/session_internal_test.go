@@ -10,22 +10,21 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestWaitForTheWindowCountsAsTimeOfTheWrite has a session without room for a write until half of its time is over. No node
-// runs.
-func TestWaitForTheWindowCountsAsTimeOfTheWrite(t *testing.T) {
+// The session's window stays full for half of the write's timeout, and no node is running. The wait counts toward the timeout.
+func TestWindowWaitCountsTowardTimeout(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := open(t, Options{Addresses: []string{nettest.Address(t)}})
 		s := &Session{group: c.first, id: 1, window: sequences.NewWindow(time.UnixMicro(0))}
 		for range sequences.WindowSize {
 			s.window.TryAcquire(sequences.WindowSize)
 		}
-		begun, limit := time.Now(), c.options.Timeout
+		start, limit := time.Now(), c.options.Timeout
 		time.AfterFunc(limit/2, func() { s.window.Finished(1) })
 		if _, err := s.Do(context.Background(), nil); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("%v, want ErrUnavailable", err)
+			t.Errorf("got %v, want ErrUnavailable", err)
 		}
-		if took := time.Since(begun); took > limit+limit/16 {
-			t.Errorf("the write took %v, and Options.Timeout is %v", took, limit)
+		if took := time.Since(start); took > limit+limit/16 {
+			t.Errorf("the write took %v, want about Options.Timeout (%v)", took, limit)
 		}
 	})
 }

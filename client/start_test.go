@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestOneGoroutineStartsMoreThanTheWindow and waits for the answers afterwards.
+// One goroutine can start more requests than the in-flight limit, and wait for the responses afterwards.
 func TestOneGoroutineStartsMoreThanTheWindow(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		n := serve(t, echo)
@@ -32,8 +32,8 @@ func TestOneGoroutineStartsMoreThanTheWindow(t *testing.T) {
 	})
 }
 
-// TestSessionThatNobodyWaitsFor refuses a write when the session has no room for another, and says why.
-func TestSessionThatNobodyWaitsFor(t *testing.T) {
+// If the caller never calls Wait, the session's window fills up, and Start fails with an error that explains this.
+func TestStartFailsWhenSessionWindowIsFull(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		s, _ := openSession(t, 1, echo)
 		var first statemachine.Pending
@@ -46,19 +46,19 @@ func TestSessionThatNobodyWaitsFor(t *testing.T) {
 		defer cancel()
 		_, err := s.Start(ctx, statemachine.Request{Command: []byte("x")}).Wait(t.Context())
 		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "call Wait on the oldest write") {
-			t.Errorf("%v, want one that tells", err)
+			t.Errorf("Wait = %v, want ErrUnavailable with advice to call Wait", err)
 		}
 		if _, err := first.Wait(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if _, err := s.Start(t.Context(), statemachine.Request{Command: []byte("x")}).Wait(t.Context()); err != nil {
-			t.Errorf("the session has room again: %v", err)
+			t.Errorf("write after the window advanced: %v", err)
 		}
 	})
 }
 
-// TestWaitIsForOnce calls Wait again, after an answer and after a deadline.
-func TestWaitIsForOnce(t *testing.T) {
+// A second Wait fails, whether the first one returned a response or was canceled.
+func TestSecondWaitFails(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		held := make(chan struct{})
 		table := &sessions{answer: func(number int, request wire.Frame) wire.Frame {
@@ -80,7 +80,7 @@ func TestWaitIsForOnce(t *testing.T) {
 				t.Errorf("%s: %v", text, err)
 			}
 			if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), "already called") {
-				t.Errorf("%s: the second Wait ends with %v, want one that tells", text, err)
+				t.Errorf("%s: second Wait = %v, want ErrUnknown because Wait was already called", text, err)
 			}
 		}
 		close(held)

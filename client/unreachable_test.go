@@ -12,13 +12,13 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// lossy is a network with addresses at which connections are neither accepted nor refused, as at that of a machine that is off.
+// lossy is a network in which dials to some addresses hang, as if the machine were powered off.
 type lossy struct {
 	client.Dialer
 	off sync.Map // by address
 }
 
-// cutOff leaves all further connections to an address without an answer, and returns the address.
+// cutOff makes all further dials to address hang, and returns the address.
 func (n *lossy) cutOff(address string) string {
 	n.off.Store(address, true)
 	return address
@@ -31,19 +31,18 @@ func (n *lossy) DialContext(ctx context.Context, network, address string) (net.C
 	return n.Dialer.DialContext(ctx, network, address)
 }
 
-// TestUnreachableNodeLeavesTimeForOthers names first a node whose machine is off, and makes more requests
-// at once than there is time to dial it for one after the other.
+// The first address belongs to a machine that is powered off. The concurrent requests would time out if each dialed it in turn.
 func TestUnreachableNodeLeavesTimeForOthers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		network := &lossy{Dialer: nettest.Dialer(t)}
-		c := openWith(t, client.Options{Dialer: network, Timeout: 8 * time.Second, // of which a dial takes 2
+		c := openWith(t, client.Options{Dialer: network, Timeout: 8 * time.Second, // a dial times out after 2 s
 			Addresses: []string{network.cutOff(nettest.Address(t)), serve(t, echo).address}})
 		var all sync.WaitGroup
 		for range 20 {
 			all.Go(func() {
 				if _, err := c.Write(t.Context(), []byte("x")); err != nil {
-					t.Errorf("one of two nodes runs: %v", err)
+					t.Errorf("Write with one of two nodes running: %v", err)
 				}
 			})
 		}
@@ -51,9 +50,9 @@ func TestUnreachableNodeLeavesTimeForOthers(t *testing.T) {
 	})
 }
 
-// TestHintAtAnUnreachableLeader has a leader that the other nodes reach and this client does not. Its
-// requests go through another node, and do not find that out again with every second one.
-func TestHintAtAnUnreachableLeader(t *testing.T) {
+// The other nodes can reach the leader, but the client cannot. It sends its requests through a follower, and does not keep
+// redialing the leader.
+func TestUnreachableLeaderHint(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		network := &lossy{Dialer: nettest.Dialer(t)}
 		leader := network.cutOff(nettest.Address(t))
@@ -62,22 +61,21 @@ func TestHintAtAnUnreachableLeader(t *testing.T) {
 		})
 		c := openWith(t, client.Options{Dialer: network, Timeout: 4 * time.Second, Addresses: []string{follower.address}})
 		const writes, dial = 60, time.Second
-		begun := time.Now()
+		start := time.Now()
 		for range writes {
 			if _, err := c.Write(t.Context(), []byte("x")); err != nil {
 				t.Error(err)
 			}
 		}
-		if took := time.Since(begun); took >= 2*dial {
-			t.Errorf("%d writes took %v, of which one dial takes %v", writes, took, dial)
+		if took := time.Since(start); took >= 2*dial {
+			t.Errorf("%d writes took %v, want time for only one dial (%v)", writes, took, dial)
 		}
 	})
 }
 
-// TestLeaderThatIsCutOff has a client lose the way to the leader while it is connected; the other nodes
-// still have theirs. One write is lost on the way. What follows goes through another node, and does not
-// end up on the dead connection again and again.
-func TestLeaderThatIsCutOff(t *testing.T) {
+// A connected client is partitioned from the leader, which the other nodes still reach. One write is lost. Later writes go
+// through a follower, and do not return to the dead connection.
+func TestClientPartitionedFromLeader(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		l := nettest.Listen(t)
@@ -86,14 +84,14 @@ func TestLeaderThatIsCutOff(t *testing.T) {
 			return wire.Frame{Leader: l.Addr().String(), Payload: request.Payload}
 		})
 		network := &lossy{Dialer: nettest.Dialer(t)}
-		// A write has the time to end because the leader is silent, which is what the client remembers.
+		// The timeout is long enough for the client to detect and record that the leader is silent.
 		c := openWith(t, client.Options{Dialer: network, Timeout: waitMax, Addresses: []string{follower.address}})
 		write := func() error {
 			_, err := c.Write(t.Context(), []byte("x"))
 			return err
 		}
 		var leader sync.WaitGroup
-		leader.Go(func() { // answers one request
+		leader.Go(func() { // responds to one request
 			conn, err := l.Accept()
 			if err != nil {
 				return

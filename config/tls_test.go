@@ -10,8 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// TestCertificatesAreChecked holds Load to the files that [tls] names: those of the node, not of the one that a
-// command asks about.
+// Load validates the files named in [tls] for a node, but not for a command that only queries a node.
 func TestCertificatesAreChecked(t *testing.T) {
 	const dir = "." // errors abbreviate a long value, such as a temporary directory of macOS
 	t.Chdir(t.TempDir())
@@ -30,7 +29,7 @@ func TestCertificatesAreChecked(t *testing.T) {
 	}
 	write("1.crt", pair.Cert)
 	write("1.key", pair.Key)
-	write("2.crt", pair.Cert) // that of node 1
+	write("2.crt", pair.Cert) // node 1's certificate
 	write("2.key", pair.Key)
 	path := filepath.Join(dir, "cluster.toml")
 	text := valid + second + "[tls]\ncert = \"DIR/{id}.crt\"\nkey = \"DIR/{id}.key\"\nca = \"DIR/ca.crt\"\n"
@@ -41,7 +40,7 @@ func TestCertificatesAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again := parse(t, c.String(), config.Overrides{}); again.TLS != c.TLS || c.TLS.Clients != "tls" {
-		t.Errorf("read again: %+v, want %+v", again.TLS, c.TLS)
+		t.Errorf("TLS after a round trip = %+v, want %+v", again.TLS, c.TLS)
 	}
 	want := path + `:17: tls.cert = "` + dir + `/{id}.crt": the certificate is for connect://test/node/1; ` +
 		`want connect://test/node/2`
@@ -49,6 +48,6 @@ func TestCertificatesAreChecked(t *testing.T) {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 	if _, err := config.Load(path, config.Overrides{ID: "2", NoNode: true}); err != nil {
-		t.Errorf("who is no node needs no certificate of one: %v", err)
+		t.Errorf("Load with NoNode = %v, want no node certificate to be required", err)
 	}
 }

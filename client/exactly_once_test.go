@@ -19,13 +19,13 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// table is a group with the real table of sessions. It answers each command with itself.
+// table is a fake group with a real session table. It echoes each command.
 type table struct {
 	mu      sync.Mutex
 	machine echoes
 	stage   *apply.State
 	opened  int
-	// fault, unless nil, may change a reply after the request was applied. It is called with mu held.
+	// fault, if set, may modify a reply after the request was applied. It is called with mu held.
 	fault func(request wire.Frame, reply *wire.Frame)
 }
 
@@ -39,7 +39,7 @@ func newTable(fault func(g *table, request wire.Frame, reply *wire.Frame)) *tabl
 	return g
 }
 
-// forget drops all sessions, as a restore may. Their ids are used again.
+// forget drops all sessions, as a restore may. Their IDs are then reused.
 func (g *table) forget() {
 	g.stage.Init(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
@@ -59,9 +59,9 @@ func (g *table) serve(_ int, request wire.Frame) (reply wire.Frame) {
 	}
 	head := []byte{2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0} // format, time, number of commands
 	entry := &pb.Entry{Index: new(g.stage.Index() + 1), Data: replica.AppendCommand(head, c)}
-	if err := g.stage.ApplyEntry(entry, nil, func(_ int, answer []byte, refusal error) {
-		reply.Payload, reply.Status = answer, map[error]wire.Status{apply.ErrSessionExpired: wire.SessionExpired,
-			apply.ErrSequenceTooOld: wire.SequenceTooOld, apply.ErrSessionFull: wire.SessionFull}[refusal]
+	if err := g.stage.ApplyEntry(entry, nil, func(_ int, response []byte, rejection error) {
+		reply.Payload, reply.Status = response, map[error]wire.Status{apply.ErrSessionExpired: wire.SessionExpired,
+			apply.ErrSequenceTooOld: wire.SequenceTooOld, apply.ErrSessionFull: wire.SessionFull}[rejection]
 	}); err != nil {
 		panic(err)
 	}
@@ -71,10 +71,10 @@ func (g *table) serve(_ int, request wire.Frame) (reply wire.Frame) {
 	return reply
 }
 
-// want checks how many commands were applied, none of them twice, and how many sessions were opened and are open; -1 = any.
+// want checks the numbers of applied commands, opened sessions (unless -1) and open sessions, and that no command was applied twice.
 func (g *table) want(t *testing.T, applied, opened, open int) {
 	t.Helper()
-	time.Sleep(time.Second) // of the virtual clock: requests that the client does not wait for arrive
+	time.Sleep(time.Second) // virtual time; lets background requests arrive
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	seen := map[string]bool{}
@@ -96,12 +96,12 @@ func command(a ...any) statemachine.Request {
 
 func mustCall(t *testing.T, c statemachine.Caller, r statemachine.Request) {
 	t.Helper()
-	if answer, err := c.Call(t.Context(), r); err != nil || string(answer) != string(r.Command) {
-		t.Errorf("%.20s is answered with %.20q, %v", r.Command, answer, err)
+	if response, err := c.Call(t.Context(), r); err != nil || string(response) != string(r.Command) {
+		t.Errorf("Call(%.20s) = %.20q, %v; want the command echoed", r.Command, response, err)
 	}
 }
 
-// everyNth gives every nth reply a status instead.
+// everyNth replaces the status of every nth reply.
 func everyNth(n int, status wire.Status) func(*table, wire.Frame, *wire.Frame) {
 	replies := 0
 	return func(_ *table, _ wire.Frame, reply *wire.Frame) {
@@ -147,8 +147,8 @@ func TestCallAndStartAreAppliedOnce(t *testing.T) {
 				started = append(started, c.Start(t.Context(), command("start", i)))
 			}
 			for i, p := range started {
-				if answer, err := p.Wait(t.Context()); err != nil || string(answer) != fmt.Sprint("start", i) {
-					t.Errorf("start %d: %q, %v", i, answer, err)
+				if response, err := p.Wait(t.Context()); err != nil || string(response) != fmt.Sprint("start", i) {
+					t.Errorf("start %d: %q, %v", i, response, err)
 				}
 			}
 			g.want(t, 40, 1, 1)
@@ -161,13 +161,13 @@ func TestAtMostOnceOpensNoSession(t *testing.T) {
 		g := newTable(everyNth(1, hangUp))
 		c := openWith(t, client.Options{Addresses: []string{serve(t, g.serve).address}, AtMostOnce: true})
 		if _, err := c.Call(t.Context(), command("x")); !errors.Is(err, client.ErrUnknown) {
-			t.Errorf("%v, want ErrUnknown", err)
+			t.Errorf("got %v, want ErrUnknown", err)
 		}
 		g.want(t, 1, 0, 0)
 	})
 }
 
-// The second client gets the id of the session that the first one has lost.
+// The second client is assigned the ID of the session that the first client lost.
 func TestLostSessionIsReplaced(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(func(g *table, request wire.Frame, _ *wire.Frame) {
@@ -187,7 +187,7 @@ func TestLostSessionIsReplaced(t *testing.T) {
 	})
 }
 
-// Programs take every error but ErrUnknown for "not applied", in whichever order they test them.
+// Callers treat every error except ErrUnknown as "not applied", and may test for errors in any order.
 func TestUnknownOutcomeMatchesNoOtherError(t *testing.T) {
 	for _, then := range []wire.Status{wire.SessionExpired, wire.NoLeader, wire.Refused, wire.TooLarge} {
 		nettest.Virtual(t, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestUnknownOutcomeMatchesNoOtherError(t *testing.T) {
 	}
 }
 
-func TestWriteGoesOnWhenEverySessionIsEvicted(t *testing.T) {
+func TestWriteSucceedsWhenEverySessionIsEvicted(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(func(g *table, _ wire.Frame, _ *wire.Frame) { g.forget() })
 		mustCall(t, open(t, serve(t, g.serve)), command("x"))
@@ -220,7 +220,7 @@ func TestWriteGoesOnWhenEverySessionIsEvicted(t *testing.T) {
 }
 
 // The cluster has dropped an idle session, and the reply to the next write is lost.
-func TestIdleSessionIsNotReliedOn(t *testing.T) {
+func TestIdleSessionIsNotReused(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		isLost := false
 		g := newTable(func(g *table, request wire.Frame, reply *wire.Frame) {
@@ -240,7 +240,7 @@ func TestIdleSessionIsNotReliedOn(t *testing.T) {
 	})
 }
 
-func TestStartsThatAreNotWaitedFor(t *testing.T) {
+func TestStartWithoutWait(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(nil)
 		c := openWith(t, client.Options{Addresses: []string{serve(t, g.serve).address}, Inflight: 100})
@@ -251,8 +251,8 @@ func TestStartsThatAreNotWaitedFor(t *testing.T) {
 	})
 }
 
-// Each write whose outcome is unknown holds the window of its session until Wait. That happens to more sessions than a client uses.
-func TestHeldWindowsStopNoWrite(t *testing.T) {
+// A write with an unknown outcome blocks its session's window until Wait. Here that affects more sessions than the client's pool holds.
+func TestBlockedWindowsDoNotStallWrites(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const writes = 20 * 1024
 		g := newTable(everyNth(1000, wire.Unknown))
@@ -262,15 +262,15 @@ func TestHeldWindowsStopNoWrite(t *testing.T) {
 			started = append(started, c.Start(t.Context(), command(i)))
 		}
 		for i, p := range started {
-			if answer, err := p.Wait(t.Context()); err != nil || string(answer) != fmt.Sprint(i) {
-				t.Fatalf("write %d: %q, %v", i, answer, err)
+			if response, err := p.Wait(t.Context()); err != nil || string(response) != fmt.Sprint(i) {
+				t.Fatalf("write %d: %q, %v", i, response, err)
 			}
 		}
 		g.want(t, writes, -1, 8)
 	})
 }
 
-func TestLargeAnswers(t *testing.T) {
+func TestLargeResponses(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(everyNth(10, wire.Unknown))
 		c := open(t, serve(t, g.serve))
@@ -301,36 +301,36 @@ func TestCloseDoesNotWaitLongForSessions(t *testing.T) {
 		for group := range uint64(5) {
 			mustCall(t, c.Group(group), command(group))
 		}
-		begun := time.Now()
-		if _ = c.Close(); time.Since(begun) > 500*time.Millisecond {
-			t.Errorf("Close took %v", time.Since(begun))
+		start := time.Now()
+		if _ = c.Close(); time.Since(start) > 500*time.Millisecond {
+			t.Errorf("Close took %v", time.Since(start))
 		}
 	})
 }
 
-// A write that has no session yet was not sent, whatever has become of the request for the session.
+// A write without a session was never sent, regardless of the outcome of the request to open the session.
 func TestNoSessionMeansNotApplied(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(everyNth(1, wire.Unknown))
 		c := open(t, serve(t, g.serve))
-		begun := time.Now()
+		start := time.Now()
 		p := c.Start(t.Context(), command("x"))
-		if time.Since(begun) > time.Second {
-			t.Errorf("Start took %v", time.Since(begun))
+		if time.Since(start) > time.Second {
+			t.Errorf("Start took %v", time.Since(start))
 		}
 		if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
-			t.Errorf("%v, want ErrUnavailable", err)
+			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 	})
 }
 
-func TestUserWhoMayNotWriteIsToldOfTheCommand(t *testing.T) {
+func TestPermissionErrorNamesTheCommand(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := open(t, serve(t, func(_ int, request wire.Frame) wire.Frame {
 			return wire.Frame{Status: wire.Refused, Payload: fmt.Appendf(nil, "NOPERM no permission for '%s'", request.Payload)}
 		}))
 		if _, err := c.Call(t.Context(), command("pay")); !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), "'pay'") {
-			t.Errorf("%v, want the refusal of pay", err)
+			t.Errorf("Call = %v, want ErrRefused for pay", err)
 		}
 	})
 }
