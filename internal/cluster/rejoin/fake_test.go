@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// New replicas of member 1: that of the node under test, and one that died while it caught up.
+// Replica IDs of member 1: the node under test, and a replica that died while catching up.
 var newDisk, deadDisk = replicaid.New(1, 2<<16), replicaid.New(1, 1<<16)
 
 var errLost = errors.New("the log has lost its tail")
@@ -82,7 +82,7 @@ func newRejoiner(t *testing.T, id uint64) *rejoiner {
 	return k
 }
 
-// applies has the node apply a membership. An initial replica that it does not list is removed.
+// applies makes the node apply a membership. An initial replica that is not listed in it is marked as removed.
 func (k *rejoiner) applies(members *pb.ConfState) {
 	k.appliesAt(9, members)
 	if k.Node.ID() == 1 && len(members.GetVoters()) > 0 && !drive.IsMember(members, 1) {

@@ -17,7 +17,8 @@ import (
 // replaceTicks is Config.ReplaceAfter in these tests.
 const replaceTicks = 100
 
-// after returns the step that the replica asks for so many ticks later, in the words of raft: v makes a voter, l a learner, r removes.
+// after advances the clock, and returns the step that the replica requests in Raft's notation: v adds a voter, l adds a learner,
+// r removes.
 func (k *rejoiner) after(ticks int64, l leaderView) string {
 	k.now += ticks
 	r := k.rejoin
@@ -54,8 +55,8 @@ type leaderView struct {
 func all(uint64) bool  { return true }
 func none(uint64) bool { return false }
 
-// look is that of a leader which dials this address in vain for the other replicas.
-func look(members *pb.ConfState) leaderView {
+// viewOf returns the view of a leader that unsuccessfully dials this address for the member's other replicas.
+func viewOf(members *pb.ConfState) leaderView {
 	return leaderView{Members: members, Connected: none, Dialled: all}
 }
 
@@ -63,7 +64,7 @@ func withLearners(voters []uint64, learners ...uint64) *pb.ConfState {
 	return &pb.ConfState{Voters: voters, Learners: learners}
 }
 
-func TestStepsOfARejoin(t *testing.T) {
+func TestRejoinSteps(t *testing.T) {
 	three, others := []uint64{1, 2, 3}, []uint64{2, 3}
 	for name, c := range map[string]struct {
 		self     uint64
@@ -71,40 +72,40 @@ func TestStepsOfARejoin(t *testing.T) {
 		caughtUp bool
 		want     string
 	}{
-		"a learner first":                {newDisk, withLearners(three), true, "l:new"},
-		"in the place of a dead one":     {newDisk, withLearners(three, deadDisk), false, "l:new r:dead"},
-		"it catches up":                  {newDisk, withLearners(three, newDisk), false, ""},
-		"one step makes it the voter":    {newDisk, withLearners(three, newDisk), true, "v:new r:first"},
-		"and removes all other replicas": {newDisk, withLearners(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
-		"a joint change comes first":     {newDisk, &pb.ConfState{Voters: three, VotersOutgoing: []uint64{1, 2, 4}}, true, ""},
-		"it is in":                       {newDisk, voters(2, 3, newDisk), true, ""},
-		"the member was a learner":       {newDisk, withLearners(others, 1), true, "l:new r:first"},
-		"and stays one":                  {newDisk, withLearners(others, newDisk), true, ""},
-		"also beside a dead one":         {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
-		"the member was removed":         {newDisk, voters(2, 3), true, ""},
-		"the former disk is back":        {1, withLearners(three, deadDisk), false, "r:dead"},
+		"joins as a learner":               {newDisk, withLearners(three), true, "l:new"},
+		"replaces a dead learner":          {newDisk, withLearners(three, deadDisk), false, "l:new r:dead"},
+		"still catching up":                {newDisk, withLearners(three, newDisk), false, ""},
+		"promoted in one step":             {newDisk, withLearners(three, newDisk), true, "v:new r:first"},
+		"promotion removes other replicas": {newDisk, withLearners(three, deadDisk, newDisk), true, "v:new r:first r:dead"},
+		"waits for a joint change":         {newDisk, &pb.ConfState{Voters: three, VotersOutgoing: []uint64{1, 2, 4}}, true, ""},
+		"already a voter":                  {newDisk, voters(2, 3, newDisk), true, ""},
+		"the member was a learner":         {newDisk, withLearners(others, 1), true, "l:new r:first"},
+		"a learner is not promoted":        {newDisk, withLearners(others, newDisk), true, ""},
+		"a learner removes a dead one":     {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
+		"the member was removed":           {newDisk, voters(2, 3), true, ""},
+		"the previous disk returns":        {1, withLearners(three, deadDisk), false, "r:dead"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, l := newRejoiner(t, c.self), look(c.members)
+			k, l := newRejoiner(t, c.self), viewOf(c.members)
 			l.CaughtUp = c.caughtUp
-			for _, ticks := range []int64{1000, replaceTicks - 1} { // it counts from the first look
+			for _, ticks := range []int64{1000, replaceTicks - 1} { // the delay starts at the first report
 				if got := k.after(ticks, l); got != "" {
-					t.Fatalf("asks for %q before the other replicas have been away long enough", got)
+					t.Fatalf("step before ReplaceAfter = %q, want none", got)
 				}
 			}
 			if got := k.after(1, l); got != c.want {
-				t.Errorf("asks for %q, want %q", got, c.want)
+				t.Errorf("step = %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-// However long it takes, the replica does not rejoin in these cases, and the node says why.
-func TestWhatPreventsARejoin(t *testing.T) {
+// In these cases the replica never rejoins, and the node reports the reason.
+func TestRejoinIsBlocked(t *testing.T) {
 	for name, c := range map[string]struct {
 		connected, dialled func(uint64) bool
 		replaceAfter       time.Duration
-		says               string
+		wantText           string
 		class              error
 	}{
 		"the other replica runs":       {all, all, time.Second, "two machines use the same ID", drive.ErrRefused},
@@ -116,91 +117,91 @@ func TestWhatPreventsARejoin(t *testing.T) {
 			k.node.ReplaceAfter = c.replaceAfter
 			for range 2 {
 				if got := k.after(1e6, leaderView{voters(1, 2, 3), c.connected, c.dialled, true}); got != "" {
-					t.Errorf("asks for %q", got)
+					t.Errorf("step = %q, want none", got)
 				}
 			}
 			err := k.ParticipationError()
-			if !errors.Is(err, drive.ErrRejoining) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("the node says %q, want %v and %q", err, c.class, c.says)
+			if !errors.Is(err, drive.ErrRejoining) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.wantText) {
+				t.Errorf("ParticipationError() = %q, want %v and %q", err, c.class, c.wantText)
 			}
 		})
 	}
 }
 
-// An operator has made it a learner. It asks for nothing, and needs the operator again only when it has caught up.
-func TestAdmittedByHandCatchesUp(t *testing.T) {
-	k, l := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
+// An operator has added the replica as a learner. It requests no step, and needs the operator again only after it has caught up.
+func TestManuallyAddedLearnerCatchesUp(t *testing.T) {
+	k, l := newRejoiner(t, newDisk), viewOf(withLearners([]uint64{1, 2, 3}, newDisk))
 	k.node.ReplaceAfter = -1
 	for caughtUp, want := range map[bool]string{false: "catching up", true: "waiting for an operator"} {
 		l.CaughtUp = caughtUp
 		if got, err := k.after(1e6, l), k.node.RejoinError(k.Group); got != "" || err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("asks for %q and says %v, want %q", got, err, want)
+			t.Errorf("step = %q, RejoinError = %v; want no step and %q", got, err, want)
 		}
 	}
 }
 
-// The former disk may be back for a moment while the new replica catches up. The wait begins again then.
-func TestSilenceCountsFromTheLastConnection(t *testing.T) {
-	k, away := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
-	away.CaughtUp = true
-	back := away
-	back.Connected = all
-	got := []string{k.after(0, away), k.after(replaceTicks, back), k.after(replaceTicks-1, away), k.after(1, away)}
+// The previous replica may reconnect briefly while the new one catches up. That restarts the delay.
+func TestReplaceDelayRestartsOnReconnect(t *testing.T) {
+	k, disconnected := newRejoiner(t, newDisk), viewOf(withLearners([]uint64{1, 2, 3}, newDisk))
+	disconnected.CaughtUp = true
+	reconnected := disconnected
+	reconnected.Connected = all
+	got := []string{k.after(0, disconnected), k.after(replaceTicks, reconnected), k.after(replaceTicks-1, disconnected), k.after(1, disconnected)}
 	if want := []string{"", "", "", "v:new r:first"}; !slices.Equal(got, want) {
-		t.Errorf("asks for %q, want %q", got, want)
+		t.Errorf("steps = %q, want %q", got, want)
 	}
 }
 
-// A replica that has been a member, and is none at the leader, was removed or has the log of another cluster.
+// A former member that is missing from the leader's membership was removed, or has another cluster's log.
 func TestRemovedReplicaDoesNotRejoin(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.applies(withLearners([]uint64{1, 2, 3}, newDisk))
-	if got := k.after(0, look(voters(1, 2, 3))) + k.after(replaceTicks, look(voters(1, 2, 3))); got != "" {
-		t.Errorf("asks for %q", got)
+	if got := k.after(0, viewOf(voters(1, 2, 3))) + k.after(replaceTicks, viewOf(voters(1, 2, 3))); got != "" {
+		t.Errorf("step = %q, want none", got)
 	}
 }
 
-// By what it has applied, a replica knows whether Rejoin has work to do, and whether it has its member's part.
-func TestWhoAsksTheLeader(t *testing.T) {
+// The applied membership determines whether a replica needs the leader's report, and whether it is still rejoining.
+func TestNeedsReport(t *testing.T) {
 	three := []uint64{1, 2, 3}
 	for name, c := range map[string]struct {
 		self              uint64
 		members           *pb.ConfState
-		asks, isRejoining bool
+		want, isRejoining bool
 	}{
 		"an empty new replica":                {newDisk, voters(), true, true},
-		"one with the old snapshot":           {newDisk, withLearners(three), true, true},
-		"a learner beside the old replica":    {newDisk, withLearners(three, newDisk), true, true},
+		"a replica with the old snapshot":     {newDisk, withLearners(three), true, true},
+		"a learner and the old replica":       {newDisk, withLearners(three, newDisk), true, true},
 		"a voter":                             {newDisk, voters(2, 3, newDisk), false, false},
-		"a member that only learns":           {newDisk, withLearners(three[1:], newDisk), false, false},
+		"a permanent learner":                 {newDisk, withLearners(three[1:], newDisk), false, false},
 		"an empty initial replica":            {1, voters(), false, false},
 		"an initial replica that is replaced": {1, voters(2, 3, newDisk), false, false},
-		"one beside a dead learner":           {1, withLearners(three, deadDisk), true, false},
+		"a voter and a dead learner":          {1, withLearners(three, deadDisk), true, false},
 	} {
 		k := newRejoiner(t, c.self)
 		k.applies(c.members)
-		if err := k.node.RejoinError(k.Group); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, drive.ErrRejoining) != c.isRejoining {
-			t.Errorf("%s: asks: %t, %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.asks, c.isRejoining)
+		if err := k.node.RejoinError(k.Group); k.rejoin.needsReport(k.Group) != c.want || errors.Is(err, drive.ErrRejoining) != c.isRejoining {
+			t.Errorf("%s: needsReport = %t, RejoinError = %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.want, c.isRejoining)
 		}
 	}
 	k := newRejoiner(t, newDisk)
 	k.Removal.Learn(drive.Removal{How: "removed", Told: true})
 	if k.rejoin.needsReport(k.Group) {
-		t.Error("a replica that was removed asks")
+		t.Error("needsReport = true for a removed replica, want false")
 	}
 }
 
-// A member that a person has removed waits to be added, whichever replica ID it has.
+// A member that an operator has removed waits to be added, regardless of its replica ID.
 func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k := newRejoiner(t, newDisk)
-	k.after(0, look(voters(2, 3)))
+	k.after(0, viewOf(voters(2, 3)))
 	err := k.ParticipationError()
 	if errors.Is(err, drive.ErrRejoining) || !errors.Is(err, drive.ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
-		t.Errorf("the node says %q", err)
+		t.Errorf("ParticipationError() = %q, want ErrNotAdded", err)
 	}
 }
 
-// The nodes of a group that has removed the member may refuse it, so a quorum check of that group might never end.
+// The nodes of a group that has removed the member may reject it, so a quorum check of that group might never end.
 func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
 	for isReplaced, members := range map[bool]*pb.ConfState{true: voters(2, 3, newDisk), false: voters(2, 3)} {
 		k := newRejoiner(t, 1)
@@ -209,7 +210,7 @@ func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
 		if got := k.rejoin.isReplaced(); got != isReplaced {
 			t.Errorf("after it has applied %v, isReplaced = %t", members, got)
 		}
-		k.after(0, look(members))
+		k.after(0, viewOf(members))
 		if got := k.rejoin.isReplaced(); got != isReplaced {
 			t.Errorf("after the leader has reported %v, isReplaced = %t", members, got)
 		}

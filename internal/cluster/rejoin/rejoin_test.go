@@ -15,14 +15,14 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-func TestHighMemberNumberDrawsNoID(t *testing.T) {
-	for member, draws := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
+func TestLargeMemberIDGetsNoRandomReplicaID(t *testing.T) {
+	for member, wantRandom := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
 		k := newReplica(t, member)
 		n := k.node
 		n.Member, n.Directory = member, onlyLog{}
 		_ = n.Retire(1, errLost)
 		k.rejoin.Step(Input{Tick: true})
-		if id := n.AdvertisedIdentity().ID; replicaid.JoinedAfterBootstrap(id) != draws || replicaid.Member(id) != member {
+		if id := n.AdvertisedIdentity().ID; replicaid.JoinedAfterBootstrap(id) != wantRandom || replicaid.Member(id) != member {
 			t.Errorf("member %d has the replica ID %d", member, id)
 		}
 	}
@@ -33,8 +33,8 @@ type onlyLog struct{ Directory }
 
 func (onlyLog) Contents() drive.Contents { return drive.Contents{} }
 
-// Member 1 puts its log aside only when a majority of the newest members follows another leader.
-func TestQuorumThatCanSpareALog(t *testing.T) {
+// Member 1 resets its WAL only when a quorum of the newest membership follows another leader.
+func TestQuorumCheckBeforeWALReset(t *testing.T) {
 	type report struct {
 		version, leader uint64
 		members         *pb.ConfState
@@ -42,37 +42,37 @@ func TestQuorumThatCanSpareALog(t *testing.T) {
 	three, five := voters(1, 2, 3), voters(1, 2, 3, 4, 5)
 	joint := &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}}
 	for name, c := range map[string]struct {
-		told     map[uint64]report
-		canSpare bool
-		silent   []uint64
+		reports      map[uint64]report
+		wantComplete bool
+		silent       []uint64
 	}{
-		"no answer":           {},
-		"one of three":        {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
-		"two of three":        {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
-		"one of two":          {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
-		"no leader":           {map[uint64]report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
-		"this member leads":   {map[uint64]report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
-		"one knows of more":   {map[uint64]report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
-		"three of five":       {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
-		"half of a joint one": {map[uint64]report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
-		"both halves":         {map[uint64]report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
-		"a stranger":          {map[uint64]report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
+		"no response":            {},
+		"one of three":           {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
+		"two of three":           {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
+		"one of two":             {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
+		"no leader":              {map[uint64]report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
+		"this member leads":      {map[uint64]report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
+		"newer membership":       {map[uint64]report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
+		"three of five":          {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
+		"half of a joint quorum": {map[uint64]report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
+		"joint quorum":           {map[uint64]report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
+		"a non-member":           {map[uint64]report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},
 	} {
 		k := newReplica(t, 1)
-		k.peers = slices.Sorted(maps.Keys(c.told))
+		k.peers = slices.Sorted(maps.Keys(c.reports))
 		_ = k.Node.Retire(1, errLost)
 		r := k.rejoin
 		r.startQuorumCheck([]uint64{1})
 		for _, request := range r.requests {
-			p := c.told[request.Peer]
+			p := c.reports[request.Peer]
 			r.handleResponse(&Response{Request: request,
 				Report: membership.GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
 		}
-		if r.quorumCheck.isComplete() != c.canSpare {
-			t.Errorf("%s: the log can be spared: %t, want %t", name, r.quorumCheck.isComplete(), c.canSpare)
+		if r.quorumCheck.isComplete() != c.wantComplete {
+			t.Errorf("%s: isComplete() = %t, want %t", name, r.quorumCheck.isComplete(), c.wantComplete)
 		}
-		if !c.canSpare && !strings.HasSuffix(r.waitReason, listMembers(c.silent)+")") {
-			t.Errorf("%s: the node says %q, want it to name %v", name, r.waitReason, c.silent)
+		if !c.wantComplete && !strings.HasSuffix(r.waitReason, listMembers(c.silent)+")") {
+			t.Errorf("%s: waitReason = %q, want it to list %v", name, r.waitReason, c.silent)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// fake is the environment of node 1, in which nothing happens by itself. The embedded interfaces are nil.
+// fake is a passive environment for node 1, which the test drives. The embedded interfaces are nil.
 type fake struct {
 	drive.Process
 	drive.Network
@@ -28,7 +28,7 @@ type fake struct {
 	disk  *crashfs.Mem
 	node  *drive.Node
 	group *drive.Group
-	core  *replica.Replica // of the group that was started last
+	core  *replica.Replica // the core of the most recently started group
 	peers []uint64
 	turns int // the number of events that were posted
 	sent  []transport.Kind

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// durableTape is a tape that survives its process, as of its last commit.
+// durableTape is a tape whose last commit survives a restart.
 type durableTape struct {
 	tape
 	disk *disk
@@ -24,7 +24,7 @@ type durableTape struct {
 type disk struct {
 	state   []byte
 	records map[string][]byte
-	changed int // records of the last commit
+	changed int // number of records in the last commit
 }
 
 var _ statemachine.Durable = (*durableTape)(nil)
@@ -65,23 +65,23 @@ func (k *durableTape) View() func([]byte) ([]byte, error) { return k.Query }
 
 func (k *durableTape) Close() error { return nil }
 
-// wrapper hides what it does not pass on.
+// wrapper hides a machine's optional interfaces behind Unwrap.
 type wrapper struct{ statemachine.Machine }
 
 func (w wrapper) Unwrap() statemachine.Machine { return w.Machine }
 
-// reopen begins a stage with what is on a disk.
+// reopen returns a State that is loaded from d.
 func reopen(t *testing.T, d *disk) *apply.State {
 	t.Helper()
 	s := apply.New(wrapper{&durableTape{disk: d}}).WithLimits(small)
 	if found, err := s.Open(""); !found || err != nil {
-		t.Fatalf("a state is found: %v, %v", found, err)
+		t.Fatalf("Open = %v, %v; want true, nil", found, err)
 	}
 	return s
 }
 
-// A replica that commits now and then, and restarts from its last commit at any time, stays the same as one that does not.
-func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
+// A replica that commits and restarts at random points stays identical to one that never restarts.
+func TestRestartResumesFromLastCommit(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		stage, l := initializedState(&tape{})
@@ -128,7 +128,7 @@ func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
 	}
 }
 
-// members is the configuration after an entry that changes it.
+// members returns the membership after a configuration change, or nil for a normal entry.
 func members(e *pb.Entry) *pb.ConfState {
 	if e.GetType() == pb.EntryNormal {
 		return nil
@@ -136,7 +136,7 @@ func members(e *pb.Entry) *pb.ConfState {
 	return beginning.Members
 }
 
-// A commit writes what has changed, and not all sessions.
+// A commit writes only the changed records, not all sessions.
 func TestCommitWritesChanges(t *testing.T) {
 	d := &disk{}
 	s, l := initializedState(&durableTape{disk: d})
@@ -154,26 +154,26 @@ func TestCommitWritesChanges(t *testing.T) {
 	}
 }
 
-// Records that do not make a state are damage, so that another one takes their place.
-func TestDamagedRecords(t *testing.T) {
-	for name, damage := range map[string]func(records map[string][]byte){
-		"missing":  func(records map[string][]byte) { delete(records, "members") },
-		"cut off":  func(records map[string][]byte) { records["at"] = records["at"][:2] },
-		"empty":    func(records map[string][]byte) { records["at"] = nil },
-		"replaced": func(records map[string][]byte) { records["members"] = []byte{200, 1, 2} },
+// Invalid records are reported as corruption, so that the state is replaced.
+func TestCorruptRecords(t *testing.T) {
+	for name, corrupt := range map[string]func(records map[string][]byte){
+		"missing":   func(records map[string][]byte) { delete(records, "members") },
+		"truncated": func(records map[string][]byte) { records["at"] = records["at"][:2] },
+		"empty":     func(records map[string][]byte) { records["at"] = nil },
+		"replaced":  func(records map[string][]byte) { records["members"] = []byte{200, 1, 2} },
 	} {
 		d := &disk{}
 		s, _ := initializedState(&durableTape{disk: d})
 		must(t, s.Commit())
-		damage(d.records)
+		corrupt(d.records)
 		if found, err := apply.New(&durableTape{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrCorrupt) {
 			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrCorrupt)
 		}
 	}
 }
 
-// Records of a later version are no damage. The state must be left alone, so that a node that was set back by mistake has it when
-// it runs that version again.
+// Records of a newer version are not corruption. The state must be kept, so that a node that was downgraded by mistake still has
+// it after the next upgrade.
 func TestRecordsOfAnotherVersion(t *testing.T) {
 	for name, change := range map[string]func(records map[string][]byte){
 		"format": func(records map[string][]byte) { records["at"][0]++ },
@@ -185,7 +185,7 @@ func TestRecordsOfAnotherVersion(t *testing.T) {
 		change(d.records)
 		found, err := apply.New(&durableTape{disk: d}).Open("")
 		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrCorrupt) {
-			t.Errorf("%s: %v, %v, want an error that is no damage", name, found, err)
+			t.Errorf("%s: Open = %v, %v; want ErrMalformed and not ErrCorrupt", name, found, err)
 		}
 	}
 }
@@ -205,14 +205,14 @@ func (f *frozen) Freeze() func(io.Writer) error {
 
 // A state machine may hold a transaction open until the function from Freeze is called. So that function must be called even if
 // the writer has failed, for example because the node is closing.
-func TestFrozenMachineIsCalledWhenNothingCanBeWritten(t *testing.T) {
+func TestFreezeCallbackRunsAfterWriteError(t *testing.T) {
 	machine := &frozen{durableTape: durableTape{disk: &disk{}}}
 	stage, _ := initializedState(machine)
 	must(t, stage.Commit())
 	closed, w := io.Pipe()
 	must(t, closed.Close())
 	if err := stage.Freeze()(w); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("the error is %v, want that of the writer", err)
+		t.Errorf("got %v, want the writer's error", err)
 	}
 	if machine.written != 1 {
 		t.Errorf("the machine was called %d times, want once", machine.written)

@@ -11,7 +11,7 @@ import (
 
 func TestShortage(t *testing.T) {
 	const mib, gib, segment = 1 << 20, 1 << 30, 64 << 20
-	// state is a disk with one snapshot of a state, and a log of two segments.
+	// state returns the usage of a disk with one snapshot and two WAL segments.
 	state := func(size, free, total int64) usage {
 		return usage{free: free, total: total, files: size + 2*segment, newest: size, largest: size, segment: segment}
 	}
@@ -24,10 +24,10 @@ func TestShortage(t *testing.T) {
 		"a small state on a disk that others fill":   {state(mib, 10*mib, 100*gib), drive.Tight},
 		"headroom for two snapshots":                 {state(10*gib, 12*gib, 23*gib), drive.Tight},
 		"the state nears half of its own disk":       {state(10*gib, 10*gib+100*mib, 21*gib), drive.OnlySmall},
-		"a state on disk nears the end of its disk":  {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
+		"an on-disk state almost fills its disk":     {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
 		"the same, after deletes":                    {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.Tight},
 		"free pages, but no space for the log":       {usage{free: mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.OnlySmall},
-		"a file system that does not tell":           {usage{free: unlimited}, drive.NoShortage},
+		"free space is unknown":                      {usage{free: unlimited}, drive.NoShortage},
 		"the same, and the log cannot get a segment": {usage{free: unlimited, logFull: true}, drive.Tight},
 	} {
 		p := plan{best: 100 * gib}

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// echoMachine responses a command with itself.
+// echoMachine returns each command as its response.
 type echoMachine struct{}
 
 func (echoMachine) Apply(_ statemachine.Meta, command []byte) ([]byte, error) { return command, nil }
@@ -23,7 +23,7 @@ func newEcho(caughtUp bool) *Machine {
 	return m
 }
 
-// feed applies entries of two commands, one entry in each step of time. The entry at odd gets another response.
+// feed applies entries of two commands each, one entry per time step. The entry at index odd gets a different response.
 func feed(m *Machine, from, to uint64, step time.Duration, odd uint64) {
 	for i := from; i <= to; i++ {
 		meta, response := statemachine.Meta{Index: i, Time: time.Unix(1000, 0).Add(time.Duration(i) * step)}, []byte{9, byte(i)}
@@ -66,7 +66,7 @@ func TestChecksumsAreBounded(t *testing.T) {
 			}
 		}
 		if m.trim(5000); cap(m.responses) >= 2*responsesIdle {
-			t.Errorf("room for %d checksums stays after all were compared", cap(m.responses))
+			t.Errorf("capacity for %d checksums is retained after all were compared", cap(m.responses))
 		}
 	}
 }

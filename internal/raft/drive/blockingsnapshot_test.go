@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// testMember is a member of three whose state machine cannot be frozen.
+// testMember is one of three members. Its state machine cannot be frozen, so its snapshots block.
 type testMember struct {
 	*fake
 	*Driver
@@ -29,7 +29,7 @@ func newTestMember(t *testing.T) *testMember {
 	return c
 }
 
-// work makes the turns and the tasks that are due.
+// work runs the pending loop iterations and apply tasks.
 func (c *testMember) work() {
 	for range 3 {
 		in := c.inbox.Take()
@@ -42,7 +42,7 @@ func (c *testMember) work() {
 	}
 }
 
-// tick lets so many ticks pass.
+// tick advances the clock by n ticks.
 func (c *testMember) tick(n int) {
 	for range n {
 		c.Node.Peers.now.Add(1)
@@ -73,24 +73,24 @@ func (c *testMember) asks() bool {
 	return slices.ContainsFunc(notes, func(n told) bool { return n.to == 2 && n.Kind == permitRequest })
 }
 
-// A leader of an earlier release answers nothing, so the snapshot is written when the budget of the log was used up twice.
-func TestStandstillWithoutAnswer(t *testing.T) {
+// A leader of an earlier release ignores permit requests, so the snapshot is written once the log reaches twice its limit.
+func TestBlockingSnapshotWithoutPermitResponse(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.apply(10)
 	c.tick(2)
 	if !c.asks() || len(c.store.list) != 0 {
-		t.Fatalf("the member asks nobody, or has written %d snapshots", len(c.store.list))
+		t.Fatalf("want a permit request and no snapshot; got %d snapshots", len(c.store.list))
 	}
 	for range 3 {
 		c.follow()
 		c.tick(9)
 	}
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was written while the log has room")
+		t.Error("a snapshot was written before the log reached twice its limit")
 	}
 	if !slices.Contains(c.told(), SnapshotDeferred) {
-		t.Error("no event says that the snapshot is put off")
+		t.Error("no SnapshotDeferred event was emitted")
 	}
 	c.apply(10)
 	c.follow()
@@ -100,8 +100,8 @@ func TestStandstillWithoutAnswer(t *testing.T) {
 	}
 }
 
-// A member that the leader has wait goes on for longer, and writes when it is permitted.
-func TestStandstillWithPermit(t *testing.T) {
+// A member whose request is queued by the leader defers its snapshot for longer, and writes it once the permit is granted.
+func TestBlockingSnapshotWithPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.apply(10 * (intervalsQueued - 1))
@@ -111,14 +111,14 @@ func TestStandstillWithPermit(t *testing.T) {
 		c.tick(1)
 	}
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was written out of turn")
+		t.Error("a snapshot was written without a permit")
 	}
 	c.HandlePermitMessage(3, PermitMessage{Kind: permitGrant, Term: 5})
 	c.tick(1)
 	if len(c.store.list) != 0 {
-		t.Error("a snapshot was written with the permit of a node that does not lead")
+		t.Error("a snapshot was written with a permit from a non-leader")
 	}
-	// Its first read has no answer: the member waits for it, but not for ever.
+	// The member's first read gets no response. It waits for one, but only for a limited time.
 	for ticks := 0; len(c.store.list) == 0 && ticks < 2*c.Node.ElectionTicks; ticks++ {
 		c.follow()
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
@@ -130,49 +130,49 @@ func TestStandstillWithPermit(t *testing.T) {
 	c.notes = nil
 	c.tick(1)
 	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
-		t.Errorf("the member has told %v, and not that its turn is over", c.notes)
+		t.Errorf("sent %v, want a permit release", c.notes)
 	}
 }
 
-// Where nothing stands still for long, nobody is asked.
-func TestShortStandstillNeedsNoPermit(t *testing.T) {
+// A snapshot that blocks only briefly is written without requesting a permit.
+func TestShortBlockingSnapshotNeedsNoPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()) - 1)
 	c.apply(10)
 	if len(c.store.list) != 1 || c.asks() {
-		t.Errorf("%d snapshots were written, want 1 at once", len(c.store.list))
+		t.Errorf("%d snapshots were written, want 1 without a permit request", len(c.store.list))
 	}
 }
 
-// While the state machine writes, the member takes no leadership.
-func TestNoLeadershipDuringAStandstill(t *testing.T) {
+// A member declines leadership transfers while it writes a blocking snapshot.
+func TestTransferIsDeclinedDuringBlockingSnapshot(t *testing.T) {
 	c := newTestMember(t)
-	handed := &pb.Message{Type: pb.MsgTimeoutNow.Enum()}
-	if c.declinesTransfer(handed) {
-		t.Error("the member declines although it writes nothing")
+	transfer := &pb.Message{Type: pb.MsgTimeoutNow.Enum()}
+	if c.declinesTransfer(transfer) {
+		t.Error("an idle member declined a leadership transfer")
 	}
 	c.blockingSnapshot.phase.Store(phaseWriting)
-	if !c.declinesTransfer(handed) || !c.hasSnapshotWork() {
-		t.Error("the member takes a leadership, or rests, while it writes a snapshot")
+	if !c.declinesTransfer(transfer) || !c.hasSnapshotWork() {
+		t.Error("the member accepts a transfer, or may quiesce, while writing a snapshot")
 	}
 }
 
-// A snapshot is wanted, and the leader has the group quiesce before the next tick. Without ticks nobody would ask for the permit.
+// A snapshot is due, and the leader quiesces the group before the next tick. Without ticks, the permit would never be requested.
 func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.RequestSnapshot(func(uint64, error) {})
 	c.work()
 	if phase := c.blockingSnapshot.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
-		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.permit.dueAt)
+		t.Fatalf("setup: phase = %d, dueAt = %d; want phaseDue, 0", phase, c.permit.dueAt)
 	}
 	if !c.hasSnapshotWork() {
 		t.Error("the group may quiesce")
 	}
 }
 
-// persist makes durable what waits for the log writer.
+// persist writes the queued appends to the WAL.
 func (c *testMember) persist() {
 	c.t.Helper()
 	for len(c.readys) > 0 {
@@ -189,10 +189,10 @@ func (c *testMember) persist() {
 	}
 }
 
-// lead has the member elected by node 2, which also has everything that it has.
+// lead elects the member with the vote of node 2, which also acknowledges its entire log.
 func (c *testMember) lead() {
 	c.t.Helper()
-	answer := func(kind pb.MessageType, term, index uint64) {
+	respond := func(kind pb.MessageType, term, index uint64) {
 		m := &pb.Message{Type: kind.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: &term, Index: &index}
 		c.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{m}})
 		c.work()
@@ -205,36 +205,36 @@ func (c *testMember) lead() {
 		c.tick(1)
 		c.persist()
 		term := c.core.Status().Term
-		answer(pb.MsgPreVoteResp, term+1, 0)
-		answer(pb.MsgVoteResp, c.core.Status().Term, 0)
+		respond(pb.MsgPreVoteResp, term+1, 0)
+		respond(pb.MsgVoteResp, c.core.Status().Term, 0)
 	}
-	answer(pb.MsgAppResp, c.core.Status().Term, c.core.Status().LastIndex)
+	respond(pb.MsgAppResp, c.core.Status().Term, c.core.Status().LastIndex)
 }
 
-// A leader hands over while it writes a snapshot that takes long. A short one is over before another member leads.
-func TestLeaderStaysForAShortStandstill(t *testing.T) {
+// A leader transfers leadership during a long blocking snapshot. A short one finishes before a transfer would.
+func TestLeaderTransfersOnlyForLongBlockingSnapshot(t *testing.T) {
 	for _, short := range []bool{true, false} {
 		c := newTestMember(t)
 		c.lead()
 		c.Node.Peers.recordHeartbeat(2, 1)
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, SnapshotIndex: 1})
 		c.work()
-		lasts := c.Node.shortPause()
+		duration := c.Node.shortPause()
 		if short {
-			lasts--
+			duration--
 		}
-		c.blockingSnapshot.duration.Store(int64(lasts))
+		c.blockingSnapshot.duration.Store(int64(duration))
 		c.blockingSnapshot.phase.Store(phaseWriting)
 		c.Applier.MarkBusy()
 		c.Driver.tickBlockingSnapshot()
-		if handed := c.permit.transferredAt != 0; handed == short {
-			t.Errorf("the snapshot is short: %t; the leadership is handed over: %t", short, handed)
+		if transfer := c.permit.transferredAt != 0; transfer == short {
+			t.Errorf("short snapshot = %t, but leadership transferred = %t", short, transfer)
 		}
 	}
 }
 
-// A disk without room puts a snapshot of a state on disk off. The permit for it must not last for ever.
-func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
+// A full disk defers the snapshot of an on-disk state. The member must not hold its permit forever.
+func TestPermittedSnapshotIsRetried(t *testing.T) {
 	c := newTestMember(t)
 	c.grow(100)
 	c.DiskState = aheadStage{c.Applier.state, 1}
@@ -258,25 +258,25 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 		c.tick(1)
 	}
 	if phase := c.blockingSnapshot.phase.Load(); phase != phaseIdle {
-		t.Errorf("phase %d: the member keeps its permit, and takes no leadership", phase)
+		t.Errorf("phase = %d, want phaseIdle: the member still holds its permit and declines leadership", phase)
 	}
 }
 
-// A member that still follows, or is, an older leader asks in vain: it would not take the permit, and others would wait for it.
-func TestPermitsAreForMembersThatKnowTheLeader(t *testing.T) {
+// A request from an older term is not granted. The member would ignore the permit, and the others would wait for it.
+func TestPermitRequiresCurrentTerm(t *testing.T) {
 	c := newTestMember(t)
 	c.lead()
-	c.Node.Peers.now.Add(int64(2 * c.Node.ElectionTicks)) // holders would have told by now
+	c.Node.Peers.now.Add(int64(2 * c.Node.ElectionTicks)) // existing permit holders would have reported by now
 	term := c.core.Status().Term
-	for _, ask := range []struct {
+	for _, request := range []struct {
 		term uint64
 		want string
 	}{{term - 1, permitWait}, {term, permitGrant}} {
 		c.notes = nil
-		c.HandlePermitMessage(2, PermitMessage{Kind: permitRequest, Term: ask.term})
+		c.HandlePermitMessage(2, PermitMessage{Kind: permitRequest, Term: request.term})
 		c.work()
-		if len(c.notes) != 1 || c.notes[0].Kind != ask.want {
-			t.Errorf("the answer to a question of term %d in term %d is %+v, want %s", ask.term, term, c.notes, ask.want)
+		if len(c.notes) != 1 || c.notes[0].Kind != request.want {
+			t.Errorf("response to a request from term %d in term %d = %+v, want %s", request.term, term, c.notes, request.want)
 		}
 	}
 }

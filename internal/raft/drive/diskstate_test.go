@@ -36,79 +36,79 @@ func putAhead(d *Driver) {
 	d.Applier.state, d.DiskState = stage, stage
 }
 
-// An entry is in the log before it is applied, so a state that is ahead shows that the log has lost its tail. Filling a hole
-// would not make that log whole.
+// Entries are logged before they are applied, so a state that is ahead of the log proves that the log has lost its tail. Filling
+// a hole would not repair that.
 func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
-	for name, damaged := range map[string]uint64{"the log looks whole": 0, "it has a hole too": 4} {
+	for name, corruptIndex := range map[string]uint64{"the log looks intact": 0, "it has a hole too": 4} {
 		t.Run(name, func(t *testing.T) {
-			f, d := newDamaged(t, damaged)
+			f, d := newCorrupted(t, corruptIndex)
 			putAhead(d)
-			if got := startAsking(f, d).wait(1); got != isRetired {
-				t.Errorf("%s, want: %s", got, isRetired)
+			if got := startDeferred(f, d).wait(1); got != isRetired {
+				t.Errorf("got %s, want: %s", got, isRetired)
 			}
 		})
 	}
 }
 
-// A new replica has no log of the group yet. The state of the replica before holds only what was committed, so the group begins with it.
-func TestNewReplicaBeginsWithTheStateOfTheOneBefore(t *testing.T) {
+// A new replica has no log yet. The previous replica's state contains only committed entries, so the group starts from it.
+func TestNewReplicaStartsFromPreviousState(t *testing.T) {
 	f, d := newReplica(t, newDisk, 1, 2, 3)
 	putAhead(d)
-	if asks, err := d.Start(); asks || err != nil || d.Node.Retirement() != nil {
-		t.Fatalf("asks %t, %v; the replica is retired: %v", asks, err, d.Node.Retirement())
+	if deferred, err := d.Start(); deferred || err != nil || d.Node.Retirement() != nil {
+		t.Fatalf("Start() = %t, %v, Retirement() = %v; want false, nil, nil", deferred, err, d.Node.Retirement())
 	}
 	if mark := d.RaftLog().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
-		t.Errorf("the log begins after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
+		t.Errorf("the log starts after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
 	}
 }
 
-// slowStage takes a while to begin.
+// slowStage calls a hook during Init, to simulate a concurrent event.
 type slowStage struct {
 	ReplicatedState
-	meanwhile func()
+	onInit func()
 }
 
 func (s slowStage) Init(at apply.Position, members []apply.Member) {
-	s.meanwhile()
+	s.onInit()
 	s.ReplicatedState.Init(at, members)
 }
 
-// Many groups begin at a time. One may find that the log has lost its tail while another one restores its state. It is too late
-// to hold that one back, so the node stops.
-func TestLossFoundWhileAGroupBeginsStopsTheNode(t *testing.T) {
-	f, d := newDamaged(t, 0)
+// Groups start concurrently. One may detect that the log has lost its tail while another is restoring its state. It is too late
+// to keep that group from starting, so the node stops.
+func TestLogLossDuringGroupStartStopsTheNode(t *testing.T) {
+	f, d := newCorrupted(t, 0)
 	d.Applier.state = slowStage{d.Applier.state, func() { _ = d.Node.Retire(2, errLost) }}
 	f.fails = true
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	if f.fails {
-		t.Error("the node goes on with a group that may vote and has lost the end of its log")
+		t.Error("the node kept running with a group that may vote despite its lost log tail")
 	}
 }
 
-// aloneStage is an aheadStage of a group with one member.
-type aloneStage struct{ aheadStage }
+// singleMemberStage is an aheadStage of a group with one member.
+type singleMemberStage struct{ aheadStage }
 
-func (s aloneStage) Position() apply.Position {
+func (s singleMemberStage) Position() apply.Position {
 	at := s.aheadStage.Position()
 	at.Members = &pb.ConfState{Voters: []uint64{1}}
 	return at
 }
 
-// A group that has lost the end of its log and has no other members never begins. The groups share the log, so the replica is retired if
-// another group may have members. A node without peers has nobody to take a new log from.
-func TestLostEndOfAGroupWithOneMember(t *testing.T) {
-	for _, namesOthers := range []bool{false, true} {
+// A single-member group that has lost its log tail never starts. The groups share the WAL, so the replica is retired if another
+// group may have peers. A node without peers cannot fetch a new log.
+func TestLostLogTailInSingleMemberGroup(t *testing.T) {
+	for _, hasPeers := range []bool{false, true} {
 		_, d := newFake(t, 1)
-		d.Node.HasConfiguredPeers = namesOthers
-		stage := aloneStage{aheadStage{d.Applier.state, 1}}
+		d.Node.HasConfiguredPeers = hasPeers
+		stage := singleMemberStage{aheadStage{d.Applier.state, 1}}
 		d.Applier.state, d.DiskState = stage, stage
 		if _, err := d.Start(); err == nil {
-			t.Error("the group begins without its log")
+			t.Error("the group started without its log")
 		}
-		if over := d.Node.Retirement() != nil; over != namesOthers {
-			t.Errorf("the options name other nodes: %t; the replica is retired: %t", namesOthers, over)
+		if retired := d.Node.Retirement() != nil; retired != hasPeers {
+			t.Errorf("HasConfiguredPeers = %t, but retired = %t", hasPeers, retired)
 		}
 	}
 }
@@ -123,8 +123,8 @@ func openLog(t *testing.T, o wal.Options) *wal.Log {
 	return l
 }
 
-// spoil flips a bit in the frame of an entry.
-func spoil(t *testing.T, o wal.Options, index uint64) {
+// corruptEntry flips a bit in the frame of an entry.
+func corruptEntry(t *testing.T, o wal.Options, index uint64) {
 	t.Helper()
 	_, err := wal.Inspect(wal.InspectOptions{FS: o.FS, Dir: o.Dir, Visit: func(frame *wal.Frame) error {
 		if frame.FirstIndex != index {

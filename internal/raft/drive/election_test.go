@@ -8,22 +8,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A node without a leader counts on an election only while there can be one, and for no longer than one takes.
+// A node without a leader waits for an election only while one is possible, and for at most one election timeout.
 func TestLeaderless(t *testing.T) {
-	const timeout = 10 // of newFake, in ticks
+	const timeout = 10 // newFake's election timeout, in ticks
 	for name, c := range map[string]struct {
-		leader, lost uint64 // the leader now, and for how many ticks it has been so
+		leader, lost uint64 // the current leader, and the ticks since it changed
 		starting     bool
 		heard        []uint64
 		want         bool
 	}{
-		"it has lost the leader only now":           {heard: []uint64{2, 3}},
-		"one of three is away":                      {lost: timeout - 1, heard: []uint64{3}},
-		"for longer than an election takes":         {lost: timeout, heard: []uint64{2, 3}, want: true},
-		"it is cut off":                             {want: true},
-		"it hears a learner alone":                  {heard: []uint64{4}, want: true},
-		"it has not served anything since it began": {starting: true, heard: []uint64{2, 3}, want: true},
-		"it has a leader":                           {leader: 2, heard: []uint64{2, 3}},
+		"leader just lost":            {heard: []uint64{2, 3}},
+		"one of three is down":        {lost: timeout - 1, heard: []uint64{3}},
+		"election timeout elapsed":    {lost: timeout, heard: []uint64{2, 3}, want: true},
+		"partitioned":                 {want: true},
+		"only a learner is reachable": {heard: []uint64{4}, want: true},
+		"not caught up since startup": {starting: true, heard: []uint64{2, 3}, want: true},
+		"leader is known":             {leader: 2, heard: []uint64{2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, d := newFake(t, 1, 2, 3)
@@ -38,30 +38,30 @@ func TestLeaderless(t *testing.T) {
 			d.LeaderSince.Store(1000 - int64(c.lost))
 			d.CaughtUp.Store(!c.starting)
 			if got := d.Leaderless(); got != c.want {
-				t.Errorf("%v, want %v", got, c.want)
+				t.Errorf("Leaderless() = %v, want %v", got, c.want)
 			}
 		})
 	}
 }
 
-// A candidate waits for votes as long as the disks of a majority need, and no longer.
-func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
+// A candidate waits for votes as long as the disks of a quorum need, and no longer.
+func TestElectionTimeoutAllowsForSlowDisks(t *testing.T) {
 	const down = -1
 	for name, test := range map[string]struct {
-		syncs    [3]time.Duration // the slowest ones of the candidate and of nodes 2 and 3, in ticks
-		from, to int              // after how many ticks it gives up
+		syncs    [3]time.Duration // the slowest fsyncs of the candidate and of nodes 2 and 3, in ticks
+		from, to int              // the expected range of the campaign's duration, in ticks
 	}{
-		"all are fast":           {[3]time.Duration{2, 2, 2}, 10, 20},
-		"one voter hangs":        {[3]time.Duration{0, 1000, 0}, 10, 20},
-		"all are slow":           {[3]time.Duration{30, 30, 30}, 119, 130},
-		"the only voter is slow": {[3]time.Duration{0, 30, down}, 119, 130},
-		"no voter is there":      {[3]time.Duration{30, down, down}, 10, 20},
+		"all are fast":              {[3]time.Duration{2, 2, 2}, 10, 20},
+		"one voter hangs":           {[3]time.Duration{0, 1000, 0}, 10, 20},
+		"all are slow":              {[3]time.Duration{30, 30, 30}, 119, 130},
+		"the only voter is slow":    {[3]time.Duration{0, 30, down}, 119, 130},
+		"all other voters are down": {[3]time.Duration{30, down, down}, 10, 20},
 	} {
 		c := newTestMember(t)
 		c.follow()
 		c.hear(2, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), Term: new(c.Term.Load())})
 		if c.core.Status().Role != raft.StateCandidate {
-			t.Fatalf("%s: the member does not stand: %+v", name, c.core.Status())
+			t.Fatalf("%s: status = %+v, want a candidate", name, c.core.Status())
 		}
 		c.Node.Disk.slowest.Store(int64(test.syncs[0] * c.Node.Tick))
 		for id := uint64(2); id <= 3; id++ {
@@ -75,12 +75,12 @@ func TestElectionHasTheTimeOfSlowDisks(t *testing.T) {
 			c.tick(1)
 		}
 		if ticks < test.from || ticks > test.to {
-			t.Errorf("%s: it gives up after %d ticks, want %d to %d", name, ticks, test.from, test.to)
+			t.Errorf("%s: the campaign lasted %d ticks, want %d to %d", name, ticks, test.from, test.to)
 		}
 	}
 }
 
-// Slow disks do not put off the first election after a leader falls silent, however young its term is.
+// Slow disks do not delay the first election after a leader falls silent, even if its term has just started.
 func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
@@ -90,16 +90,16 @@ func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
 	(*c.Node.Peers.known.Load())[3].slowest.Store(slow)
 	c.tick(2 * c.Node.ElectionTicks)
 	if s := c.core.Status(); s.Role != raft.StatePreCandidate {
-		t.Errorf("the member does not stand within two election timeouts: %+v", s)
+		t.Errorf("the member does not campaign within two election timeouts: %+v", s)
 	}
 }
 
-// Clients wait through a usual election, and through the first one after a start, which begins later.
+// Clients wait for a normal election, and for the first election after startup, which starts later.
 func TestLeaderIsOverdue(t *testing.T) {
 	for _, c := range []struct {
-		leader      uint64
-		begun, lost int64 // ticks ago; an election timeout has 10
-		want        bool
+		leader        uint64
+		started, lost int64 // ticks ago; the election timeout is 10 ticks
+		want          bool
 	}{
 		{0, 100, 9, false},
 		{0, 100, 10, true},
@@ -108,7 +108,7 @@ func TestLeaderIsOverdue(t *testing.T) {
 		{2, 100, 100, false},
 	} {
 		_, d := newFake(t, 1, 2, 3)
-		d.Node.Peers.now.Store(1000 - c.begun)
+		d.Node.Peers.now.Store(1000 - c.started)
 		d.markRunning()
 		d.Node.Peers.now.Store(1000)
 		d.Leader.Store(c.leader)

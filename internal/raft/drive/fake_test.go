@@ -22,26 +22,26 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// fake is a process and a group's environment in which nothing happens by itself.
+// fake is a passive process and group environment, which the test drives.
 type fake struct {
 	t      *testing.T
 	disk   *crashfs.Mem
 	group  *Group
 	inbox  Inbox
-	turns  int // that were called for
+	turns  int // number of requested loop iterations
 	tasks  []Task
 	readys []AppendRequest
 	events []string
 	sent   []transport.Kind
-	refuse bool // the network sends nothing
-	full   bool // the disk has no room
+	refuse bool // sends fail with ErrNotConnected
+	full   bool // appends fail with ErrDiskFull
 	onSend func()
-	onPost func() // called when a mail is in the inbox
+	onPost func() // called after an event is added to the inbox
 	peers  []uint64
 	notes  []told
-	others []*Group        // of the node
-	fails  bool            // the node is to fail, and has not yet
-	delays []time.Duration // after which Flush was to be called
+	others []*Group        // the node's other groups
+	fails  bool            // a node failure is expected and has not happened yet
+	delays []time.Duration // the arguments of FlushAfter
 }
 
 type told struct {
@@ -55,7 +55,7 @@ var (
 	_ Network         = (*fake)(nil)
 )
 
-// newFake makes a driver of group 1 on node 1, with a log in memory.
+// newFake returns a driver for group 1 on node 1, with an in-memory WAL.
 func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f := &fake{t: t, disk: crashfs.NewMem()}
@@ -77,13 +77,13 @@ func (f *fake) openLog() *wal.Log {
 	return openLog(f.t, logOptions(f.disk, 1))
 }
 
-// logOptions are those of the log of a replica.
+// logOptions returns the WAL options for a replica.
 func logOptions(disk vfs.FS, id uint64) wal.Options {
 	return wal.Options{FS: disk, Dir: "wal", SegmentBytes: 1 << 20, Inline: true, Repair: true,
 		Identity: wal.Identity{ClusterID: "test", NodeID: id}}
 }
 
-// start makes a driver of group 1, as each start of the node does.
+// start creates a driver for group 1, as the node does at startup.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
 	g := &Group{ID: 1, Node: n, Logger: n.Logger, InitialMembers: first,
 		Events: f, ApplyStage: f, Limiter: f, SnapshotSender: f, Observer: f}
@@ -183,7 +183,7 @@ func (f *fake) told() []string {
 	return events
 }
 
-// noSnapshots is a store that has none.
+// noSnapshots is an empty snapshot store.
 type noSnapshots struct{}
 
 func (noSnapshots) List() []snap.Manifest                    { return nil }
@@ -199,7 +199,7 @@ func (silent) Query([]byte) ([]byte, error)                    { return nil, nil
 func (silent) Snapshot(io.Writer) error                        { return nil }
 func (silent) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
 
-// ended keeps the end of a call.
+// ended is a Waiter that records the completions of a call.
 type ended struct {
 	call *Call
 	n    int

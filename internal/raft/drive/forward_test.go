@@ -6,20 +6,20 @@ import (
 	"testing"
 )
 
-// A command that was surely not applied, because the node that was asked has no part in the group, is not told as one of
-// unknown fate: its asker tries again with another leader.
-func TestReplyOfANodeThatIsNoMember(t *testing.T) {
+// A node outside the group has definitely not applied a forwarded command. It replies "not leader" rather than "unknown", so
+// that the sender retries with another leader.
+func TestNonMemberRepliesNotLeader(t *testing.T) {
 	for _, class := range []error{ErrRemoved, ErrNotAdded, ErrRefused} {
 		if reply := replyOf(fmt.Errorf("%w: group 1", class)); !isNotLeaderReply(reply) {
-			t.Errorf("%v is told as outcome %d", class, reply)
+			t.Errorf("replyOf(%v) = %d, want a not-leader reply", class, reply)
 		}
 	}
 	if reply := replyOf(UnknownOutcome(ErrRemoved.Error())); reply != replyUnknown {
-		t.Errorf("unknown is told as outcome %d", reply)
+		t.Errorf("replyOf(unknown outcome) = %d, want replyUnknown", reply)
 	}
 }
 
-// Each error keeps its class on the way back to the node that has forwarded a command.
+// An error keeps its class when it is returned to the forwarding node.
 func TestRepliesKeepTheClassOfAnError(t *testing.T) {
 	for _, v := range errorTable {
 		if v.reply <= replyNotLeader {
@@ -27,7 +27,7 @@ func TestRepliesKeepTheClassOfAnError(t *testing.T) {
 		}
 		sent := fmt.Errorf("%w: because", v.err)
 		if got := leaderError(replyOf(sent), sent.Error()); errors.Unwrap(got) != v.err {
-			t.Errorf("%v comes back as %v", v.err, got)
+			t.Errorf("%v was decoded as %v", v.err, got)
 		}
 	}
 }
@@ -42,19 +42,18 @@ func forwardOne(f *fake, d *Driver) (*Call, *ended) {
 	return c, e
 }
 
-// A leader may take as long as a sync of its log may: a follower that gives a forwarded command up before does not know
-// what became of it.
-func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
+// The forwarding timeout must allow for the leader's fsync. A follower that timed out earlier would report an unknown outcome.
+func TestForwardTimeoutAllowsForFsync(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	d.Leader.Store(2)
 	_, e := forwardOne(f, d)
-	for range 99 { // five election timeouts for the sync under way, and as many for that of the command
+	for range 99 { // five election timeouts for the fsync in progress, and five for the command's own
 		d.Node.Peers.now.Add(1)
 		d.Node.Peers.recordHeartbeat(2, 1)
 		d.Node.expireForwards()
 	}
 	if e.n != 0 {
-		t.Fatal("a command was given up while the log of the leader had time")
+		t.Fatal("the command timed out before the leader's fsync limit")
 	}
 	for range 3 {
 		d.Node.Peers.now.Add(1)
@@ -62,12 +61,12 @@ func TestForwardedCommandHasTheTimeOfASync(t *testing.T) {
 		d.Node.expireForwards()
 	}
 	if e.n != 1 || !errors.Is(e.call.Err, ErrUnknown) {
-		t.Error("a command waits for ever")
+		t.Error("the command did not time out with ErrUnknown")
 	}
 }
 
-// What was forwarded to a leader that has fallen silent does not wait for as long.
-func TestForwardedCommandOfASilentLeader(t *testing.T) {
+// A command that was forwarded to a silent leader times out sooner.
+func TestForwardTimeoutWithSilentLeader(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	d.Leader.Store(2)
 	d.Node.Peers.recordHeartbeat(2, 1)
@@ -77,27 +76,27 @@ func TestForwardedCommandOfASilentLeader(t *testing.T) {
 		d.Node.expireForwards()
 	}
 	if e.n != 0 {
-		t.Fatal("a command was given up too early")
+		t.Fatal("the command timed out too early")
 	}
 	d.Node.Peers.now.Add(1)
 	d.Node.expireForwards()
 	if e.n != 1 {
-		t.Error("a command waits for a silent leader")
+		t.Error("the command did not time out, although the leader is silent")
 	}
 }
 
-// A command that cannot be sent is the caller's again.
+// A command that cannot be sent is returned to the caller.
 func TestCommandThatCannotBeForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.refuse = true
 	c := &Call{Group: d.Group, Waiter: &ended{}}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 1 || unsent[0] != c {
-		t.Errorf("%v were not sent, want the command", unsent)
+		t.Errorf("unsent = %v, want the command", unsent)
 	}
 }
 
-// The loss of the leader may end commands while they are being sent, and their memory serves others from then on.
-func TestCommandsEndWhileTheyAreForwarded(t *testing.T) {
+// Losing the leader may complete commands while they are being sent, after which their memory is reused.
+func TestCommandCompletesWhileBeingForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.refuse = true
 	e := &ended{}
@@ -107,19 +106,19 @@ func TestCommandsEndWhileTheyAreForwarded(t *testing.T) {
 		c.Payload = nil
 	}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 0 {
-		t.Error("a command that has ended is the caller's again")
+		t.Error("a completed command was returned as unsent")
 	}
 	if e.n != 1 {
-		t.Errorf("the command has ended %d times, want once", e.n)
+		t.Errorf("the command completed %d times, want once", e.n)
 	}
 }
 
-// A read that another node has forwarded may wait for an index that this node never applies, because it was removed before.
-// The node that has asked gives up without a word.
-func TestForwardedReadIsGivenUp(t *testing.T) {
+// A forwarded read may wait for an index that this node never applies, because it has been removed. The sender times out without
+// canceling the read.
+func TestForwardedReadExpires(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
-	asker := &Call{Level: Level{Index: 7}}
-	payload := appendQuery([]byte{1, 0, 0, 0, 0, 0, 0, 0, 1}, asker)
+	call := &Call{Level: Level{Index: 7}}
+	payload := appendQuery([]byte{1, 0, 0, 0, 0, 0, 0, 0, 1}, call)
 	frame, err := d.Node.readFrame(d.Group, 1, 2, KindQuery, payload)
 	if err != nil {
 		t.Fatal(err)
@@ -127,10 +126,10 @@ func TestForwardedReadIsGivenUp(t *testing.T) {
 	read := frame.calls[0]
 	d.Node.Peers.now.Add(2 * d.Node.forwardTimeoutTicks())
 	if read.Withdrawn() {
-		t.Error("a read is given up while the node that has forwarded it waits")
+		t.Error("the read expired while its sender was still waiting")
 	}
 	d.Node.Peers.now.Add(1)
 	if !read.Withdrawn() {
-		t.Error("a read waits for ever")
+		t.Error("the read did not expire")
 	}
 }

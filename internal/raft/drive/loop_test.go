@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// While many groups write, what their leaders hold back waits for longer, so that it serves several entries.
+// While many groups are writing, leaders delay their messages for longer, so that each batch covers several entries.
 func TestLoopHoldsMessagesLongerWhileManyGroupsWrite(t *testing.T) {
 	f, d := newFake(t, 1)
 	d.Node.BusyGroups = 2
@@ -20,13 +20,12 @@ func TestLoopHoldsMessagesLongerWhileManyGroupsWrite(t *testing.T) {
 		d.loop.Flush()
 	}
 	if want := []time.Duration{commitDelay, busyDelay, busyDelay, commitDelay}; !slices.Equal(f.delays, want) {
-		t.Errorf("messages were held back for %v, want %v", f.delays, want)
+		t.Errorf("flush delays = %v, want %v", f.delays, want)
 	}
 }
 
-// TestCommandsOfAFollowerWithoutRoom has the log writer take nothing, because the disk hangs or is full. The leader gets the
-// commands of this member all the same.
-func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
+// The WAL writer's queue is full because the disk hangs or is full. The follower still forwards commands to the leader.
+func TestStalledFollowerForwardsCommands(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
@@ -34,11 +33,11 @@ func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
 	c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &ended{}})
 	c.work()
 	if !slices.Contains(c.sent, KindForward) {
-		t.Error("the command waits for the disk of a member that does not lead")
+		t.Error("the command was not forwarded while the follower's WAL was stalled")
 	}
 }
 
-// commandForNewLeader has node 3 lead the next term, and returns a command that this member passes on to it.
+// commandForNewLeader makes node 3 the leader of the next term, and proposes a command that this member forwards to it.
 func (c *testMember) commandForNewLeader() *ended {
 	c.Post(Event{Kind: EventMessages, From: 3, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)),
 		To: new(uint64(1)), Term: new(uint64(6)), Commit: new(uint64(1))}}})
@@ -49,8 +48,8 @@ func (c *testMember) commandForNewLeader() *ended {
 	return command
 }
 
-// TestNewLeaderOfAFollowerWithoutRoom has the leader change while the disk hangs. The new one has as much time to reply as any other.
-func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
+// The leader changes while the follower's disk hangs. The new leader gets the full forwarding timeout.
+func TestStalledFollowerForwardsToNewLeader(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
@@ -58,13 +57,13 @@ func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 	command := c.commandForNewLeader()
 	c.Node.expireForwards()
 	if command.n != 0 || !slices.Contains(c.sent, KindForward) {
-		t.Errorf("%v were sent, and the command ends %d times before the new leader can reply", c.sent, command.n)
+		t.Errorf("sent %v with %d completions, want a forwarded command that is still pending", c.sent, command.n)
 	}
 }
 
-// TestNewLeaderOfAFollowerWithoutRoomLags has the leader that was elected while the disk hangs miss a few beats. The command is
-// with the one that leads, so it does not end sooner than it would if this member could publish the leader.
-func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
+// A leader that was elected while the follower's disk hangs misses a few heartbeats. The command must not time out sooner than
+// it would if the follower could publish the new leader.
+func TestStalledFollowerToleratesLateHeartbeats(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
 	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
@@ -74,11 +73,11 @@ func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
 	c.Node.expireForwards()
 	if command.n != 0 || !slices.Contains(c.sent, KindForward) {
-		t.Errorf("%v were sent, and the command ends %d times while the new leader lags", c.sent, command.n)
+		t.Errorf("sent %v with %d completions, want a forwarded command that is still pending", c.sent, command.n)
 	}
 	c.Node.Peers.now.Add(int64(c.Node.ElectionTicks))
 	c.Node.expireForwards()
 	if command.n != 1 {
-		t.Errorf("the command ends %d times when the new leader is silent, want 1", command.n)
+		t.Errorf("the command completed %d times after the new leader fell silent, want 1", command.n)
 	}
 }

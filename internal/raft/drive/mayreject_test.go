@@ -8,27 +8,27 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// A node refuses a removed member only while it can count on hearing that the member was added again.
-func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
+// A node rejects a removed member only while it is certain to be notified if the member is added again.
+func TestRemovedMemberIsRejectedOnlyWithLeaders(t *testing.T) {
 	const removed = 4
 	type state struct {
-		leader uint64
-		isLeft bool // this node has left the group
-		isNew  bool // the group has not added this node yet
+		leader  uint64
+		hasLeft bool // this node has left the group
+		isNew   bool // the group has not added this node yet
 	}
 	for name, test := range map[string]struct {
 		groups []state
-		ticks  int64 // since the leaders have changed
+		ticks  int64 // ticks since the last leader change
 		want   bool
 	}{
-		"under a leader":            {[]state{{leader: 2}}, 100, true},
-		"during an election":        {[]state{{leader: raft.None}}, 19, true},
-		"long without a leader":     {[]state{{leader: raft.None}}, 20, false},
-		"one group has no leader":   {[]state{{leader: 2}, {leader: raft.None}}, 20, false},
-		"the removed member leads":  {[]state{{leader: 2}, {leader: removed}}, 100, false},
-		"this node has left one":    {[]state{{leader: 2}, {isLeft: true}}, 100, false},
-		"this node is to join one":  {[]state{{leader: 2}, {isNew: true}}, 100, false},
-		"this node has left it all": {[]state{{isLeft: true}}, 100, false},
+		"with a leader":                {[]state{{leader: 2}}, 100, true},
+		"during an election":           {[]state{{leader: raft.None}}, 19, true},
+		"long without a leader":        {[]state{{leader: raft.None}}, 20, false},
+		"one group has no leader":      {[]state{{leader: 2}, {leader: raft.None}}, 20, false},
+		"the removed member leads":     {[]state{{leader: 2}, {leader: removed}}, 100, false},
+		"this node left one group":     {[]state{{leader: 2}, {hasLeft: true}}, 100, false},
+		"this node is joining a group": {[]state{{leader: 2}, {isNew: true}}, 100, false},
+		"this node left all groups":    {[]state{{hasLeft: true}}, 100, false},
 	} {
 		var first *testMember
 		for _, s := range test.groups {
@@ -38,7 +38,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 				c.Applier.publish()
 			}
 			c.Leader.Store(s.leader)
-			c.Removal.isApplied.Store(s.isLeft)
+			c.Removal.isApplied.Store(s.hasLeft)
 			if first == nil {
 				first = c
 			} else {
@@ -47,7 +47,7 @@ func TestRemovedMemberIsRefusedUnderLeadersOnly(t *testing.T) {
 		}
 		first.Node.Peers.now.Store(test.ticks)
 		if got := first.Node.MayReject()(removed); got != test.want {
-			t.Errorf("%s: may refuse: %t, want %t", name, got, test.want)
+			t.Errorf("%s: MayReject = %t, want %t", name, got, test.want)
 		}
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// A node tells others who the members are only while its log has no change that it does not know to be committed. When a
-// snapshot of a leader goes to the log before a change is handed out, the members are those of the snapshot.
-func TestMembersAsOthersSeeThem(t *testing.T) {
+// A node reports its membership to peers only while its log has no uncommitted change. If a leader's snapshot reaches the log
+// before a change is delivered for applying, the snapshot's membership takes precedence.
+func TestPublishedMembership(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -35,7 +35,7 @@ func TestMembersAsOthersSeeThem(t *testing.T) {
 
 	_, g := newFake(t, 1, 2, 3)
 	var written []*replica.Append // not durable yet
-	carry := func() {
+	processReady := func() {
 		for core.HasReady() {
 			rd := core.Ready(0, 0)
 			if rd.Append != nil {
@@ -61,7 +61,7 @@ func TestMembersAsOthersSeeThem(t *testing.T) {
 	step := func(m *pb.Message) {
 		m.From, m.To, m.Term = new(uint64(1)), new(uint64(3)), new(uint64(2))
 		check(core.Step(1, m))
-		carry()
+		processReady()
 	}
 
 	expect := func(when string, voters string, settled bool) {
@@ -79,20 +79,20 @@ func TestMembersAsOthersSeeThem(t *testing.T) {
 	expect("a change in the log", "[1 2 3]", false)
 	sync()
 	step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), Commit: new(uint64(2))})
-	expect("it is committed", "[1 2 3 4]", true)
+	expect("the change is committed", "[1 2 3 4]", true)
 	step(&pb.Message{Type: pb.MsgApp.Enum(), Index: new(uint64(2)), LogTerm: new(uint64(2)), Entries: []*pb.Entry{
 		{Index: new(uint64(3)), Term: new(uint64(2)), Type: pb.EntryConfChangeV2.Enum(), Data: change}}})
-	expect("another one", "[1 2 3 4]", false)
+	expect("a second change", "[1 2 3 4]", false)
 	step(&pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{
 		Index: new(uint64(9)), Term: new(uint64(2)), ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}}}}})
-	expect("a snapshot takes the place of the log", "[1 2 3 4 5]", true)
+	expect("a snapshot replaces the log", "[1 2 3 4 5]", true)
 	sync()
-	carry()
-	expect("the changes before it are handed out", "[1 2 3 4 5]", true)
+	processReady()
+	expect("earlier changes are delivered", "[1 2 3 4 5]", true)
 }
 
-// A stage that sees other members must not find that they have been so for longer.
-func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
+// A concurrent reader must never see a new membership together with an older equivalent version.
+func TestEquivalentVersionIsNeverStale(t *testing.T) {
 	_, g := newFake(t, 1)
 	g.Started.Store(true)
 	done := make(chan struct{})
@@ -110,7 +110,7 @@ func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 	for {
 		now := g.Applier.Membership()
 		if since := g.Applier.EquivalentVersion(); since < now.Version {
-			t.Errorf("the members of version %d are said to be those of version %d", now.Version, since)
+			t.Errorf("membership version %d has the older equivalent version %d", now.Version, since)
 			break
 		}
 		select {
@@ -122,46 +122,46 @@ func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 	<-done
 }
 
-// The word that this node is no member is judged beside the stages. What these have learned meanwhile counts: a leader that took
-// itself for removed would go on to lead, and take no commands.
-func TestWordThatComesTooLateDoesNotCount(t *testing.T) {
+// Evidence of this node's removal is evaluated concurrently with the stages, whose newer state takes precedence. Otherwise a
+// leader could consider itself removed, and keep leading while rejecting all commands.
+func TestStaleRemovalEvidenceIsIgnored(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		gone   Removal
-		leader uint64
-		stands bool
+		name    string
+		removal Removal
+		leader  uint64
+		removed bool
 	}{
-		{"refused, and there is no leader", Removal{How: "refused"}, 0, true},
-		{"refused, and this node leads by now", Removal{How: "refused"}, 1, false},
-		{"told of newer members", Removal{How: "told", Told: true, Version: 8}, 1, true},
-		{"told of older members than those by now", Removal{How: "told", Told: true, Version: 6}, 1, false},
+		{"rejected without a leader", Removal{How: "refused"}, 0, true},
+		{"rejected, but now the leader", Removal{How: "refused"}, 1, false},
+		{"newer membership reported", Removal{How: "told", Told: true, Version: 8}, 1, true},
+		{"older membership reported", Removal{How: "told", Told: true, Version: 6}, 1, false},
 	} {
 		_, g := newFake(t, 1, 2, 3)
 		g.Applier.state.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 		g.Applier.publish()
 		g.Leader.Store(c.leader)
-		g.Removal.Learn(c.gone)
-		if stands := g.Removal.Evidence() != nil; stands != c.stands {
-			t.Errorf("%s: the node counts as removed: %v, want %v", c.name, stands, c.stands)
+		g.Removal.Learn(c.removal)
+		if removed := g.Removal.Evidence() != nil; removed != c.removed {
+			t.Errorf("%s: removed = %v, want %v", c.name, removed, c.removed)
 		}
 	}
 }
 
-// A peer that refuses this node because it was removed may lag. So a group with a leader, or one that will soon hear from a
-// leader, does not believe it.
-func TestWhoBelievesARefusal(t *testing.T) {
+// A peer that rejects this node as removed may be lagging. A group that has a leader, or will soon have one, therefore ignores
+// the rejection.
+func TestRejectionAsRemovalEvidence(t *testing.T) {
 	for name, test := range map[string]struct {
-		begun, asks bool
-		leader      uint64
-		voters      []uint64
-		want        bool
+		started, deferred bool
+		leader            uint64
+		voters            []uint64
+		want              bool
 	}{
-		"it loads its state":                   {},
-		"it asks because its log is damaged":   {asks: true, want: true},
-		"it follows a leader":                  {begun: true, leader: 2},
-		"it follows one, and has asked before": {begun: true, asks: true, leader: 2},
-		"it has no leader":                     {begun: true, want: true},
-		"it is the only voter":                 {begun: true, voters: []uint64{1}},
+		"loading its state":                {},
+		"repairing a corrupt log":          {deferred: true, want: true},
+		"following a leader":               {started: true, leader: 2},
+		"following after a deferred start": {started: true, deferred: true, leader: 2},
+		"no leader":                        {started: true, want: true},
+		"only voter":                       {started: true, voters: []uint64{1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, d := newFake(t, 1, 2, 3)
@@ -174,47 +174,47 @@ func TestWhoBelievesARefusal(t *testing.T) {
 				d.Applier.publish()
 			}
 			d.NeedsVoterConfirmation.Store(false)
-			d.Started.Store(test.begun)
+			d.Started.Store(test.started)
 			d.Leader.Store(test.leader)
-			if test.asks {
+			if test.deferred {
 				d.DeferredStart.Store(new(DeferredStart))
 			}
 			d.Removal.HandleRejection(2, "node 1 was removed")
 			if got := d.Removal.Evidence() != nil; got != test.want {
-				t.Errorf("it takes itself for removed: %v, want %v", got, test.want)
+				t.Errorf("removed = %v, want %v", got, test.want)
 			}
 		})
 	}
 }
 
-// A peer refuses a node that has left all groups which the peer has begun. When it begins another one, it counts the node as a
-// member there. All voters may have taken themselves for removed meanwhile, and then none of them stands for election.
-func TestRefusalIsTakenBack(t *testing.T) {
+// A peer rejects a node that has left all groups that the peer has started. The node may be a member of a group that the peer
+// starts later. If all voters kept considering themselves removed, none of them would campaign.
+func TestRejectionIsRetracted(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	d.Removal.HandleRejection(2, "node 1 was removed")
-	var asked []uint64
+	var queried []uint64
 	for range leaderlessRoundsMax {
-		asked = d.Removal.PeersToQuery(true)
+		queried = d.Removal.PeersToQuery(true)
 	}
-	if d.Removal.Evidence() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
-		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal.Evidence() != nil, asked)
+	if d.Removal.Evidence() == nil || !slices.Equal(queried, []uint64{2, 3}) { // node 3 may be up to date, and accept connections
+		t.Errorf("after a rejection by node 2: removed = %v, queried %v; want true, [2 3]", d.Removal.Evidence() != nil, queried)
 	}
 	d.Removal.provesRemoval(3, 1, true)
 	if d.Removal.Evidence() == nil {
-		t.Error("the refusal of node 2 ends with the word of node 3, which may have been removed too")
+		t.Error("node 2's rejection was cleared by node 3, which may have been removed too")
 	}
 	d.Removal.provesRemoval(2, 1, true)
 	if d.Removal.Evidence() != nil {
-		t.Error("the node still counts as removed when node 2 takes it for a member")
+		t.Error("the node still counts as removed after node 2 confirmed its membership")
 	}
 	d.Removal.Learn(Removal{How: "told", Told: true, Version: 8})
 	for range leaderlessRoundsMax {
-		asked = d.Removal.PeersToQuery(true)
+		queried = d.Removal.PeersToQuery(true)
 	}
-	if len(asked) > 0 {
-		t.Errorf("a node that was told of its removal asks %v", asked)
+	if len(queried) > 0 {
+		t.Errorf("PeersToQuery after a confirmed removal = %v, want none", queried)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Earlier releases know only the code of a full disk, and take any new code for an unknown outcome.
-func TestMemoryFullTravelsAsDiskFull(t *testing.T) {
+// Earlier releases recognize only the code for a full disk, and treat any new code as an unknown outcome.
+func TestMemoryFullIsEncodedAsDiskFull(t *testing.T) {
 	sent := fmt.Errorf("%w on node 2", ErrMemoryFull)
 	if replyOf(sent) != replyOf(ErrDiskFull) {
 		t.Errorf("the code is %d, want %d", replyOf(sent), replyOf(ErrDiskFull))

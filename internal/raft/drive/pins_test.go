@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// grow puts entries of 1,000 bytes into the log of group 1, which then begins at 2 and ends at last.
+// grow fills the log of group 1 with 1,000-byte entries, from index 2 to last.
 func (f *fake) grow(last uint64) {
 	f.t.Helper()
 	u := wal.Update{Group: 1, State: &wal.State{Term: 1}, Mark: &wal.Mark{Index: 1, Term: 1, ConfState: &pb.ConfState{}}}
@@ -22,7 +22,7 @@ func (f *fake) grow(last uint64) {
 	}
 }
 
-// The log begins after the older snapshot, or earlier where a peer that gets a snapshot needs that and its budget allows it.
+// The log is compacted up to the older snapshot, unless a peer that is receiving a snapshot pins earlier entries within its budget.
 func TestPinnedLogIsBounded(t *testing.T) {
 	const kib = 1 << 10
 	for _, test := range []struct {
@@ -30,13 +30,13 @@ func TestPinnedLogIsBounded(t *testing.T) {
 		held  []retention
 		first uint64
 	}{
-		{"nothing is held", nil, 81},
-		{"a peer holds the log", []retention{{index: 40, budget: 200 * kib}}, 41},
-		{"two peers do", []retention{{index: 30, budget: 200 * kib}, {index: 40, budget: 200 * kib}}, 31},
-		{"a peer that is far enough", []retention{{index: 90, budget: 1}}, 81},
+		{"no pins", nil, 81},
+		{"one pin", []retention{{index: 40, budget: 200 * kib}}, 41},
+		{"two pins", []retention{{index: 30, budget: 200 * kib}, {index: 40, budget: 200 * kib}}, 31},
+		{"pin after the compaction index", []retention{{index: 90, budget: 1}}, 81},
 		{"a peer is over its budget", []retention{{index: 40, budget: 50 * kib}}, 81},
-		{"one of two is", []retention{{index: 30, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 41},
-		{"two of one snapshot are", []retention{{index: 40, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 81},
+		{"one of two is over its budget", []retention{{index: 30, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 41},
+		{"two pins of one snapshot are over budget", []retention{{index: 40, budget: 50 * kib}, {index: 40, budget: 50 * kib}}, 81},
 		{"a small snapshot and a large one", []retention{{index: 40, budget: 50 * kib}, {index: 40, budget: 200 * kib}}, 41},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -46,14 +46,14 @@ func TestPinnedLogIsBounded(t *testing.T) {
 			d.Snapshots.pinned.Store(&test.held)
 			d.Snapshots.compact()
 			if first := d.RaftLog().FirstIndex(); first != test.first {
-				t.Errorf("the log begins at %d, want %d", first, test.first)
+				t.Errorf("FirstIndex() = %d, want %d", first, test.first)
 			}
-			// What is gone holds nothing back later.
+			// A pin whose entries are already compacted has no effect.
 			d.Snapshots.compactUpTo.Store(95)
 			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
 			d.Snapshots.compact()
 			if first := d.RaftLog().FirstIndex(); first != 96 {
-				t.Errorf("the log begins at %d, want 96: a pin whose log is gone counts", first)
+				t.Errorf("FirstIndex() = %d, want 96 despite the obsolete pin", first)
 			}
 		})
 	}
@@ -63,17 +63,17 @@ func TestPinnedLogIsBounded(t *testing.T) {
 func TestLogIsKeptForReaders(t *testing.T) {
 	f, d := newFake(t, 1)
 	f.grow(100)
-	patience := int64(minReaderRetention / d.Node.Tick) // far more than lostPinTimeouts
+	retentionTicks := int64(minReaderRetention / d.Node.Tick) // far more than lostPinTimeouts
 	for _, step := range []struct {
 		after  uint64 // the index of a request; 0 = no request
-		ticks  int64  // that pass after the request
+		ticks  int64  // ticks that elapse after the request
 		oldest uint64
 		first  uint64 // the first index of the log afterwards
 	}{
 		{20, 0, 40, 21},
 		{30, 1, 50, 21}, // another reader, or the same one, which may still ask for the entries after 20 again
 		{20, 1, 60, 21},
-		{70, patience - 1, 80, 21},
+		{70, retentionTicks - 1, 80, 21},
 		{0, 1, 85, 71},
 		{0, 1, 90, 91},
 	} {
@@ -84,13 +84,13 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		d.Snapshots.compactUpTo.Store(step.oldest)
 		d.Snapshots.compact()
 		if first := d.RaftLog().FirstIndex(); first != step.first {
-			t.Errorf("%+v: the log begins at %d", step, first)
+			t.Errorf("%+v: the log starts at %d", step, first)
 		}
 	}
 }
 
-// A transfer that broke goes on with its own snapshot for as long as the peer can go on after it.
-func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
+// An interrupted transfer resumes with the same snapshot, as long as the peer can catch up from it.
+func TestInterruptedTransferResumesItsSnapshot(t *testing.T) {
 	members := &pb.ConfState{Voters: []uint64{1, 2}}
 	snapshot := func(index uint64) *pb.Snapshot {
 		return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &index, Term: new(uint64(1)), ConfState: members}}
@@ -106,14 +106,14 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 		change  func(*Driver)
 		want    uint64
 	}{
-		{"none broke", nil, members, nil, 0},
-		{"one broke", pins{2: broken}, members, nil, 40},
-		{"it is under way", pins{2: sending}, members, nil, 0},
-		{"it has arrived", pins{2: sent}, members, nil, 0},
+		{"no transfer", nil, members, nil, 0},
+		{"interrupted", pins{2: broken}, members, nil, 40},
+		{"in progress", pins{2: sending}, members, nil, 0},
+		{"completed", pins{2: sent}, members, nil, 0},
 		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
-		{"the file is damaged", pins{2: broken}, members, func(d *Driver) { d.Snapshots.MarkCorrupt(40) }, 0},
-		{"the log after it is gone", pins{2: broken}, members, func(d *Driver) { d.Snapshots.compactLog(50) }, 0},
+		{"the file is corrupt", pins{2: broken}, members, func(d *Driver) { d.Snapshots.MarkCorrupt(40) }, 0},
+		{"the following entries are compacted", pins{2: broken}, members, func(d *Driver) { d.Snapshots.compactLog(50) }, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, d := newFake(t, 1)
@@ -124,7 +124,7 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 				test.change(d)
 			}
 			if got := d.resumableSnapshot().GetMetadata().GetIndex(); got != test.want {
-				t.Errorf("the snapshot of index %d is sent, want %d", got, test.want)
+				t.Errorf("resumable snapshot index = %d, want %d", got, test.want)
 			}
 		})
 	}
@@ -133,11 +133,11 @@ func TestBrokenTransferGoesOnWithItsSnapshot(t *testing.T) {
 // sender records the snapshot transfers that the driver starts.
 type sender struct {
 	*fake
-	ends []func(error)
+	callbacks []func(error)
 }
 
 func (s *sender) SendSnapshot(_ uint64, _ *pb.Message, ended func(error)) {
-	s.ends = append(s.ends, ended)
+	s.callbacks = append(s.callbacks, ended)
 }
 
 // hear delivers a raft message from a peer.
@@ -148,8 +148,8 @@ func (c *testMember) hear(from uint64, m *pb.Message) {
 	c.persist()
 }
 
-// leadWithout makes this node the leader while node 3 has an empty log and needs a snapshot.
-func (c *testMember) leadWithout() {
+// leadWithEmptyFollower makes this node the leader while node 3 has an empty log and needs a snapshot.
+func (c *testMember) leadWithEmptyFollower() {
 	c.lead()
 	status := c.core.Status()
 	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Group: 1, Index: c.Applier.Applied(), Term: status.Term,
@@ -158,16 +158,16 @@ func (c *testMember) leadWithout() {
 		Reject: new(true), RejectHint: new(uint64(0))})
 }
 
-// TestTransfersThatFailArePaced has a peer refuse each snapshot at once, as one with a full disk does.
-func TestTransfersThatFailArePaced(t *testing.T) {
+// A peer rejects each snapshot immediately, as it would with a full disk.
+func TestFailedTransfersBackOff(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.SnapshotSender = s
-	c.leadWithout()
+	c.leadWithEmptyFollower()
 	ended := 0
 	for range 6 * c.Node.ElectionTicks {
-		for ; ended < len(s.ends); ended++ {
-			s.ends[ended](errors.New("the disk is full"))
+		for ; ended < len(s.callbacks); ended++ {
+			s.callbacks[ended](errors.New("the disk is full"))
 			c.work()
 		}
 		c.hear(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
@@ -179,41 +179,41 @@ func TestTransfersThatFailArePaced(t *testing.T) {
 	}
 }
 
-// TestEndOfAnEarlierTransferDoesNotCount has a node lead again while a snapshot transfer of its earlier term still runs. The
-// result of that transfer must not count for the current one.
-func TestEndOfAnEarlierTransferDoesNotCount(t *testing.T) {
+// A node is re-elected while a snapshot transfer from its earlier term is still running. That transfer's result must not affect
+// the current one.
+func TestResultOfEarlierTransferIsIgnored(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.SnapshotSender = s
-	c.leadWithout()
-	if len(s.ends) != 1 {
-		t.Fatalf("%d snapshots are sent, want 1", len(s.ends))
+	c.leadWithEmptyFollower()
+	if len(s.callbacks) != 1 {
+		t.Fatalf("%d snapshots are sent, want 1", len(s.callbacks))
 	}
 	c.hear(2, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(c.core.Status().Term + 1)})
 	if c.IsLeader() {
-		t.Fatal("still leads")
+		t.Fatal("the node is still the leader")
 	}
-	c.leadWithout()
-	if len(s.ends) != 2 {
-		t.Fatalf("%d snapshots are sent in two terms, want 2", len(s.ends))
+	c.leadWithEmptyFollower()
+	if len(s.callbacks) != 2 {
+		t.Fatalf("%d snapshots are sent in two terms, want 2", len(s.callbacks))
 	}
-	present := c.pins[3]
-	s.ends[0](errors.New("the connection broke"))
+	current := c.pins[3]
+	s.callbacks[0](errors.New("the connection broke"))
 	c.work()
 	for range 3 {
 		c.hear(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
 		c.tick(1)
 	}
-	if len(s.ends) != 2 {
-		t.Errorf("%d snapshots are sent: one more while that of this term is under way", len(s.ends)-1)
+	if len(s.callbacks) != 2 {
+		t.Errorf("%d snapshots were sent in this term, want 1", len(s.callbacks)-1)
 	}
-	if p := c.pins[3]; p.state != pinSending || p.snapshotIndex() != present.snapshotIndex() {
-		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.snapshotIndex(), p.state, present.snapshotIndex())
+	if p := c.pins[3]; p.state != pinSending || p.snapshotIndex() != current.snapshotIndex() {
+		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.snapshotIndex(), p.state, current.snapshotIndex())
 	}
 }
 
-// Two transfers break because their files cannot be read. No peer is sent either of them again.
-func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
+// Two transfers fail because their files are unreadable. Neither snapshot is sent again.
+func TestCorruptSnapshotsAreNotResent(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
 	c.Group.SnapshotSender = s
@@ -224,7 +224,7 @@ func TestTwoDamagedSnapshotsAreNotSentAgain(t *testing.T) {
 	}
 	for i, index := range []uint64{40, 60} {
 		c.Snapshots.MarkCorrupt(index)
-		s.ends[i](snap.ErrNotFound)
+		s.callbacks[i](snap.ErrNotFound)
 		c.work()
 	}
 	if again := c.resumableSnapshot(); again != nil {
@@ -240,9 +240,9 @@ func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 	c.Group.SnapshotSender, c.peers = s, []uint64{2, 3}
 	c.lead()
 	status := c.core.Status()
-	c.Snapshots.compactUpTo.Store(100) // the peer has far to go
+	c.Snapshots.compactUpTo.Store(100) // the peer is far behind
 	c.sendSnapshot(3, &pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(status.LastIndex - 1)}}})
-	s.ends[0](nil)
+	s.callbacks[0](nil)
 	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 	c.peers = []uint64{2}
 	c.PeerDisconnected(3)
@@ -252,6 +252,6 @@ func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 		c.tick(1)
 	}
 	if !c.IsLeader() || len(c.pins) != 0 {
-		t.Errorf("leads: %t; the log is kept for %+v", c.IsLeader(), c.pins)
+		t.Errorf("IsLeader() = %t, pins = %+v; want true and none", c.IsLeader(), c.pins)
 	}
 }

@@ -7,30 +7,30 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// run is a process that draws a number of its own and keeps the rounds of reads that it asks for.
-type run struct {
+// seededProcess is a process with a fixed random number. It records the contexts of its ReadIndex requests.
+type seededProcess struct {
 	*fake
-	number uint64
-	asked  [][]byte
+	number   uint64
+	requests [][]byte
 }
 
-func (l *run) Random() uint64 { return l.number }
+func (l *seededProcess) Random() uint64 { return l.number }
 
-func (l *run) SendRaft(_, _ uint64, messages []*pb.Message) {
+func (l *seededProcess) SendRaft(_, _ uint64, messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetType() == pb.MsgReadIndex {
-			l.asked = append(l.asked, m.GetEntries()[0].GetData())
+			l.requests = append(l.requests, m.GetEntries()[0].GetData())
 		}
 	}
 }
 
-// A node that starts again may get the answer to a question from before the restart: what was written since is not in it. So the
-// rounds of two runs have different ids.
-func TestRoundsOfTwoRunsDiffer(t *testing.T) {
-	var asked [][]byte
+// After a restart, a node may receive the response to an earlier ReadIndex request, which misses later writes. Request IDs must
+// therefore differ between runs.
+func TestReadIndexIDsDifferAcrossRestarts(t *testing.T) {
+	var requests [][]byte
 	for number := range uint64(2) {
 		f, d := newFake(t, 1, 2, 3)
-		l := &run{fake: f, number: 1000 * (number + 1)}
+		l := &seededProcess{fake: f, number: 1000 * (number + 1)}
 		d.Node.Process, d.Node.Network = l, l
 		if err := d.startCore(); err != nil {
 			t.Fatal(err)
@@ -38,12 +38,12 @@ func TestRoundsOfTwoRunsDiffer(t *testing.T) {
 		c := &testMember{f, d, &memSnapshots{}}
 		c.work()
 		c.follow()
-		if len(l.asked) != 1 {
-			t.Fatalf("a node that has a leader asks for %d rounds, want that of its first read", len(l.asked))
+		if len(l.requests) != 1 {
+			t.Fatalf("sent %d ReadIndex requests, want 1", len(l.requests))
 		}
-		asked = append(asked, l.asked[0])
+		requests = append(requests, l.requests[0])
 	}
-	if bytes.Equal(asked[0], asked[1]) {
-		t.Errorf("both runs ask for the round %x", asked[0])
+	if bytes.Equal(requests[0], requests[1]) {
+		t.Errorf("both runs used the request ID %x", requests[0])
 	}
 }

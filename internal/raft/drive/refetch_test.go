@@ -49,7 +49,7 @@ func (s *server) SendSnapshot(_ uint64, m *pb.Message, _ func(error)) { s.messag
 
 // Node 3 was elected in term 6 and then cut off. The others committed entry 10 in term 7, and node 3 lacks that entry. Node 1
 // has lost its snapshots and starts from the one of node 2. A late append from node 3 must not look like lost data to node 1.
-func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
+func TestRefetchedSnapshotUpdatesTerm(t *testing.T) {
 	members := &pb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}}
 	meta := snap.Meta{Group: 1, Index: 10, Term: 3, ConfState: members}
 	theirs := apply.New(silent{})
@@ -78,8 +78,8 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.NeedsVoterConfirmation.Store(d.HasEmptyLog())
-	if asks, err := d.Start(); err != nil || !asks {
-		t.Fatalf("the group asks the others: %t, %v", asks, err)
+	if deferred, err := d.Start(); err != nil || !deferred {
+		t.Fatalf("Start() = %t, %v; want a deferred start", deferred, err)
 	}
 	r := NewDeferredStart(d)
 	if done, err := r.Step(); done || err != nil || !r.AcceptsSnapshot(meta.Index) {
@@ -88,7 +88,7 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 	store.body = body.Bytes()
 	r.StoredSnapshot(2, env.message, nil)
 	if done, err := r.Step(); !done || err != nil {
-		t.Fatalf("the group does not begin: %v", err)
+		t.Fatalf("the group did not start: %v", err)
 	}
 	in := f.inbox.Take()
 	d.Step(&in)

@@ -12,57 +12,57 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// All peers are asked for the entries of a hole. What they send when the group has begun does not stay in memory.
+// Missing entries are requested from all peers. Responses that arrive after the group has started are not retained.
 func TestLateEntriesAreDropped(t *testing.T) {
 	f, d := newFake(t, 1)
 	r := NewDeferredStart(d)
 	d.DeferredStart.Store(r)
-	answer, err := encodeEntries(&changingLog{}, 5, 5)
+	response, err := encodeEntries(&changingLog{}, 5, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
-	hear := func(peer uint64) {
+	receive := func(peer uint64) {
 		t.Helper()
-		if err := d.Node.HandleStartupFrame(d.Group, d.ID, peer, KindEntries, answer); err != nil {
+		if err := d.Node.HandleStartupFrame(d.Group, d.ID, peer, KindEntries, response); err != nil {
 			t.Fatal(err)
 		}
 	}
-	hear(2)
+	receive(2)
 	if len(r.entries.Get()) != 1 {
-		t.Fatal("the answer of node 2 is not there")
+		t.Fatal("the response of node 2 was not stored")
 	}
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
-	hear(3)
+	receive(3)
 	if n := len(r.entries.Get()); n != 0 {
-		t.Errorf("%d answers stay (%v)", n, f.told())
+		t.Errorf("%d responses are retained, want 0 (events: %v)", n, f.told())
 	}
 }
 
-// termAnswers keeps the oldest term that was told, as how far it was below that in which the members were committed.
-type termAnswers struct {
+// termRecorder records the largest amount by which a reported term lags behind the term that committed the reported membership.
+type termRecorder struct {
 	*fake
-	short uint64
+	maxLag uint64
 }
 
-func (a *termAnswers) Send(_, _ uint64, _ transport.Kind, payload []byte) error {
+func (a *termRecorder) Send(_, _ uint64, _ transport.Kind, payload []byte) error {
 	term, members := binary.LittleEndian.Uint64(payload), &pb.ConfState{}
 	if err := proto.Unmarshal(payload[16:], members); err != nil {
 		return err
 	}
 	if committed := members.GetVoters()[0]; committed > term {
-		a.short = max(a.short, committed-term)
+		a.maxLag = max(a.maxLag, committed-term)
 	}
 	return nil
 }
 
-// While members and terms change, a peer that repairs its log is told a term that is not older than the members.
-// Earlier releases count on that.
+// While membership and term change concurrently, the term sent to a repairing peer is never older than the membership. Earlier
+// releases rely on this.
 func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	f, d := newFake(t, 1)
-	answers := &termAnswers{fake: f}
-	d.Node.Network = answers
+	recorder := &termRecorder{fake: f}
+	d.Node.Network = recorder
 	d.Term.Store(1)
 	d.conf.Store(&pb.ConfState{Voters: []uint64{1}})
 	d.confIsLatest.Store(true)
@@ -71,7 +71,7 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	var loop sync.WaitGroup
 	done := make(chan struct{})
 	loop.Go(func() {
-		for term := uint64(2); ; term++ { // as the event loop does, the voter stands for the term of the change
+		for term := uint64(2); ; term++ { // same order as the event loop; the voter ID encodes the term of the change
 			select {
 			case <-done:
 				return
@@ -88,12 +88,12 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	}
 	close(done)
 	loop.Wait()
-	if answers.short != 0 {
-		t.Errorf("a term is told that is %d below that of the members", answers.short)
+	if recorder.maxLag != 0 {
+		t.Errorf("the reported term lags the membership by %d, want 0", recorder.maxLag)
 	}
 }
 
-// changingLog gives one entry at a time, and has another leader's entries at each look.
+// changingLog returns one entry per call, each time from a new term.
 type changingLog struct{ term uint64 }
 
 func (l *changingLog) Entries(lo, _, _ uint64) ([]*pb.Entry, error) {
@@ -101,34 +101,33 @@ func (l *changingLog) Entries(lo, _, _ uint64) ([]*pb.Entry, error) {
 	return []*pb.Entry{{Index: &lo, Term: new(l.term)}}, nil
 }
 
-// Entries that a log does not give at once may be replaced before the rest is read.
-func TestEntriesForAPeerAreOfOneMoment(t *testing.T) {
+// If entries need several reads, the log may be overwritten in between, so they must not be sent.
+func TestEntriesForAPeerAreReadAtomically(t *testing.T) {
 	if b, err := encodeEntries(&changingLog{}, 5, 6); err == nil {
 		_, entries, _ := decodeEntries(b)
-		t.Errorf("answers with a mixture: %v", entries)
+		t.Errorf("encodeEntries mixed entries from several reads: %v", entries)
 	}
 	if _, err := encodeEntries(&changingLog{}, 5, 5); err != nil {
-		t.Errorf("does not answer with what the log gives at once: %v", err)
+		t.Errorf("encodeEntries with a single read: %v", err)
 	}
 }
 
-// TestPeersAreNotAskedAgainForTheirAnswers checks that answers do not count as time. Otherwise a node that waits for one member
-// would ask all others again as fast as they answer.
-func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
+// Responses must not advance the retry timer. Otherwise a node that waits for one member would query the others as fast as they respond.
+func TestResponsesDoNotTriggerRetries(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)
 	f.peers = d.InitialMembers[1:]
-	if asks, err := d.Start(); err != nil || !asks {
-		t.Fatalf("asks %t, %v", asks, err)
+	if deferred, err := d.Start(); err != nil || !deferred {
+		t.Fatalf("Start() = %t, %v; want a deferred start", deferred, err)
 	}
 	r := NewDeferredStart(d)
 	d.DeferredStart.Store(r)
-	for range 10 * 11 { // one tick, in which 10 members answer each question at once, and the last one never does
+	for range 10 * 11 { // within one tick, 10 members respond to each request immediately, and one never does
 		if _, err := r.Step(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if len(f.sent) != 11 {
-		t.Errorf("%d questions were sent in one tick, want 11", len(f.sent))
+		t.Errorf("%d requests were sent in one tick, want 11", len(f.sent))
 	}
 	for range retryTicks {
 		d.Node.Peers.now.Add(1)
@@ -137,64 +136,64 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 		}
 	}
 	if len(f.sent) != 22 {
-		t.Errorf("%d questions were sent after %d ticks, want 22", len(f.sent), retryTicks)
+		t.Errorf("%d requests were sent after %d ticks, want 22", len(f.sent), retryTicks)
 	}
 }
 
-// A group that has to write to its log while the disk is full begins when there is room.
-func TestGroupWaitsForRoomToBegin(t *testing.T) {
-	a := newAsker(t, 1, 2, 3)
+// A group that must write to its log while the disk is full starts once space is available.
+func TestGroupStartWaitsForDiskSpace(t *testing.T) {
+	a := newStartingGroup(t, 1, 2, 3)
 	a.full = true
 	a.hear(PeerPosition{1, 1, voters(1, 2, 3)}, 2)
 	if a.wait(3*retryTicks) != waiting {
 		t.Fatal("the group does not wait while the disk is full")
 	}
 	a.full = false
-	if a.wait(retryTicks+1) != hasBegun {
-		t.Error("the group does not begin when there is room")
+	if a.wait(retryTicks+1) != hasStarted {
+		t.Error("the group did not start after space was freed")
 	}
 }
 
-// A member with a hole knows its promises, so it keeps its log if one peer has the entries. It ends when a majority has not.
+// A replica with a hole in its log has not lost its votes, so it keeps the log if any peer has the entries. It is retired if a
+// quorum lacks them.
 func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 	for name, c := range map[string]struct {
-		cannot []uint64
-		can    uint64
-		want   outcome
+		lacking []uint64
+		source  uint64
+		want    outcome
 	}{
-		"one peer is enough":         {nil, 2, hasBegun},
-		"also after one that cannot": {[]uint64{2}, 3, hasBegun},
-		"a minority cannot":          {[]uint64{2}, 0, waiting},
-		"strangers do not count":     {[]uint64{2, 8, 9}, 0, waiting},
-		"a majority cannot":          {[]uint64{2, 3}, 0, isRetired},
+		"one peer is enough":              {nil, 2, hasStarted},
+		"the second peer has the entries": {[]uint64{2}, 3, hasStarted},
+		"a minority lacks them":           {[]uint64{2}, 0, waiting},
+		"non-members do not count":        {[]uint64{2, 8, 9}, 0, waiting},
+		"a quorum lacks them":             {[]uint64{2, 3}, 0, isRetired},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, d := newDamaged(t, 4)
-			a := startAsking(f, d)
+			f, d := newCorrupted(t, 4)
+			a := startDeferred(f, d)
 			a.wait(1)
-			damage := d.RaftLog().Corruption()
-			for _, peer := range c.cannot {
-				a.hearFrame(peer, KindEntries, append(binary.LittleEndian.AppendUint64(nil, damage.FirstIndex), 0))
+			corruption := d.RaftLog().Corruption()
+			for _, peer := range c.lacking {
+				a.receiveFrame(peer, KindEntries, append(binary.LittleEndian.AppendUint64(nil, corruption.FirstIndex), 0))
 			}
-			if c.can != 0 {
-				_, whole := newDamaged(t, 0)
-				entries, err := encodeEntries(whole.RaftLog(), damage.FirstIndex, damage.Resume)
+			if c.source != 0 {
+				_, intact := newCorrupted(t, 0)
+				entries, err := encodeEntries(intact.RaftLog(), corruption.FirstIndex, corruption.Resume)
 				if err != nil {
 					t.Fatal(err)
 				}
-				a.hearFrame(c.can, KindEntries, entries)
+				a.receiveFrame(c.source, KindEntries, entries)
 			}
 			if got := a.wait(100); got != c.want {
-				t.Errorf("%s, want: %s", got, c.want)
+				t.Errorf("got %s, want: %s", got, c.want)
 			}
 		})
 	}
 }
 
-// Node 2 led an earlier term, and still has what it could not commit. Its log is longer than that of node 3, but its members are
-// not those of today.
-func TestLongerLogDoesNotTellNewerMembers(t *testing.T) {
-	a := startAsking(newDamaged(t, 4))
+// Node 2 led an earlier term, and still has uncommitted entries. Its log is longer than node 3's, but its membership is outdated.
+func TestLongerLogDoesNotImplyNewerMembership(t *testing.T) {
+	a := startDeferred(newCorrupted(t, 4))
 	a.hear(PeerPosition{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
 	a.hear(PeerPosition{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
 	if w := a.repair.Awaited(); !slices.Equal(w.Missing, []uint64{4, 5}) {

@@ -9,17 +9,17 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// A leader that is short of space hands over only to a member that refuses less, so the leadership does not circle.
-func TestLeaderHandsOverToMoreSpaceOnly(t *testing.T) {
+// A leader that is low on space transfers leadership only to a member that rejects fewer commands, so transfers cannot cycle.
+func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 	for name, test := range map[string]struct {
 		levels [3]Shortage // of the leader, and of nodes 2 and 3
-		heir   uint64      // 0 = the leader stays
+		heir   uint64      // the expected transfer target, or 0 for none
 	}{
-		"all refuse large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
-		"the others refuse more":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
-		"one refuses nothing":       {[3]Shortage{OnlySmall, OnlySmall, Tight}, 3},
-		"one refuses less":          {[3]Shortage{NoCommands, NoCommands, OnlySmall}, 3},
-		"one refuses least":         {[3]Shortage{NoCommands, OnlySmall, NoShortage}, 3},
+		"all reject large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
+		"the others reject more":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
+		"one rejects nothing":       {[3]Shortage{OnlySmall, OnlySmall, Tight}, 3},
+		"one rejects less":          {[3]Shortage{NoCommands, NoCommands, OnlySmall}, 3},
+		"one rejects least":         {[3]Shortage{NoCommands, OnlySmall, NoShortage}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)
@@ -39,13 +39,13 @@ func TestLeaderHandsOverToMoreSpaceOnly(t *testing.T) {
 			}
 			c.Node.Disk.SetShortage(test.levels[0])
 			if c.Driver.tick(false); own.heir != test.heir {
-				t.Errorf("it has handed over to node %d, want %d", own.heir, test.heir)
+				t.Errorf("transfer target = %d, want %d", own.heir, test.heir)
 			}
 		})
 	}
 }
 
-// A peer can catch up from a snapshot while small commands go on. One whose transfers fail keeps no log.
+// A peer can catch up from a snapshot while small commands are still accepted. A peer whose transfers keep failing pins no log.
 func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 	for _, test := range []struct {
 		level Shortage
@@ -64,13 +64,13 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		d.setPin(2, pin{state: test.state, index: 40})
 		d.Snapshots.compactUpTo.Store(80)
 		if d.Snapshots.compact(); d.RaftLog().FirstIndex() != test.first {
-			t.Errorf("%+v: the log begins at %d", test, d.RaftLog().FirstIndex())
+			t.Errorf("%+v: the log starts at %d", test, d.RaftLog().FirstIndex())
 		}
 	}
 }
 
-// A short disk has no room for a copy of a state on disk, so a follower that lags behind the log could never catch up.
-func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
+// A nearly full disk has no space for a copy of an on-disk state, so a follower behind the compacted log could never catch up.
+func TestShortageRetainsLogForFollowersWithOnDiskState(t *testing.T) {
 	for _, test := range []struct {
 		level   Shortage
 		members []uint64
@@ -93,7 +93,7 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 		}
 		d.Applier.stateCommits.index.Store(100)
 		if d.Applier.reclaimSpace(100); d.RaftLog().FirstIndex() != test.first {
-			t.Errorf("%+v: the log begins at %d", test, d.RaftLog().FirstIndex())
+			t.Errorf("%+v: the log starts at %d", test, d.RaftLog().FirstIndex())
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestUnsentSnapshotRetainsNoLogOnAFullDisk(t *testing.T) {
 		d.Node.Disk.SetShortage(level)
 		d.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 40}})
 		if d.Applier.trimTo(80); d.RaftLog().FirstIndex() != want {
-			t.Errorf("at level %d the log begins at %d, want %d", level, d.RaftLog().FirstIndex(), want)
+			t.Errorf("at level %d the log starts at %d, want %d", level, d.RaftLog().FirstIndex(), want)
 		}
 	}
 }

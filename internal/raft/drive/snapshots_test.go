@@ -15,11 +15,11 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// memSnapshots is a store that keeps the manifests alone.
+// memSnapshots is a snapshot store that keeps only the manifests.
 type memSnapshots struct {
 	noSnapshots
 	list []snap.Manifest
-	err  error // with which writing fails
+	err  error // returned by Commit
 }
 
 func (s *memSnapshots) List() []snap.Manifest { return s.list }
@@ -46,46 +46,46 @@ func (w memSnapshot) Commit() (snap.Manifest, error) {
 	return w.manifest, w.to.err
 }
 
-// shy is a state machine that cannot be frozen and panics when it writes its state.
-type shy struct{ silent }
+// panickingMachine is a state machine that cannot be frozen and panics when it writes its state.
+type panickingMachine struct{ silent }
 
-func (shy) Snapshot(io.Writer) error { panic("as asked") }
+func (panickingMachine) Snapshot(io.Writer) error { panic("as asked") }
 
-// A panic of a state machine that writes its state ends that snapshot, and not the group: every member would stop one day.
+// A panic in Snapshot fails the snapshot but not the group. Otherwise every member would eventually stop.
 func TestPanicInASnapshot(t *testing.T) {
 	f, d := newFake(t, 1)
 	d.Snapshots.Store = &memSnapshots{}
-	d.Applier = NewApplier(f.group, apply.New(shy{}))
+	d.Applier = NewApplier(f.group, apply.New(panickingMachine{}))
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var told error
-	d.RequestSnapshot(func(_ uint64, err error) { told = err })
+	var gotErr error
+	d.RequestSnapshot(func(_ uint64, err error) { gotErr = err })
 	for _, task := range f.tasks {
 		d.Applier.Do(task)
 	}
-	if told == nil || !strings.Contains(told.Error(), "as asked") || d.Failure() != nil {
-		t.Errorf("the caller is told %v, and the group has failed with %v", told, d.Failure())
+	if gotErr == nil || !strings.Contains(gotErr.Error(), "as asked") || d.Failure() != nil {
+		t.Errorf("snapshot error = %v, Failure() = %v; want the panic and nil", gotErr, d.Failure())
 	}
 }
 
-// countedShy counts how often it was to write its state.
-type countedShy struct {
-	shy
-	times *int
+// countingMachine is a panickingMachine that counts the calls of Snapshot.
+type countingMachine struct {
+	panickingMachine
+	attempts *int
 }
 
-func (c countedShy) Snapshot(w io.Writer) error {
-	*c.times++
-	return c.shy.Snapshot(w)
+func (c countingMachine) Snapshot(w io.Writer) error {
+	*c.attempts++
+	return c.panickingMachine.Snapshot(w)
 }
 
-// A peer needs a snapshot, and the state machine panics whenever it is to write one. Raft asks again with each heartbeat.
-func TestSnapshotsThatFailArePaced(t *testing.T) {
+// A peer needs a snapshot, but every attempt panics. Raft repeats the request with each heartbeat.
+func TestFailedSnapshotsBackOff(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	c, times := &testMember{f, d, &memSnapshots{}}, 0
+	c, attempts := &testMember{f, d, &memSnapshots{}}, 0
 	d.Snapshots.Store = c.store
-	d.Applier = NewApplier(f.group, apply.New(countedShy{times: &times}))
+	d.Applier = NewApplier(f.group, apply.New(countingMachine{attempts: &attempts}))
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
@@ -100,14 +100,13 @@ func TestSnapshotsThatFailArePaced(t *testing.T) {
 		}
 		c.tick(1)
 	}
-	if times < 5 || times > 20 || !c.IsLeader() {
-		t.Errorf("the state was to be written %d times in 10 election timeouts; the node leads: %t", times, c.IsLeader())
+	if attempts < 5 || attempts > 20 || !c.IsLeader() {
+		t.Errorf("%d attempts in 10 election timeouts, IsLeader() = %t; want 5 to 20, true", attempts, c.IsLeader())
 	}
 }
 
-// Whoever asks for a snapshot gets one of all that was applied by then, also when another one is being written, or learns why
-// there is none.
-func TestWantedSnapshot(t *testing.T) {
+// RequestSnapshot yields either an error or a snapshot of everything applied before the request, even if another snapshot is in progress.
+func TestRequestSnapshot(t *testing.T) {
 	f, d := newFake(t, 1)
 	store := &memSnapshots{}
 	d.Snapshots.Store = store
@@ -125,58 +124,58 @@ func TestWantedSnapshot(t *testing.T) {
 		index := d.Applier.Applied() + 1
 		d.Applier.Do(Task{apply: &replica.Apply{Entries: []*pb.Entry{{Index: &index, Term: new(uint64(1))}}}})
 	}
-	type end struct {
+	type result struct {
 		index uint64
 		err   error
 	}
-	var ends []end
-	ask := func() { d.RequestSnapshot(func(index uint64, err error) { ends = append(ends, end{index, err}) }) }
-	expect := func(when string, want ...end) {
+	var results []result
+	request := func() { d.RequestSnapshot(func(i uint64, err error) { results = append(results, result{i, err}) }) }
+	expect := func(when string, want ...result) {
 		t.Helper()
-		same := func(a, b end) bool { return a.index == b.index && errors.Is(a.err, b.err) }
-		if !slices.EqualFunc(ends, want, same) {
-			t.Errorf("%s: the callers are told %v, want %v", when, ends, want)
+		same := func(a, b result) bool { return a.index == b.index && errors.Is(a.err, b.err) }
+		if !slices.EqualFunc(results, want, same) {
+			t.Errorf("%s: results = %v, want %v", when, results, want)
 		}
-		ends = nil
+		results = nil
 	}
 
-	ask()
-	work() // writes that of index 1, whose end is the next task
+	request()
+	work() // writes the snapshot at index 1, whose completion is the next task
 	next()
-	ask()
-	f.tasks = append(f.tasks[1:], f.tasks[0]) // the second caller asks before that end
+	request()
+	f.tasks = append(f.tasks[1:], f.tasks[0]) // the second request arrives before that completion
 	work()
-	expect("the first one is there", end{1, nil})
+	expect("first snapshot completed", result{1, nil})
 	work()
-	expect("the second one is there", end{2, nil})
-	ask()
+	expect("second snapshot completed", result{2, nil})
+	request()
 	work()
-	expect("nothing was applied since", end{2, nil})
+	expect("nothing was applied since", result{2, nil})
 
 	d.Snapshots.MarkCorrupt(2)
-	ask()
+	request()
 	work()
-	expect("the newest one is damaged, and another one is written")
+	expect("the newest snapshot is corrupt and is being replaced")
 	work()
-	expect("that is there", end{2, nil})
+	expect("replacement completed", result{2, nil})
 
 	next()
-	store.err = errors.New("no room")
-	ask()
+	store.err = errors.New("no space")
+	request()
 	work()
 	work()
-	expect("it cannot be written", end{0, store.err})
+	expect("write error", result{0, store.err})
 	store.err = nil
 
-	ask()
+	request()
 	d.Fail(errors.New("broken"))
-	ask()
+	request()
 	work()
-	expect("the group fails meanwhile", end{0, ErrGroupFailed}, end{0, ErrGroupFailed})
+	expect("the group fails meanwhile", result{0, ErrGroupFailed}, result{0, ErrGroupFailed})
 }
 
-// Raft asks for a snapshot with every heartbeat. While the state machine does not return that does not fill the memory.
-func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
+// Raft requests a snapshot with every heartbeat. These requests must not accumulate while the state machine is blocked.
+func TestPeerSnapshotRequestsAreCoalesced(t *testing.T) {
 	f, d := newFake(t, 1)
 	store := &memSnapshots{}
 	d.Snapshots.Store = store
@@ -186,15 +185,15 @@ func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
 	for range 2 {
 		for range 100 {
 			if _, err := d.Snapshots.ForPeers(); err == nil {
-				t.Fatal("there is one")
+				t.Fatal("ForPeers succeeded without a snapshot")
 			}
 		}
 		if len(f.tasks) != 1 {
-			t.Fatalf("%d tasks wait, want 1", len(f.tasks))
+			t.Fatalf("%d tasks are queued, want 1", len(f.tasks))
 		}
-		store.err = errors.New("no room")
+		store.err = errors.New("no space")
 		d.Applier.Do(f.tasks[0])
-		d.Applier.Do(f.tasks[1]) // its end
+		d.Applier.Do(f.tasks[1]) // the completion
 		f.tasks = nil
 	}
 	store.err = nil
@@ -202,12 +201,11 @@ func TestSnapshotForPeersIsAskedForOnce(t *testing.T) {
 	d.Applier.Do(f.tasks[0])
 	d.Applier.Do(f.tasks[1])
 	if m := d.Snapshots.Newest(); m == nil {
-		t.Error("no snapshot is cut")
+		t.Error("no snapshot was taken")
 	}
 }
 
-// The log goes on after the older one of the two snapshots that are kept, so that a node whose newest one is damaged begins
-// with the other one.
+// The log is retained back to the older of the two snapshots, so that a node can start from it if the newer one is corrupt.
 func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	update := wal.Update{Group: 1, State: &wal.State{Term: 1, Commit: 40}, Mark: &wal.Mark{Index: 1, Term: 1,
@@ -222,13 +220,13 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	d.Snapshots.Store = store
 	d.Started.Store(true)
 	d.raftAppliedIndex.Store(40)
-	for _, test := range []struct{ snapshot, begins uint64 }{{10, 1}, {20, 10}, {30, 20}} {
+	for _, test := range []struct{ snapshot, wantMark uint64 }{{10, 1}, {20, 10}, {30, 20}} {
 		store.list = slices.Insert(store.list, 0, snap.Manifest{Meta: snap.Meta{Group: 1, Index: test.snapshot, Term: 1}})
 		if err := d.Applier.publishSnapshot(test.snapshot); err != nil {
 			t.Fatal(err)
 		}
-		if got := d.RaftLog().Mark().Index; got != test.begins {
-			t.Errorf("with a snapshot at %d the log begins after %d, want %d", test.snapshot, got, test.begins)
+		if got := d.RaftLog().Mark().Index; got != test.wantMark {
+			t.Errorf("with a snapshot at %d the log starts after %d, want %d", test.snapshot, got, test.wantMark)
 		}
 	}
 }

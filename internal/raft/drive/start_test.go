@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The event loop may run the core before the goroutine that made it goes on. A node that names a leader takes commands.
-func TestGroupTakesCommandsOnceItsCoreRuns(t *testing.T) {
+// The event loop may run the core before startCore returns. A node that reports a leader must already accept commands.
+func TestGroupAcceptsCommandsOnceItsCoreRuns(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.onPost = func() {
 		f.onPost = nil
@@ -16,7 +16,7 @@ func TestGroupTakesCommandsOnceItsCoreRuns(t *testing.T) {
 		in := f.inbox.Take()
 		d.Step(&in)
 		if err := d.Check(&Call{}, true); d.Leader.Load() != 2 || err != nil {
-			t.Errorf("the leader is %d, and a command is refused with %v", d.Leader.Load(), err)
+			t.Errorf("leader = %d, Check = %v; want 2, nil", d.Leader.Load(), err)
 		}
 	}
 	if err := d.startCore(); err != nil || f.onPost != nil {

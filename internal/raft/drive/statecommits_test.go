@@ -32,7 +32,7 @@ func (s *countedStage) Open() (bool, error) { return false, nil }
 func (s *countedStage) Replace() error      { return nil }
 func (s *countedStage) Commit() error       { s.commits, s.pending = s.commits+1, 0; return nil }
 
-// newCounted makes a group with a log of so many entries, of which the state has none.
+// newCounted returns a group whose log ends at the given index, and whose state has applied none of the entries.
 func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *countedStage) {
 	t.Helper()
 	_, d := newFake(t, members...)
@@ -49,11 +49,12 @@ func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *count
 	d.Applier.membership.Store(d.Applier.state.Membership())
 	d.Applier.state, d.DiskState = s, s
 	d.Started.Store(true)
-	d.raftAppliedIndex.Store(entries) // raft hears at once of what is applied
+	d.raftAppliedIndex.Store(entries) // Raft is notified of applied entries immediately
 	return d, s
 }
 
-// The log keeps between one and two budgets for followers that lag, and nothing that is committed if there are none.
+// The log retains one to two snapshot intervals for lagging followers. Without followers, it retains nothing that the state has
+// committed.
 func TestCommitsTruncateTheLog(t *testing.T) {
 	const budget = 100
 	for _, members := range [][]uint64{{1}, {1, 2, 3}} {
@@ -65,20 +66,19 @@ func TestCommitsTruncateTheLog(t *testing.T) {
 			if err := d.Applier.recordApplied(0); err != nil {
 				t.Fatal(err)
 			}
-			begins, committed := d.RaftLog().Mark().Index, d.Applier.PersistedIndex()
-			kept := s.index - begins
-			if begins > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
-				t.Fatalf("members %v: at index %d, committed up to %d, the log begins after %d", members, s.index, committed, begins)
+			mark, committed := d.RaftLog().Mark().Index, d.Applier.PersistedIndex()
+			kept := s.index - mark
+			if mark > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
+				t.Fatalf("members %v: at index %d, committed up to %d, the log starts after %d", members, s.index, committed, mark)
 			}
 		}
 		if s.commits != 99 && s.commits != 100 {
-			t.Errorf("%d commits of 999 entries, want one for 10", s.commits)
+			t.Errorf("%d commits for 999 entries, want one per 10", s.commits)
 		}
 	}
 }
 
-// A commit that finds no room would stop the group. So there is none while the disk is full, and reads that want one are answered
-// from what is applied.
+// A commit on a full disk would stop the group. It is skipped, and reads that would need it are served from the applied state.
 func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
 	a := d.Applier
@@ -87,7 +87,7 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 		w := &ended{}
 		call := &Call{Group: d.Group, Waiter: w}
 		if err := a.serveConcurrently(call, s.index); err != nil || w.n != 1 {
-			t.Fatalf("the read ends %d times: %v", w.n, err)
+			t.Fatalf("the read completed %d times, error %v; want once", w.n, err)
 		}
 		return string(call.Result.Answer)
 	}
@@ -97,15 +97,15 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 		t.Errorf("%d commits on a full disk, %v", s.commits, err)
 	}
 	if got := read(); got != "applied" || s.commits != 0 {
-		t.Errorf("a read on a full disk finds what is %s, with %d commits", got, s.commits)
+		t.Errorf("read on a full disk = %s after %d commits, want applied after 0", got, s.commits)
 	}
 	d.Node.Disk.full.Store(false)
 	if got := read(); got != "committed" || s.commits != 1 || a.PersistedIndex() != 50 {
-		t.Errorf("a read finds what is %s, with %d commits, up to index %d", got, s.commits, a.PersistedIndex())
+		t.Errorf("read = %s after %d commits up to index %d, want committed after 1 up to 50", got, s.commits, a.PersistedIndex())
 	}
 }
 
-// Raft asks for a snapshot with every heartbeat: while one is being taken that is no reason to commit.
+// Raft requests a snapshot with every heartbeat. That must not trigger commits while a snapshot is in progress.
 func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	d, s := newCounted(t, []uint64{1, 2, 3}, 50)
 	a := d.Applier
@@ -120,7 +120,7 @@ func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	}
 }
 
-// keptFiles notes which snapshots stay.
+// keptFiles records which snapshots are retained.
 type keptFiles struct {
 	noSnapshots
 	before uint64
@@ -148,8 +148,8 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 	return d, files, sent
 }
 
-// One peer has got a snapshot and goes on with the log after it. The file stays, because raft offers it to the next peer too.
-func TestSnapshotStaysForTheNextPeer(t *testing.T) {
+// One peer has received a snapshot and is catching up from the log. The file is retained, because Raft offers it to the next peer too.
+func TestSnapshotIsRetainedForTheNextPeer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
 	d.setPin(2, pin{state: pinCatchingUp, snapshot: sent, index: 40})
 	d.Applier.trimTo(60)
@@ -157,28 +157,28 @@ func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 		t.Error("raft is offered a snapshot whose file was removed")
 	}
 	if first := d.RaftLog().FirstIndex(); first != 41 {
-		t.Errorf("the log begins at index %d, want 41", first)
+		t.Errorf("the log starts at index %d, want 41", first)
 	}
 }
 
-// readingStage is a stage with a state on disk, and other things happen while it is at an entry.
-type readingStage struct {
+// hookedStage is an on-disk state that calls a hook after each entry.
+type hookedStage struct {
 	*countedStage
-	meanwhile func(index uint64)
+	afterEntry func(index uint64)
 }
 
-func (s readingStage) Index() uint64                 { return s.ReplicatedState.Index() }
-func (s readingStage) Membership() *apply.Membership { return s.ReplicatedState.Membership() }
+func (s hookedStage) Index() uint64                 { return s.ReplicatedState.Index() }
+func (s hookedStage) Membership() *apply.Membership { return s.ReplicatedState.Membership() }
 
-func (s readingStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+func (s hookedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
 	err := s.ReplicatedState.ApplyEntry(e, members, done)
 	s.pending = commitCommands
-	s.meanwhile(e.GetIndex())
+	s.afterEntry(e.GetIndex())
 	return err
 }
 
-// A member that has fallen far behind gets many entries to apply at a time, and commits its state several times meanwhile. Raft
-// hears of them at the end, and reads them if there is an election before: they have to be in the log.
+// A lagging member applies a large batch, and commits its state several times during it. Raft is notified only at the end, and
+// reads the entries if an election starts earlier, so they must remain in the log.
 func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	const last = 40
 	d, s := newCounted(t, []uint64{1, 2, 3}, last)
@@ -186,7 +186,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	d = f.start(d.Node, 1, 2, 3)
 	d.Node.SnapshotEntries = 5
 	s.ReplicatedState = d.Applier.state
-	stage := readingStage{s, func(index uint64) {
+	stage := hookedStage{s, func(index uint64) {
 		for range 3 * d.Node.ElectionTicks {
 			if index == last {
 				d.tick(false)
@@ -194,8 +194,8 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 		}
 	}}
 	d.Applier.state, d.DiskState = stage, stage
-	if asks, err := d.Start(); asks || err != nil {
-		t.Fatal(asks, err)
+	if deferred, err := d.Start(); deferred || err != nil {
+		t.Fatal(deferred, err)
 	}
 	in := f.inbox.Take()
 	d.Step(&in)
@@ -209,12 +209,12 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	d.Step(&in)
 	d.Snapshots.compactLog(last - 5)
 	if first := d.RaftLog().FirstIndex(); first != last-4 {
-		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)
+		t.Errorf("FirstIndex() = %d after Raft was notified, want %d", first, last-4)
 	}
 }
 
-// A snapshot that no peer has needed for a while is to be removed. Raft sends it to a peer before the apply stage does so.
-func TestSnapshotStaysThatIsSentMeanwhile(t *testing.T) {
+// An unused snapshot is scheduled for removal, but Raft starts sending it before the apply stage removes it.
+func TestSnapshotIsNotRemovedDuringTransfer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
 	d.setPin(2, pin{state: pinSending, snapshot: sent, index: 40})
 	d.Applier.Do(Task{dropSnapshot: true})

@@ -55,7 +55,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			}
 			pass()
 			if reads == 0 {
-				t.Fatal("nothing was read to be applied")
+				t.Fatal("setup: no entries were read from disk")
 			}
 			reads = 0
 			for range 3 * d.Node.ElectionTicks {

@@ -11,25 +11,25 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A leadership that keeps coming back is handed over again soon at first, and then less and less often.
-func TestTimeBetweenHandOvers(t *testing.T) {
+// If leadership keeps returning to a node, the delay between its transfers grows exponentially.
+func TestTransferBackoff(t *testing.T) {
 	const timeout = 10
 	var s TransferBackoff
 	now := int64(1000)
 	for i, want := range []int64{50, 100, 200, 400, 600, 600} {
 		s.Start(now, timeout)
 		if pause := s.until - now; pause != want {
-			t.Errorf("after hand-over %d it stays for %d ticks, want %d", i+1, pause, want)
+			t.Errorf("backoff after transfer %d = %d ticks, want %d", i+1, pause, want)
 		}
 		now = s.until
 	}
 	now += backoffMaxTimeouts*timeout + 1
 	if s.Start(now, timeout); s.until-now != 50 {
-		t.Errorf("long after the last one it stays for %d ticks, want 50", s.until-now)
+		t.Errorf("backoff after a long pause = %d ticks, want 50", s.until-now)
 	}
 }
 
-// wire is a network that keeps the last beat, and the first node that was asked to take over.
+// wire is a network that records the last node heartbeat and the first leadership transfer target.
 type wire struct {
 	*fake
 	beat []byte
@@ -51,30 +51,30 @@ func (w *wire) SendRaft(to, _ uint64, messages []*pb.Message) {
 	}
 }
 
-// An election needs syncs too, so a leader whose disk hangs hands over only to a member with a better one.
-func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
-	// Each sync of a disk takes so many ticks, and the next one follows at once. SyncTimeout is 10 ticks.
+// An election needs fsyncs too, so a leader whose disk hangs transfers leadership only to a member with a faster disk.
+func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
+	// The duration of each fsync, in ticks. Fsyncs run back to back, and SyncTimeout is 10 ticks.
 	const (
 		fast    = 1
 		hung    = 1000
 		down    = -1 // the node is silent
-		earlier = -2 // its release does not tell
+		earlier = -2 // the node's release does not report fsync times
 	)
 	for name, test := range map[string]struct {
 		syncs [3]int // of the leader, and of nodes 2 and 3
-		heir  uint64 // 0 = the leader stays
-		at    int    // the tick in which it hands over
+		heir  uint64 // the expected transfer target, or 0 for none
+		at    int    // the expected tick of the transfer
 	}{
-		"the others are well":          {[3]int{hung, fast, fast}, 2, 11},
-		"the others do not tell":       {[3]int{hung, earlier, earlier}, 2, 11},
+		"the others are healthy":       {[3]int{hung, fast, fast}, 2, 11},
+		"the others do not report":     {[3]int{hung, earlier, earlier}, 2, 11},
 		"all are slow":                 {syncs: [3]int{13, 13, 13}},
 		"all are very slow":            {syncs: [3]int{70, 70, 70}},
 		"all hang":                     {syncs: [3]int{hung, hung, hung}},
 		"the others are hardly better": {syncs: [3]int{13, 9, 9}},
-		"no majority is better":        {syncs: [3]int{13, fast, 13}},
+		"no quorum is faster":          {syncs: [3]int{13, fast, 13}},
 		"the third member is down":     {syncs: [3]int{13, fast, down}},
 		"the others are only slow":     {[3]int{hung, 13, 13}, 2, 24},
-		"one other is well":            {[3]int{hung, hung, fast}, 3, 50},
+		"one other is healthy":         {[3]int{hung, hung, fast}, 3, 50},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)
@@ -113,15 +113,15 @@ func TestLeaderHandsOverToBetterDisksOnly(t *testing.T) {
 				c.Driver.tick(c.Node.Disk.Stalled.Load())
 			}
 			if own.heir != test.heir || own.heir != 0 && now != test.at {
-				t.Errorf("after %d ticks it has handed over to node %d, want node %d after %d", now, own.heir, test.heir, test.at)
+				t.Errorf("after %d ticks: transfer target = %d, want %d after %d", now, own.heir, test.heir, test.at)
 			}
 		})
 	}
 }
 
-// A slow member keeps a leadership that it is given for a minute or longer. So a leader that hands over for a reason of its own
-// passes over it, unless commands would have to wait for the other member. Node 2 avoids leading, and is first among equals.
-func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
+// A slow member that receives leadership keeps it for at least a minute. A leader therefore skips it as a transfer target,
+// unless commands would have to wait for the other member. Node 2 avoids leading, and would otherwise win the tie.
+func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 	full := func(c *testMember) { c.Node.Disk.SetShortage(OnlySmall) }
 	snapshot := func(c *testMember) {
 		for _, id := range []uint64{2, 3} {
@@ -138,11 +138,11 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 		lags, avoids, declines bool // of node 3
 		heir                   uint64
 	}{
-		"a full disk":           {reason: full, heir: 3},
-		"a snapshot":            {reason: snapshot, heir: 3},
-		"the other one lags":    {reason: full, lags: true, heir: 2},
-		"the other one refuses": {reason: full, declines: true, heir: 2},
-		"both avoid leading":    {reason: full, avoids: true, heir: 2},
+		"a full disk":            {reason: full, heir: 3},
+		"a snapshot":             {reason: snapshot, heir: 3},
+		"the other one lags":     {reason: full, lags: true, heir: 2},
+		"the other one declines": {reason: full, declines: true, heir: 2},
+		"both avoid leading":     {reason: full, avoids: true, heir: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)
@@ -171,14 +171,14 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 				c.tick(1)
 			}
 			if own.heir != test.heir {
-				t.Errorf("it has handed over to node %d, want node %d", own.heir, test.heir)
+				t.Errorf("transfer target = %d, want %d", own.heir, test.heir)
 			}
 		})
 	}
 }
 
-// A disk counts as slow between its slow syncs, and not for ever.
-func TestSlowSyncIsForgotten(t *testing.T) {
+// A disk still counts as slow between slow fsyncs, but only for a limited time.
+func TestSlowFsyncExpires(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	n := d.Node
 	n.OnTick(false, time.Second)
@@ -186,9 +186,9 @@ func TestSlowSyncIsForgotten(t *testing.T) {
 		n.OnTick(false, 0)
 	}
 	if got := time.Duration(n.Disk.slowest.Load()); got != time.Second {
-		t.Errorf("the slowest sync took %v, want 1s", got)
+		t.Errorf("slowest fsync = %v, want 1s", got)
 	}
 	if n.OnTick(false, 0); n.Disk.slowest.Load() != 0 {
-		t.Error("a slow sync counts for ever")
+		t.Error("the slow fsync did not expire")
 	}
 }

@@ -12,20 +12,20 @@ import (
 
 func TestLaterGenerationsCompareGreater(t *testing.T) {
 	seen := map[ID]bool{}
-	last := ID("20991231235959-00000000000000ff") // of a machine whose clock was ahead
+	last := ID("20991231235959-00000000000000ff") // created on a machine whose clock was ahead
 	for range 100 {
 		next := New(last)
 		if next <= last || seen[next] || !pattern.MatchString(string(next)) {
-			t.Fatalf("%s after %s", next, last)
+			t.Fatalf("got %s, want a valid new ID greater than %s", next, last)
 		}
 		seen[next], last = true, next
 	}
 	if a, b := New(""), New(""); a == b || a <= "" {
-		t.Errorf("two recoveries drew %s and %s", a, b)
+		t.Errorf("New returned %s and %s, want distinct non-empty IDs", a, b)
 	}
 }
 
-func TestAnIdentityNamesClusterAndGeneration(t *testing.T) {
+func TestSplitIdentity(t *testing.T) {
 	g := New("")
 	for _, c := range []struct {
 		identity, cluster string
@@ -34,16 +34,16 @@ func TestAnIdentityNamesClusterAndGeneration(t *testing.T) {
 		{"example", "example", ""},
 		{ID("").Identity("example"), "example", ""},
 		{g.Identity("example"), "example", g},
-		{g.Identity("a~b"), "a~b", g}, // package node takes any name
+		{g.Identity("a~b"), "a~b", g}, // package node accepts any name
 		{"a~b", "a~b", ""},
 	} {
 		if cluster, generation := Split(c.identity); cluster != c.cluster || generation != c.generation {
-			t.Errorf("%q is cluster %q in generation %q", c.identity, cluster, generation)
+			t.Errorf("Split(%q) = %q, %q", c.identity, cluster, generation)
 		}
 	}
 }
 
-func TestADirectoryKeepsItsGeneration(t *testing.T) {
+func TestWriteAndRead(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data", "1")
 	if g, err := Read(dir); g != "" || err != nil {
 		t.Errorf("no directory: %q, %v", g, err)
@@ -58,14 +58,14 @@ func TestADirectoryKeepsItsGeneration(t *testing.T) {
 		}
 	}
 	if err := Write(dir, "2b7f"); err == nil {
-		t.Error("wrote what is no generation")
+		t.Error("Write accepted an invalid generation")
 	}
 }
 
-// TestADamagedGenerationIsNotZero looks at what would let a node talk to those of another generation.
-func TestADamagedGenerationIsNotZero(t *testing.T) {
-	whole := encode(New(""))
-	for _, content := range []string{"", "\n", whole[:20], whole + "x", strings.Replace(whole, "2", "3", 1),
+// Reading a corrupt file as the zero generation would let the node connect to nodes of another generation.
+func TestCorruptFileIsRejected(t *testing.T) {
+	intact := encode(New(""))
+	for _, content := range []string{"", "\n", intact[:20], intact + "x", strings.Replace(intact, "2", "3", 1),
 		strings.Repeat("x", 2000)} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, FileName), []byte(content), 0o600); err != nil {
@@ -77,7 +77,7 @@ func TestADamagedGenerationIsNotZero(t *testing.T) {
 	}
 }
 
-func TestACrashLeavesOneOfTwoGenerations(t *testing.T) {
+func TestWriteIsCrashAtomic(t *testing.T) {
 	before, after := New(""), New("")
 	disk := crashfs.NewMem()
 	if err := write(disk, "data", before); err != nil {
@@ -107,14 +107,14 @@ func TestACrashLeavesOneOfTwoGenerations(t *testing.T) {
 	}
 }
 
-// TestAnInterruptedRecoveryIsNoGeneration: no node may start on data that is partly of the next generation.
-func TestAnInterruptedRecoveryIsNoGeneration(t *testing.T) {
+// A node must not start on data that partly belongs to the next generation.
+func TestReadFailsAfterInterruptedRecovery(t *testing.T) {
 	dir, first := t.TempDir(), New("")
 	if err := Write(dir, first); err != nil {
 		t.Fatal(err)
 	}
 	second := New(first)
-	for range 2 { // it is repeated
+	for range 2 { // the recovery is retried
 		if err := Prepare(dir, New(second)); err != nil {
 			t.Fatal(err)
 		}
@@ -123,7 +123,7 @@ func TestAnInterruptedRecoveryIsNoGeneration(t *testing.T) {
 		t.Fatal(err)
 	}
 	if g, err := Read(dir); !errors.Is(err, ErrUnfinished) {
-		t.Errorf("read %q, %v", g, err)
+		t.Errorf("Read = %q, %v; want ErrUnfinished", g, err)
 	}
 	if g, err := Before(dir); g != first || err != nil {
 		t.Errorf("before: %q, %v, want %q", g, err, first)

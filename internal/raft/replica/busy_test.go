@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// sent has node 1 propose a command. It returns the members that get entries before anything is flushed, and whether
-// the command is completed by then.
+// sent proposes a command on node 1. It returns the members that receive entries before any flush, and whether the command has
+// completed by then.
 func (c *cluster) sent(data string) (to []uint64, done bool) {
 	c.t.Helper()
 	c.hold = func(m *pb.Message) bool {
@@ -46,7 +46,7 @@ func newBusyCluster(t *testing.T) (c *cluster, responder, other uint64) {
 	return c, to[0], 5 - to[0]
 }
 
-func TestBusyLeaderCollectsEntriesForOthers(t *testing.T) {
+func TestBusyLeaderBatchesEntriesForOtherFollowers(t *testing.T) {
 	c, responder, other := newBusyCluster(t)
 	if to, done := c.sent("2"); !slices.Equal(to, []uint64{responder}) || !done {
 		t.Fatalf("an entry goes to %v, done %v; want the responder %d", to, done, responder)
@@ -73,7 +73,7 @@ func TestBusyLeaderCollectsEntriesForOthers(t *testing.T) {
 	}
 }
 
-func TestBusyLeaderAsksOthersWhenTheResponderIsSilent(t *testing.T) {
+func TestBusyLeaderReplacesSilentResponder(t *testing.T) {
 	c, responder, other := newBusyCluster(t)
 	c.cut[responder] = true
 	if _, done := c.sent("late"); done {
@@ -81,10 +81,10 @@ func TestBusyLeaderAsksOthersWhenTheResponderIsSilent(t *testing.T) {
 	}
 	c.settle()
 	if got := c.applied[1]; got[len(got)-1] != "late" {
-		t.Fatalf("the leader has applied %v although the other member was asked", got)
+		t.Fatalf("the leader applied %v, want the entry committed by the other follower", got)
 	}
 	if to, done := c.sent("next"); !slices.Equal(to, []uint64{other}) || !done {
-		t.Errorf("the next entry goes to %v, done %v; want node %d, which answers", to, done, other)
+		t.Errorf("the next entry goes to %v, done %v; want node %d, which responds", to, done, other)
 	}
 	c.cut[responder] = false
 	for range 3 {
@@ -95,19 +95,19 @@ func TestBusyLeaderAsksOthersWhenTheResponderIsSilent(t *testing.T) {
 	}
 }
 
-// A member that has a read to answer gets what the read needs.
-func TestBusyLeaderSendsWhatAReadNeeds(t *testing.T) {
+// A follower with a pending read receives the entries up to the read index.
+func TestBusyLeaderSendsEntriesForFollowerRead(t *testing.T) {
 	c, _, other := newBusyCluster(t)
 	r := &read{}
 	c.cores[other].Read([]replica.Read{r})
 	c.carryAll()
 	index, last := c.reads[r], c.cores[other].Status().LastIndex
 	if index == 0 || last < index {
-		t.Errorf("the read is confirmed at %d, where the log of its member ends at %d", index, last)
+		t.Errorf("read index = %d, but the follower's last index = %d", index, last)
 	}
 }
 
-// The next leader needs all entries, so a transfer does not wait for more of them.
+// The transfer target needs all entries, so they are sent without waiting for a full batch.
 func TestBusyLeaderSendsEverythingForATransfer(t *testing.T) {
 	c, _, other := newBusyCluster(t)
 	must(t, c.cores[1].Transfer(other))
@@ -117,11 +117,11 @@ func TestBusyLeaderSendsEverythingForATransfer(t *testing.T) {
 	}
 }
 
-// While the membership changes all members get each entry at once, because the responder may leave.
-func TestBusyLeaderHoldsNoChangeBack(t *testing.T) {
+// During a membership change, all members receive each entry immediately, because the responder may be removed.
+func TestBusyLeaderDoesNotBatchDuringMembershipChange(t *testing.T) {
 	c, _, other := newBusyCluster(t)
-	asked := &change{what: "l4", version: c.cores[1].Status().Version}
-	c.cores[1].ChangeMembers(asked)
+	request := &change{what: "l4", version: c.cores[1].Status().Version}
+	c.cores[1].ChangeMembers(request)
 	for range 12 {
 		before := c.cores[1].Status().LastIndex
 		c.carryAll()
@@ -129,13 +129,13 @@ func TestBusyLeaderHoldsNoChangeBack(t *testing.T) {
 		if got := c.cores[other].Status().LastIndex; last > before && got != last {
 			t.Fatalf("node %d has the log up to %d when the leader's ends at %d", other, got, last)
 		}
-		if _, ends, err := c.end(1, asked); ends > 0 {
+		if _, completions, err := c.end(1, request); completions > 0 {
 			must(t, err)
 			return
 		}
 		c.cores[1].Tick()
 	}
-	t.Fatal("the change has no end")
+	t.Fatal("the change did not complete")
 }
 
 // When both members acknowledge an entry before the leader's next Ready, the quicker one is the responder.
@@ -144,25 +144,25 @@ func TestResponderIsTheQuickerMember(t *testing.T) {
 	c.elect(1)
 	c.settle()
 	c.cores[1].SetBusy(true)
-	var answers []*pb.Message
+	var acks []*pb.Message
 	c.hold = func(m *pb.Message) bool {
 		if m.GetType() == pb.MsgAppResp {
-			answers = append(answers, m)
+			acks = append(acks, m)
 			return true
 		}
 		return false
 	}
 	c.cores[1].Propose(proposals(&command{data: "0"}))
 	c.carryAll()
-	if len(answers) != 2 {
-		t.Fatalf("an entry has %d answers, want 2", len(answers))
+	if len(acks) != 2 {
+		t.Fatalf("got %d acknowledgements, want 2", len(acks))
 	}
-	for _, m := range answers {
+	for _, m := range acks {
 		must(t, c.cores[1].Step(m.GetFrom(), m))
 	}
 	c.hold = nil
 	c.carryAll()
-	if to, _ := c.sent("1"); !slices.Equal(to, []uint64{answers[0].GetFrom()}) {
-		t.Errorf("the next entry goes to %v, want node %d, which has answered first", to, answers[0].GetFrom())
+	if to, _ := c.sent("1"); !slices.Equal(to, []uint64{acks[0].GetFrom()}) {
+		t.Errorf("the next entry goes to %v, want node %d, which responded first", to, acks[0].GetFrom())
 	}
 }

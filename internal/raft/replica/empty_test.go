@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// beginEmpty starts a node on an empty log, as the driver does: only a first member may skip the silence after a start.
+// beginEmpty starts a node with an empty log, as the driver does: only an initial member may vote immediately after startup.
 func (c *cluster) beginEmpty(id uint64) *replica.Replica {
 	c.configure = func(config *replica.Config) { config.Bootstrapped = false }
 	c.begin(id)
@@ -18,13 +18,13 @@ func (c *cluster) beginEmpty(id uint64) *replica.Replica {
 	return c.cores[id]
 }
 
-// request is a message of node 2 to node 3, from a log that is as good as any.
+// request returns a message from node 2 to node 3 that claims an up-to-date log.
 func request(kind pb.MessageType) *pb.Message {
 	return &pb.Message{Type: &kind, From: new(uint64(2)), To: new(uint64(3)), Term: new(uint64(9)), Index: new(uint64(99)),
 		LogTerm: new(uint64(9))}
 }
 
-// firstSnapshot is what node 2 sends to an empty node 3.
+// firstSnapshot returns the snapshot message from node 2 to the empty node 3.
 func firstSnapshot() *pb.Message {
 	return &pb.Message{Type: pb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(3)), Term: new(uint64(9)),
 		Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(50)), Term: new(uint64(9)),
@@ -37,14 +37,14 @@ func TestEmptyReplicaNeitherVotesNorCampaigns(t *testing.T) {
 	core := c.cores[3]
 	for _, kind := range []pb.MessageType{pb.MsgPreVote, pb.MsgVote, pb.MsgTimeoutNow} {
 		if err := core.Step(2, request(kind)); !errors.Is(err, replica.ErrRejected) {
-			t.Errorf("an empty replica took a %v: %v", kind, err)
+			t.Errorf("Step(%v) = %v, want ErrRejected", kind, err)
 		}
 	}
 	for range 100 {
 		core.Tick()
 	}
 	if err := core.Campaign(); err == nil {
-		t.Error("an empty replica stands for election when it is asked to")
+		t.Error("Campaign succeeded on an empty replica, want an error")
 	}
 	for core.HasReady() {
 		if rd := core.Ready(0, 0); len(rd.Messages) != 0 || rd.Append != nil {
@@ -53,9 +53,9 @@ func TestEmptyReplicaNeitherVotesNorCampaigns(t *testing.T) {
 	}
 }
 
-// Members without a leader ask an empty replica for its vote, perhaps for days. It refuses, so it has nothing ready,
-// and Ready is not called. It must still hear the leader that they elect in the end.
-func TestEmptyReplicaHearsALeaderThatComesLate(t *testing.T) {
+// Leaderless members may request an empty replica's vote for days. It rejects the requests without producing a Ready. It must
+// still accept messages from the leader that is eventually elected.
+func TestEmptyReplicaAcceptsLeaderAfterManyVoteRequests(t *testing.T) {
 	c := newCluster(t)
 	core := c.beginEmpty(3)
 	c.settle()
@@ -64,17 +64,17 @@ func TestEmptyReplicaHearsALeaderThatComesLate(t *testing.T) {
 			t.Fatal(err)
 		}
 		if core.HasReady() {
-			t.Fatal("there is something to take")
+			t.Fatal("HasReady() = true, want false")
 		}
 	}
 	must(t, core.Step(2, firstSnapshot()))
 	if rd := core.Ready(0, 0); rd.Append == nil || rd.Append.Snapshot == nil || core.Status().Leader != 2 {
-		t.Errorf("the replica does not take the leader's snapshot: %+v", core.Status())
+		t.Errorf("the replica did not accept the leader's snapshot: %+v", core.Status())
 	}
 }
 
-// A new voter has nothing before its first snapshot, and could not elect a leader.
-func TestEmptyMemberIsNoPartOfTheQuorumOfAChange(t *testing.T) {
+// A new voter cannot take part in elections before its first snapshot.
+func TestEmptyMemberDoesNotCountTowardChangeQuorum(t *testing.T) {
 	c := newCluster(t)
 	c.cores, c.stores = map[uint64]*replica.Replica{}, map[uint64]*raft.MemoryStorage{}
 	c.begin(1, 1)
@@ -84,11 +84,11 @@ func TestEmptyMemberIsNoPartOfTheQuorumOfAChange(t *testing.T) {
 	_, err := c.change(1, "l2", 0)
 	must(t, err)
 	if _, err := c.change(1, "v2", 0); !errors.Is(err, replica.ErrNoQuorum) || !errors.Is(err, replica.ErrNewVoters) {
-		t.Errorf("an empty member got a vote: %v, want ErrNoQuorum and ErrNewVoters", err)
+		t.Errorf("promoting an empty member: got %v, want ErrNoQuorum and ErrNewVoters", err)
 	}
 }
 
-// A replica stays empty while its first snapshot is on the way to the disk, also when an earlier append is durable by then.
+// A replica stays empty while its first snapshot is being persisted, even if an earlier append is already durable.
 func TestReplicaIsEmptyUntilTheSnapshotIsDurable(t *testing.T) {
 	c := newCluster(t)
 	core := c.beginEmpty(3)

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Node 4 has lost its vote, and of all live nodes only its log has one more entry. The remaining voters do not know
-// that the change is committed. They use the previous configuration, in which they need the vote of node 4.
-func TestRefusalTellsWhatIsCommitted(t *testing.T) {
+// Node 4 was demoted, and has one more entry than the other live nodes. The remaining voters have not seen the change commit, so
+// they use the previous configuration, in which they need node 4's vote.
+func TestVoteRejectionCarriesCommitHint(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.begin(4)
@@ -27,7 +27,7 @@ func TestRefusalTellsWhatIsCommitted(t *testing.T) {
 	c.settle()
 	for id := uint64(2); id <= 4; id++ {
 		s := c.cores[id].Status()
-		if knows := s.Commit >= demotion; knows != (id == 4) || (s.LastIndex > demotion) != (id == 4) {
+		if informed := s.Commit >= demotion; informed != (id == 4) || (s.LastIndex > demotion) != (id == 4) {
 			t.Fatalf("node %d has %+v, the change is at %d", id, s, demotion)
 		}
 	}
@@ -43,9 +43,8 @@ func TestRefusalTellsWhatIsCommitted(t *testing.T) {
 	t.Errorf("no leader is elected: node 2 has %+v, node 4 %+v", c.cores[2].Status(), c.cores[4].Status())
 }
 
-// The same with node 4 restarted since then, on a snapshot of everything that it knows to be committed: it must
-// still have an entry to name.
-func TestRefusalTellsWhatIsCommittedAfterARestart(t *testing.T) {
+// As above, but node 4 has restarted from a snapshot at its commit index. It must still be able to send a hint.
+func TestVoteRejectionCarriesCommitHintAfterRestart(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.begin(4)
@@ -68,11 +67,10 @@ func TestRefusalTellsWhatIsCommittedAfterARestart(t *testing.T) {
 	c.electOneOf(2, 3, 4)
 }
 
-// Node 1 of five leads and has an entry on itself and node 2 only. Nodes 3 to 5 commit something else at its
-// index, and node 2 hears of that while its disk is slow: its log still has the old entry, and the append that
-// replaces it is in flight. Node 1 restarts and asks node 2 for its vote. The refusal must not make node 1 take
-// its own entry for committed.
-func TestRefusalDuringAnAppendNamesNoReplacedEntry(t *testing.T) {
+// Node 1 of five leads, and replicates an entry only to node 2. Nodes 3 to 5 commit a different entry at that index. Node 2
+// receives it while its disk is slow, so its log still has the old entry. Node 1 restarts and requests node 2's vote. The
+// rejection must not cause node 1 to commit its own entry.
+func TestCommitHintIgnoresOverwrittenEntry(t *testing.T) {
 	c := newCluster(t)
 	for id := uint64(1); id <= 5; id++ {
 		c.begin(id, 1, 2, 3, 4, 5)
@@ -90,7 +88,7 @@ func TestRefusalDuringAnAppendNamesNoReplacedEntry(t *testing.T) {
 	leader := c.electOneOf(3, 4, 5)
 	c.cores[leader].Propose(proposals(&command{data: "committed"}))
 	c.settle()
-	next := (leader-2)%3 + 3 // one more election: its term is above the one that node 1 stands for
+	next := (leader-2)%3 + 3 // another election raises the term above that of node 1's campaign
 	must(t, c.cores[leader].Transfer(next))
 	c.settle()
 
@@ -123,11 +121,11 @@ func TestRefusalDuringAnAppendNamesNoReplacedEntry(t *testing.T) {
 		c.settle()
 	}
 	c.forgets = nil
-	refused := false
-	for _, a := range slow { // the sync returns
+	rejected := false
+	for _, a := range slow { // the fsync completes
 		c.persist(2, a)
 		for _, m := range a.Responses {
-			refused = refused || m.GetType() == pb.MsgPreVoteResp && m.GetReject()
+			rejected = rejected || m.GetType() == pb.MsgPreVoteResp && m.GetReject()
 			if m.GetTo() == 2 {
 				c.cores[2].Ack(m)
 			} else {
@@ -136,16 +134,16 @@ func TestRefusalDuringAnAppendNamesNoReplacedEntry(t *testing.T) {
 		}
 	}
 	c.settle()
-	if !refused {
-		t.Fatal("node 2 was not asked for its vote")
+	if !rejected {
+		t.Fatal("node 2 did not reject a pre-vote")
 	}
 	if len(c.applied[1]) > 0 {
 		t.Errorf("node 1 applied %q, which was never committed", c.applied[1])
 	}
 }
 
-// newPair is a cluster of the voters 1 and 2; node 1 leads. A change that takes the vote of node 2 is in both logs, and
-// node 1 does not know yet that node 2 has it.
+// newPair returns a cluster with voters 1 and 2, led by node 1. Both logs have a change that removes or demotes node 2, but node
+// 1 has not received the acknowledgement.
 func newPair(t *testing.T, what string) (c *cluster, removal uint64) {
 	c = newCluster(t)
 	c.elect(1)
@@ -166,9 +164,9 @@ func newPair(t *testing.T, what string) (c *cluster, removal uint64) {
 	return c, removal
 }
 
-// lead2 has node 2 lead while node 1 is silent, until it has applied its own removal. Node 1 gets the first entry of
-// node 2 and nothing after it, and does not learn that the removal is committed.
-func (c *cluster) lead2(removal uint64, commands []replica.Proposal) {
+// leadUntilRemoved makes node 2 lead until it has applied its own removal. Node 1 receives only the first entry of the new term,
+// and does not learn that the removal is committed.
+func (c *cluster) leadUntilRemoved(removal uint64, commands []replica.Proposal) {
 	c.t.Helper()
 	c.hold = func(*pb.Message) bool { return true }
 	for range 25 {
@@ -190,9 +188,9 @@ func (c *cluster) lead2(removal uint64, commands []replica.Proposal) {
 	c.t.Fatalf("node 2 does not apply entry %d: %+v", removal, c.cores[2].Status())
 }
 
-// crash1 restarts node 1 with its log up to last. It does not know that the removal is committed, and needs the vote of
+// crashNode1 restarts node 1 with its log up to last. It does not know that the removal is committed, and needs the vote of
 // node 2, whose log is longer.
-func (c *cluster) crash1(removal, last uint64) {
+func (c *cluster) crashNode1(removal, last uint64) {
 	c.t.Helper()
 	if s := c.cores[2].Status(); s.LastIndex <= last || s.Commit < removal {
 		c.t.Fatalf("node 2 has %+v, want entries after %d and the commit of %d", s, last, removal)
@@ -215,8 +213,8 @@ func (c *cluster) crash1(removal, last uint64) {
 	c.restart(1)
 }
 
-// elect1 lets time pass until node 1 leads. Node 2 knows that it has no vote.
-func (c *cluster) elect1() {
+// electNode1 ticks until node 1 leads. Node 2 has applied its own removal or demotion.
+func (c *cluster) electNode1() {
 	c.t.Helper()
 	for range 300 {
 		c.cores[1].Tick()
@@ -237,33 +235,32 @@ func (c *cluster) elect1() {
 func (c *cluster) leads(id uint64) bool { return c.cores[id].Status().Role == raft.StateLeader }
 
 // Two voters become one. The leader sends a command to the other member before it knows that the change is committed.
-func TestHintOfAMemberThatLostItsVote(t *testing.T) {
+func TestCommitHintFromFormerVoter(t *testing.T) {
 	for name, what := range map[string]string{"removed": "r2", "learner": "l2"} {
 		t.Run(name, func(t *testing.T) {
 			c, removal := newPair(t, what)
-			c.forgets = func(id uint64, _ *replica.Append) bool { return id == 1 } // the power fails before its next sync
+			c.forgets = func(id uint64, _ *replica.Append) bool { return id == 1 } // the power fails before its next fsync
 			c.cores[1].Propose(proposals(&command{data: "a"}))
 			c.settle()
 			must(t, c.cores[1].Step(2, &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)),
 				To: new(uint64(1)), Term: new(c.cores[1].Status().Term), Index: new(removal)}))
 			c.settle()
-			c.crash1(removal, removal)
-			c.elect1()
+			c.crashNode1(removal, removal)
+			c.electNode1()
 		})
 	}
 }
 
-// Two voters become one, and the one that goes leads while it commits its own removal. It has taken commands that the
-// other one lacks.
-func TestHintOfARemovedLeader(t *testing.T) {
+// Two voters become one. The departing voter leads and commits its own removal, and has accepted commands that the other one lacks.
+func TestCommitHintFromRemovedLeader(t *testing.T) {
 	c, removal := newPair(t, "r2")
-	c.lead2(removal, proposals(&command{data: "a"}))
-	c.crash1(removal, removal+1)
-	c.elect1()
+	c.leadUntilRemoved(removal, proposals(&command{data: "a"}))
+	c.crashNode1(removal, removal+1)
+	c.electNode1()
 }
 
-// changeBeforeCommand has node 1 commit a change, which ends at an index, when it has sent a command too. held takes more
-// messages off the network than the acknowledgements.
+// changeBeforeCommand makes node 1 commit a change that ends at index, but only after it has also sent a command. held selects
+// further messages to drop.
 func (c *cluster) changeBeforeCommand(what string, index uint64, held func(*pb.Message) bool) {
 	c.t.Helper()
 	var acks []*pb.Message
@@ -284,9 +281,9 @@ func (c *cluster) changeBeforeCommand(what string, index uint64, held func(*pb.M
 	c.settle()
 }
 
-// One of three voters is replaced. Only the replaced one knows that the change is committed, and it has an entry more
-// than those that stay and live.
-func TestHintOfAReplacedMember(t *testing.T) {
+// One of three voters is replaced. Only the replaced voter has seen the change commit, and it has one more entry than the
+// surviving voters.
+func TestCommitHintFromReplacedMember(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.begin(4)
@@ -299,7 +296,7 @@ func TestHintOfAReplacedMember(t *testing.T) {
 	})
 	for id := uint64(2); id <= 4; id++ {
 		s := c.cores[id].Status()
-		if knows := s.Commit >= switched; knows != (id == 3) || (s.LastIndex > switched) != (id == 3) {
+		if informed := s.Commit >= switched; informed != (id == 3) || (s.LastIndex > switched) != (id == 3) {
 			t.Fatalf("node %d has %+v, the change ends at %d", id, s, switched)
 		}
 	}
@@ -319,8 +316,8 @@ func TestHintOfAReplacedMember(t *testing.T) {
 
 // Two voters become three. The leader dies when one of the others knows that the change is committed and the other one
 // has the longer log.
-func TestHintOfACandidate(t *testing.T) {
-	for name, knows := range map[string]uint64{"to the new voter": 2, "of the new voter": 4} {
+func TestCommitHintFromCandidate(t *testing.T) {
+	for name, informed := range map[string]uint64{"to the new voter": 2, "of the new voter": 4} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.elect(1)
@@ -335,7 +332,7 @@ func TestHintOfACandidate(t *testing.T) {
 				switch m.GetTo() {
 				case 1:
 					return false
-				case knows:
+				case informed:
 					return m.GetIndex() >= promotion
 				}
 				return m.GetCommit() >= promotion
@@ -344,7 +341,7 @@ func TestHintOfACandidate(t *testing.T) {
 			c.settle()
 			for _, id := range []uint64{2, 4} {
 				s := c.cores[id].Status()
-				if s.Commit >= promotion != (id == knows) || s.LastIndex > promotion == (id == knows) {
+				if s.Commit >= promotion != (id == informed) || s.LastIndex > promotion == (id == informed) {
 					t.Fatalf("node %d has %+v, the change is at %d", id, s, promotion)
 				}
 			}
@@ -355,14 +352,14 @@ func TestHintOfACandidate(t *testing.T) {
 }
 
 // Node 3 leads a term but lacks an entry that nodes 1 and 2 have, and its append to node 2 is delayed. Node 1 leads a later term
-// and commits the entry. Node 2 learns of the commit from node 5, which stands for election. When the delayed append arrives,
-// node 2 must take it for one of a deposed leader, not for a sign that a disk has lost data.
-func TestHintTellsTheTermToo(t *testing.T) {
+// and commits the entry. Node 2 learns of the commit from node 5's campaign. When the delayed append arrives, node 2 must
+// attribute it to a deposed leader, not to data loss.
+func TestCommitHintCarriesTerm(t *testing.T) {
 	c := newCluster(t)
 	for id := uint64(1); id <= 5; id++ {
 		c.begin(id, 1, 2, 3, 4, 5)
 	}
-	pass := func(ids ...uint64) { // an election timeout in which these nodes hear nothing
+	pass := func(ids ...uint64) { // an election timeout in which these nodes receive nothing
 		c.hold = func(*pb.Message) bool { return true }
 		for range 10 {
 			for _, id := range ids {
@@ -420,6 +417,6 @@ func TestHintTellsTheTermToo(t *testing.T) {
 		t.Fatalf("node 2 has %+v, want the entry %d committed", s, entry)
 	}
 	if err := c.cores[2].Step(3, late); err != nil || c.cores[2].Status().Fault != nil {
-		t.Errorf("node 2 stops for a deposed leader: %v", err)
+		t.Errorf("node 2 failed on a deposed leader's append: %v", err)
 	}
 }

@@ -19,12 +19,12 @@ var mutants = []struct {
 	caughtBy string // a test of this package
 	edits    []mutanttest.Edit
 }{
-	{"a vote leaves before it is durable", "TestMistake01AcknowledgeBeforeDurable", sendEarly("MsgVoteResp")},
-	{"a refused vote names the term that the log on disk has", "TestRefusalDuringAnAppendNamesNoReplacedEntry",
+	{"a vote is sent before it is durable", "TestMistake01AcknowledgeBeforeDurable", sendEarly("MsgVoteResp")},
+	{"a vote rejection reads its term from the on-disk log", "TestCommitHintIgnoresOverwrittenEntry",
 		[]mutanttest.Edit{{"hint.go", "if committed := r.acks.queuedForApply; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
 				"		committed := position{r.commit, term}"}}},
-	{"an empty member answers the question before a change", "TestEmptyMemberIsNoPartOfTheQuorumOfAChange",
+	{"an empty member responds to the poll before a change", "TestEmptyMemberDoesNotCountTowardChangeQuorum",
 		[]mutanttest.Edit{{"empty.go", "if pollID(m) != 0 {", "if false {"}}},
 	{"a change is applied before its commit index is durable", "TestRemovalIsDurableBeforeItIsApplied",
 		[]mutanttest.Edit{{"ready.go", "len(r.committed) > 0 && r.members.unsyncedChanges == 0", "len(r.committed) > 0"}}},
@@ -39,11 +39,11 @@ var mutants = []struct {
 		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},
 	{"a suspicion ends the promise", "TestHintDoesNotShortenThePromise",
 		[]mutanttest.Edit{{"lease.go", "return r.promiseTicks == 0 && !hasLiveLeader", "return !hasLiveLeader"}}},
-	{"the clock stands still during a suspension", "TestSuspendedLeaderAnswersNothingOld",
+	{"the clock stops during a suspension", "TestSuspendedLeaderAnswersNothingOld",
 		[]mutanttest.Edit{{"../clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}}},
 }
 
-// sendEarly has a response leave with the messages that wait for nothing.
+// sendEarly returns edits that send responses of the given kind without waiting for the fsync.
 func sendEarly(kind string) []mutanttest.Edit {
 	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n	}\n",
 		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n" +

@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// After a crash a replica goes by the last change that it knows to be committed. Of two members of
-// which one was removed, the other one would need its vote again.
+// After a crash, a replica uses the last membership change below its persisted commit index. If one of two members was removed
+// and that index were lost, the other member would need its vote again.
 func TestCommitIndexOfAChangeIsDurable(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
@@ -25,15 +25,15 @@ func TestCommitIndexOfAChangeIsDurable(t *testing.T) {
 	}
 }
 
-// A replica that was told of its removal stands for no election, but votes for a member that does not
-// know of it yet, when the time is over for which it owes its silence to the leader.
+// A replica that was notified of its removal does not campaign. Once the leader's lease has expired, it still votes for a member
+// that has not applied the removal.
 func TestRemovedReplicaVotes(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
-	asked := &pb.Message{Type: pb.MsgPreVote.Enum(), From: new(uint64(2)), To: new(uint64(3)),
+	request := &pb.Message{Type: pb.MsgPreVote.Enum(), From: new(uint64(2)), To: new(uint64(3)),
 		Term: new(uint64(9)), LogTerm: new(uint64(8)), Index: new(uint64(99))}
 	grants := func() bool {
-		must(t, c.cores[3].Step(2, asked))
+		must(t, c.cores[3].Step(2, request))
 		var all []*pb.Message
 		for c.cores[3].HasReady() {
 			rd := c.cores[3].Ready(0, 0)
@@ -52,7 +52,7 @@ func TestRemovedReplicaVotes(t *testing.T) {
 	}
 	for tick := range 9 {
 		if grants() {
-			t.Fatalf("a vote %d ticks after the leader was heard", tick)
+			t.Fatalf("vote granted only %d ticks after the leader's last message", tick)
 		}
 		c.cores[3].TickRemoved()
 	}
@@ -66,8 +66,8 @@ func TestRemovedReplicaVotes(t *testing.T) {
 	}
 }
 
-// An operator who is told that a member was removed may switch it off for good. So the change has no end, and is
-// applied nowhere, before this node's log knows that it is committed.
+// Once a removal is acknowledged, an operator may shut the member down permanently. The change must therefore not be applied or
+// completed before its commit index is durable.
 func TestRemovalIsDurableBeforeItIsApplied(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
@@ -83,15 +83,15 @@ func TestRemovalIsDurableBeforeItIsApplied(t *testing.T) {
 		slow = append(slow, a)
 		return true
 	}
-	asked := &change{what: "r2"}
-	c.cores[1].ChangeMembers(asked)
+	request := &change{what: "r2"}
+	c.cores[1].ChangeMembers(request)
 	for range 32 {
 		c.tick()
 	}
 	if len(slow) == 0 {
-		t.Fatal("the commit index of the removal did not go to the log")
+		t.Fatal("the removal's commit index was not written to the log")
 	}
-	if _, ends, _ := c.end(1, asked); ends != 0 {
+	if _, completions, _ := c.end(1, request); completions != 0 {
 		t.Error("the removal is applied before its commit index is durable")
 	}
 	c.forgets = nil
@@ -99,16 +99,16 @@ func TestRemovalIsDurableBeforeItIsApplied(t *testing.T) {
 		c.carry(1, replica.Ready{Append: a})
 	}
 	c.settle()
-	members, ends, err := c.end(1, asked)
-	if err != nil || ends != 1 || len(members.GetVoters()) != 1 || c.durable[1] < removal {
-		t.Errorf("the removal ended %d times with %v and %v, commit index %d on the disk, want %d", ends, members,
+	members, completions, err := c.end(1, request)
+	if err != nil || completions != 1 || len(members.GetVoters()) != 1 || c.durable[1] < removal {
+		t.Errorf("the removal completed %d times with %v and %v, commit index %d on the disk, want %d", completions, members,
 			err, c.durable[1], removal)
 	}
 }
 
-// Node 4 was told of its removal, and does not know that it is committed. Its log is longer than those of the remaining
-// members, which do not know it either. Only the leader did, and it is gone.
-func TestRemovedReplicaIsNeeded(t *testing.T) {
+// Node 4 was notified of its removal, but has not seen it commit. Neither have the remaining members, whose logs are shorter.
+// Only the leader had, and it is down.
+func TestElectionWhenRemovedReplicaHasLongestLog(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.begin(4)

@@ -12,8 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// A replica that stands for no election notices all the same that its leader is silent. Otherwise its reads and
-// commands would wait for that leader for ever.
+// A replica that cannot campaign still detects a silent leader. Otherwise its reads and commands would wait for that leader forever.
 func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 	for name, test := range map[string]struct {
 		empty bool
@@ -26,7 +25,7 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 			c := newCluster(t)
 			if test.empty {
 				c.beginEmpty(3)
-				c.hold = func(m *pb.Message) bool { // node 3 hears its leader, and does not get what it lacks
+				c.hold = func(m *pb.Message) bool { // node 3 receives heartbeats, but no entries or snapshots
 					return m.GetTo() == 3 && (m.GetType() == pb.MsgApp || m.GetType() == pb.MsgSnap)
 				}
 			}
@@ -55,8 +54,8 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 	}
 }
 
-// TestSilentLeaderIsReplacedSoon has leaders fall silent at random moments. Raft's timers end after one to two election
-// timeouts, of 1 s each. Only a split vote takes longer.
+// Leaders fall silent at random times. Raft's timers expire after one to two election timeouts of 1 s each. Only a split vote
+// takes longer.
 func TestSilentLeaderIsReplacedSoon(t *testing.T) {
 	fulltest.Only(t)
 	cryptotest.SetGlobalRandom(t, 1)
@@ -68,21 +67,21 @@ func TestSilentLeaderIsReplacedSoon(t *testing.T) {
 		l.write(old)
 		l.pass(old, rng.IntN(1500))
 		l.cut[old] = true
-		begun := l.now
+		start := l.now
 		l.leader()
-		took = append(took, l.now-begun)
+		took = append(took, l.now-start)
 	}
 	slices.Sort(took)
 	t.Logf("p50 %d ms, p95 %d ms, longest %d ms", took[50], took[95], took[99])
 	if took[95] > 2000 {
-		t.Errorf("one in twenty silent leaders is missed for %d ms or more, want at most 2000", took[95])
+		t.Errorf("p95 failover time = %d ms, want at most 2000", took[95])
 	}
 }
 
 // The leader of three nodes dies while the slow state machine of node 2 has yet to apply a membership change. Node 2 cannot
-// stand for election until then, so it must vote for node 3.
-func TestMemberThatCannotStandVotes(t *testing.T) {
-	cryptotest.SetGlobalRandom(t, 1) // raft draws when its timer ends
+// campaign until then, so it must vote for node 3.
+func TestMemberThatCannotCampaignVotes(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1) // Raft randomizes its election timeout
 	for trial := range 50 {
 		c := newCluster(t)
 		c.elect(1)

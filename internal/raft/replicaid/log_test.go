@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-func TestLoggerNamesMembers(t *testing.T) {
+func TestLoggerPrintsMemberIDs(t *testing.T) {
 	var out strings.Builder
 	plain, id := replicaid.Logger(slog.New(slog.NewTextHandler(&out, nil))), replicaid.New(2, 1<<20)
 	for prefix, l := range map[string]*slog.Logger{"": plain, "group=7 ": plain.With("group", 7), "raft.": plain.WithGroup("raft")} {

@@ -12,21 +12,21 @@ import (
 const ms = time.Millisecond
 
 var (
-	well     = Sample{Sync: ms, Late: ms / 10}
+	healthy  = Sample{Sync: ms, Late: ms / 10}
 	badDisk  = Sample{Sync: 400 * ms, Late: ms / 10}
 	starved  = Sample{Sync: ms, Late: 40 * ms}
 	idle     = Sample{Late: ms / 10}
 	noReport = Sample{Late: -1} // the member is down, or runs an earlier release
 )
 
-// moment is what the sample of a member may depend on.
+// moment holds the inputs that determine a member's sample.
 type moment struct {
 	second int
 	id     uint64
 	leads  bool
 }
 
-// scenario is one group that member 1 leads at first. Every member has a judge, and hears the others one period late.
+// scenario describes one group, initially led by member 1. Every member has a Judge, and receives its peers' reports one period late.
 type scenario struct {
 	members   int // default 3
 	seconds   int // default 600
@@ -34,36 +34,36 @@ type scenario struct {
 	preferred uint64 // takes the leadership whenever it does not avoid leading, as the balancer does
 	full      uint64
 	declines  bool           // every transfer fails
-	given     map[int]uint64 // the transfers of an operator, by second
+	manual    map[int]uint64 // targets of manual transfers, by second
 
-	want  string // the hand-overs, as second:from>to
-	named string // the members that are slow in the end
-	never bool   // no member is slow at any time
+	want        string // the expected transfers, as second:from>to
+	slowMembers string // the members that are reported as slow at the end
+	neverSlow   bool   // no member is slow at any time
 }
 
-func (s scenario) run() (moves []string, named []string, ever bool) {
+func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 	g := Group{ID: 1, Leader: 1}
 	for id := range uint64(max(3, s.members)) {
 		g.Voters = append(g.Voters, id+1)
 	}
 	judges, began := make([]Judge, len(g.Voters)+1), make([][]uint64, len(g.Voters)+1)
-	heard := map[uint64]Report{}
+	received := map[uint64]Report{}
 	for second := 1; second <= max(600, s.seconds); second++ {
-		if to := s.given[second]; to != 0 {
+		if to := s.manual[second]; to != 0 {
 			g.Leader = to
 		}
-		if s.preferred != 0 && !heard[s.preferred].Avoids && second%10 == 0 {
+		if s.preferred != 0 && !received[s.preferred].Avoids && second%10 == 0 {
 			g.Leader = s.preferred
 		}
 		sent, now := map[uint64]Report{}, g
-		named = nil
+		slowMembers = nil
 		for _, id := range g.Voters {
 			sample := s.sample(moment{second, id, id == now.Leader})
 			if sample == noReport {
 				continue
 			}
 			peers := map[uint64]Report{}
-			for peer, r := range heard {
+			for peer, r := range received {
 				if peer != id {
 					peers[peer] = r
 				}
@@ -80,21 +80,21 @@ func (s scenario) run() (moves []string, named []string, ever bool) {
 				}
 			}
 			if v.Slow {
-				ever, named = true, append(named, fmt.Sprint(id, map[bool]string{true: "stays"}[v.Stays]))
+				everSlow, slowMembers = true, append(slowMembers, fmt.Sprint(id, map[bool]string{true: "stays"}[v.Stays]))
 			}
 		}
-		heard = sent
+		received = sent
 	}
-	return moves, named, ever
+	return moves, slowMembers, everSlow
 }
 
-// when gives a member the sample bad while is reports true, from second 21 on.
+// when returns the sample bad whenever the predicate holds, starting at second 21.
 func when(bad Sample, is func(moment) bool) func(moment) Sample {
 	return func(m moment) Sample {
 		if m.second > 20 && is(m) {
 			return bad
 		}
-		return well
+		return healthy
 	}
 }
 
@@ -103,70 +103,70 @@ func each(samples ...Sample) func(moment) Sample {
 	return func(m moment) Sample { return when(samples[m.id-1], func(moment) bool { return true })(m) }
 }
 
-func TestWhoHandsOver(t *testing.T) {
+func TestSlowLeaderTransfers(t *testing.T) {
 	fulltest.Only(t)
 	leads := func(m moment) bool { return m.leads }
 	for name, s := range map[string]scenario{
-		"a slow disk":             {sample: each(badDisk, well, well), want: "26:1>2", named: "1"},
-		"a starved processor":     {sample: each(starved, well, well), want: "26:1>2", named: "1"},
-		"starved without writes":  {sample: each(Sample{Late: 40 * ms}, idle, idle), want: "26:1>2", named: "1"},
-		"a slow follower":         {sample: each(well, badDisk, well), named: "2"},
-		"a slow member of five":   {members: 5, sample: each(badDisk, badDisk, well, well, well), want: "26:1>3", named: "1 2"},
-		"a leader that is busy":   {sample: each(Sample{Sync: ms, Late: 80 * ms, Busy: true}, well, well), never: true},
-		"busy on a slow disk":     {sample: each(Sample{Sync: 400 * ms, Busy: true}, well, well), want: "26:1>2", named: "1"},
-		"the others are busy":     {sample: each(starved, Sample{Late: 40 * ms, Busy: true}, Sample{Late: 40 * ms, Busy: true}), never: true},
-		"a disk of another kind":  {sample: each(Sample{Sync: 15 * ms}, well, well), never: true},
-		"three times as slow":     {sample: each(Sample{Sync: 300 * ms}, Sample{Sync: 100 * ms}, Sample{Sync: 100 * ms}), never: true},
-		"no majority is better":   {sample: each(badDisk, badDisk, well), never: true},
-		"slow in another way":     {sample: each(Sample{Sync: 100 * ms}, starved, starved), never: true},
-		"a peer does not report":  {sample: each(badDisk, noReport, well), never: true},
-		"a peer's disk is full":   {sample: each(badDisk, well, well), full: 2, named: "1stays"},
-		"a pause of five seconds": {sample: when(badDisk, func(m moment) bool { return m.leads && m.second%60 < 5 }), never: true},
-		"all slow down and recover, the leader first and last": {never: true,
+		"a slow disk":             {sample: each(badDisk, healthy, healthy), want: "26:1>2", slowMembers: "1"},
+		"a starved processor":     {sample: each(starved, healthy, healthy), want: "26:1>2", slowMembers: "1"},
+		"starved without writes":  {sample: each(Sample{Late: 40 * ms}, idle, idle), want: "26:1>2", slowMembers: "1"},
+		"a slow follower":         {sample: each(healthy, badDisk, healthy), slowMembers: "2"},
+		"a slow member of five":   {members: 5, sample: each(badDisk, badDisk, healthy, healthy, healthy), want: "26:1>3", slowMembers: "1 2"},
+		"a leader that is busy":   {sample: each(Sample{Sync: ms, Late: 80 * ms, Busy: true}, healthy, healthy), neverSlow: true},
+		"busy on a slow disk":     {sample: each(Sample{Sync: 400 * ms, Busy: true}, healthy, healthy), want: "26:1>2", slowMembers: "1"},
+		"the others are busy":     {sample: each(starved, Sample{Late: 40 * ms, Busy: true}, Sample{Late: 40 * ms, Busy: true}), neverSlow: true},
+		"a disk of another kind":  {sample: each(Sample{Sync: 15 * ms}, healthy, healthy), neverSlow: true},
+		"three times as slow":     {sample: each(Sample{Sync: 300 * ms}, Sample{Sync: 100 * ms}, Sample{Sync: 100 * ms}), neverSlow: true},
+		"no quorum is faster":     {sample: each(badDisk, badDisk, healthy), neverSlow: true},
+		"slow in another way":     {sample: each(Sample{Sync: 100 * ms}, starved, starved), neverSlow: true},
+		"a peer does not report":  {sample: each(badDisk, noReport, healthy), neverSlow: true},
+		"a peer's disk is full":   {sample: each(badDisk, healthy, healthy), full: 2, slowMembers: "1stays"},
+		"a pause of five seconds": {sample: when(badDisk, func(m moment) bool { return m.leads && m.second%60 < 5 }), neverSlow: true},
+		"all slow down and recover, the leader first and last": {neverSlow: true,
 			sample: when(badDisk, func(m moment) bool {
 				return m.second >= 32 && m.second < 100 || m.leads && m.second >= 30 && m.second < 101
 			})},
-		"the peers do not write": {never: true, sample: func(m moment) Sample {
+		"the peers do not write": {neverSlow: true, sample: func(m moment) Sample {
 			return map[bool]Sample{true: badDisk, false: idle}[m.leads]
 		}},
-		"a write every four seconds": {want: "44:1>2", named: "1", sample: func(m moment) Sample {
+		"a write every four seconds": {want: "44:1>2", slowMembers: "1", sample: func(m moment) Sample {
 			if m.second%4 != 0 {
 				return idle
 			}
-			return each(badDisk, well, well)(m)
+			return each(badDisk, healthy, healthy)(m)
 		}},
 		"the disk recovers": {sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 }), want: "26:1>2"},
-		"one disk after the other": {want: "26:1>2 205:2>1", named: "2",
+		"one disk after the other": {want: "26:1>2 205:2>1", slowMembers: "2",
 			sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 || m.id == 2 && m.second >= 200 })},
 
-		"load follows the leadership": {seconds: 10_000, sample: when(starved, leads), want: "26:1>2", named: "2stays"},
-		"the same with five members":  {members: 5, seconds: 10_000, sample: when(starved, leads), want: "26:1>2 32:2>3", named: "3stays"},
+		"load follows the leadership": {seconds: 10_000, sample: when(starved, leads), want: "26:1>2", slowMembers: "2stays"},
+		"the same with five members":  {members: 5, seconds: 10_000, sample: when(starved, leads), want: "26:1>2 32:2>3", slowMembers: "3stays"},
 		"the same with a preferred leader": {seconds: 10_000, preferred: 1, sample: when(starved, leads),
-			want: "26:1>2", named: "2stays"},
-		"load comes and goes": {seconds: 10_000, want: "26:1>2 305:2>1 605:1>2",
+			want: "26:1>2", slowMembers: "2stays"},
+		"intermittent load": {seconds: 10_000, want: "26:1>2 305:2>1 605:1>2",
 			sample: when(starved, func(m moment) bool { return m.leads && m.second%300 < 60 })},
-		"a preferred leader with a slow disk": {preferred: 1, sample: each(badDisk, well, well), want: "26:1>2", named: "1"},
+		"a preferred leader with a slow disk": {preferred: 1, sample: each(badDisk, healthy, healthy), want: "26:1>2", slowMembers: "1"},
 		"a preferred leader that is slow only while it leads": {seconds: 5000, preferred: 1,
 			sample: when(starved, func(m moment) bool { return m.leads && m.id == 1 }), want: "26:1>2 105:1>2 595:1>2 4445:1>2"},
 
-		"an operator chooses the slow member": {sample: each(badDisk, well, well), given: map[int]uint64{100: 1},
-			want: "26:1>2 159:1>2", named: "1"},
+		"an operator chooses the slow member": {sample: each(badDisk, healthy, healthy), manual: map[int]uint64{100: 1},
+			want: "26:1>2 159:1>2", slowMembers: "1"},
 		"no member takes over": {declines: true, sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 150 }),
 			want: "26:1>2 87:1>2 148:1>2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			moves, named, ever := s.run()
-			if got, want := fmt.Sprint(moves, named), fmt.Sprintf("[%s] [%s]", s.want, s.named); got != want {
-				t.Errorf("the hand-overs and the slow members are %s, want %s", got, want)
+			moves, slowMembers, everSlow := s.run()
+			if got, want := fmt.Sprint(moves, slowMembers), fmt.Sprintf("[%s] [%s]", s.want, s.slowMembers); got != want {
+				t.Errorf("transfers and slow members = %s, want %s", got, want)
 			}
-			if ever && s.never {
-				t.Error("a member was slow")
+			if everSlow && s.neverSlow {
+				t.Error("a member was reported as slow, want none")
 			}
 		})
 	}
 }
 
-// A node hands over a bounded number of groups at a time, and only those whose own voters are better off.
+// A node transfers a bounded number of groups at a time, and only groups in which a quorum is faster.
 func TestManyGroups(t *testing.T) {
 	groups := []Group{{ID: 0, Leader: 1, Voters: []uint64{1, 2, 4}}}
 	for id := range uint64(2*MovesMax + 1) {
@@ -179,12 +179,12 @@ func TestManyGroups(t *testing.T) {
 	for range samplesBad + 3 {
 		in.Began = j.Step(in).Moves
 		if slices.Contains(in.Began, 0) {
-			t.Error("it hands over a group in which no majority is better off")
+			t.Error("transferred a group without a faster quorum")
 		}
 		counts = append(counts, len(in.Began))
 	}
 	if got, want := counts[samplesBad-1:], []int{MovesMax, MovesMax, 1, 0}; !slices.Equal(got, want) {
-		t.Errorf("it hands over %v groups in each period, want %v", got, want)
+		t.Errorf("transfers per period = %v, want %v", got, want)
 	}
 }
 
@@ -192,11 +192,11 @@ func TestReportOfAnotherRelease(t *testing.T) {
 	want := Report{Delays: Delays{Sync: 400 * ms, Late: ms}, Avoids: true}
 	b := want.Append(nil)
 	if got, _ := ParseReport(append(b, "a later field"...)); got == nil || *got != want {
-		t.Errorf("with a further field it is %+v, want %+v", got, want)
+		t.Errorf("ParseReport with an extra field = %+v, want %+v", got, want)
 	}
 	for n := range len(b) {
 		if got, _ := ParseReport(b[:n]); got != nil {
-			t.Errorf("%d of %d bytes are the report %+v", n, len(b), got)
+			t.Errorf("ParseReport(%d of %d bytes) = %+v, want nil", n, len(b), got)
 		}
 	}
 }

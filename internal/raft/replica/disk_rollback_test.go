@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Node 3 leads, is cut off, and has entries in its log that are never committed. The next leader replaces them. Then the
-// disk of node 3 is set back to a copy from before that. The leader still counts on what node 3 has acknowledged since, and
-// tells it a commit index that its log reaches, with other entries. It must not apply these, and must say that its log was lost.
-func TestOverwrittenEntriesOfACopyAreNotCommitted(t *testing.T) {
+// Node 3 leads, is partitioned, and appends entries that never commit. The next leader overwrites them. Node 3's disk is then
+// rolled back to an earlier copy. The leader relies on node 3's acknowledgements, and sends a commit index that covers the stale
+// entries. Node 3 must not apply them, and must report that its log was lost.
+func TestDiskRollbackDoesNotCommitOverwrittenEntries(t *testing.T) {
 	c := newCluster(t)
 	c.elect(3)
 	c.cut[3] = true
@@ -47,7 +47,7 @@ func TestOverwrittenEntriesOfACopyAreNotCommitted(t *testing.T) {
 	c.cores[leader].Unreachable(3) // as when a connection has broken: the leader sends an append with the next heartbeat
 	c.tick()
 	if fault := c.cores[3].Status().Fault; !errors.Is(fault, replica.ErrLogLost) {
-		t.Errorf("node 3 has the fault %v, want ErrLogLost", fault)
+		t.Errorf("node 3: Fault = %v, want ErrLogLost", fault)
 	}
 }
 

@@ -9,21 +9,21 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 )
 
-// crowd is a node, the first of its machines, and other members that it hears from time to time. A minority of them has
-// wrong clocks, which are set again and again.
-type crowd struct {
+// simulation models the local node (member 0) and peers with intermittent connections. A minority of the members have faulty
+// clocks, which are stepped repeatedly.
+type simulation struct {
 	*rand.Rand
 	own     machine
 	clock   *clocks.Clock
 	group   clocks.Replicated
 	others  []uint64
 	wrong   []time.Duration // how far each wall clock is ahead
-	up      []bool          // whether the node hears each member
-	settled int             // ticks since the node heard all of them first
+	up      []bool          // whether each member is reachable
+	settled int             // consecutive ticks in which all members were reachable
 }
 
-func newCrowd(seed uint64) *crowd {
-	c := &crowd{Rand: rand.New(rand.NewPCG(seed, 0))}
+func newSimulation(seed uint64) *simulation {
+	c := &simulation{Rand: rand.New(rand.NewPCG(seed, 0))}
 	n := 3 + 2*c.IntN(2)
 	c.wrong, c.up = make([]time.Duration, n), make([]bool, n)
 	c.up[0] = true
@@ -34,9 +34,9 @@ func newCrowd(seed uint64) *crowd {
 	return c
 }
 
-// disturb sets clocks, breaks connections or makes them, and suspends the machine of the node.
-func (c *crowd) disturb(liars []int) {
-	for _, i := range liars {
+// injectFaults randomly steps the faulty clocks, toggles connections, and suspends the local machine.
+func (c *simulation) injectFaults(faulty []int) {
+	for _, i := range faulty {
 		if c.IntN(25) == 0 {
 			c.wrong[i] = []time.Duration{0, 2 * time.Second, hour, 9 * hour, -hour, -9 * hour}[c.IntN(6)]
 		}
@@ -53,8 +53,8 @@ func (c *crowd) disturb(liars []int) {
 	}
 }
 
-// hear has the members tell their time, and returns how many there are, with the node.
-func (c *crowd) hear() (reached int) {
+// receiveTimes delivers the time of each reachable peer, and returns the number of reachable members, including the local node.
+func (c *simulation) receiveTimes() (reached int) {
 	for i, up := range c.up {
 		if up {
 			reached++
@@ -70,20 +70,20 @@ func (c *crowd) hear() (reached int) {
 	return reached
 }
 
-// Whatever a minority of wrong clocks shows, and whichever members are heard, the time of new entries is never ahead, it is
-// right once all are heard, and no right clock is called wrong.
-func TestMinorityOfWrongClocks(t *testing.T) {
-	const slack = 1100 * time.Millisecond // a clock that is a second off is believed
+// With a minority of faulty clocks and any connectivity, the timestamps of new entries are never ahead, they are accurate once
+// all members are reachable, and no correct clock is reported as skewed.
+func TestMinorityOfSkewedClocks(t *testing.T) {
+	const slack = 1100 * time.Millisecond // a skew of one second is tolerated
 	for seed := range uint64(500) {
-		c := newCrowd(seed)
-		liars := c.Perm(len(c.up))[:len(c.up)/2]
+		c := newSimulation(seed)
+		faulty := c.Perm(len(c.up))[:len(c.up)/2]
 		for tick := range 200 {
-			c.disturb(liars)
-			verdict, news := c.clock.Tick(c.others, patience)
-			if news && !verdict.Believed && !slices.Contains(liars, 0) {
-				t.Fatalf("seed %d, tick %d: a right clock is called wrong", seed, tick)
+			c.injectFaults(faulty)
+			verdict, changed := c.clock.Tick(c.others, patience)
+			if changed && !verdict.Believed && !slices.Contains(faulty, 0) {
+				t.Fatalf("seed %d, tick %d: a correct clock was reported as skewed", seed, tick)
 			}
-			if c.hear() > len(c.up)/2 { // it may lead
+			if c.receiveTimes() > len(c.up)/2 { // the node could be the leader
 				now := c.clock.Now()
 				next := c.group.Next(now)
 				ahead := time.Duration(next - began.Add(c.own.now).UnixNano())

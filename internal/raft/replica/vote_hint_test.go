@@ -7,10 +7,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Node 4 of four is removed. Nodes 1 and 2 have that on their disks, so an operator may delete it. Node 3 does not know
-// it, is elected with the vote of node 4, and loses power with its first entry in its log alone. Of the three remaining
-// nodes, node 1 fails for ever. Node 3 has the longest log, and node 2 grants it every vote: it must learn that two
-// votes are enough.
+// Node 4 of four is removed. Nodes 1 and 2 have persisted the commit, so an operator may delete node 4. Node 3 misses the
+// commit, is elected with node 4's vote, and crashes before replicating its first entry. Node 1 fails permanently. Node 3 has
+// the longest log, and must learn from node 2's vote that two votes are now a quorum.
 func TestCandidateLearnsOfARemovalFromAVote(t *testing.T) {
 	c := newCluster(t)
 	for id := uint64(1); id <= 4; id++ {
@@ -24,12 +23,12 @@ func TestCandidateLearnsOfARemovalFromAVote(t *testing.T) {
 	}
 	c.settle()
 	if a, b := c.durable[1], c.durable[2]; a < removal || b < removal || c.cores[3].Status().Commit >= removal {
-		t.Fatalf("nodes 1 and 2 have %d and %d committed on their disks, node 3 knows %d, the removal is %d", a, b,
+		t.Fatalf("setup: nodes 1 and 2 persisted commit indexes %d and %d, node 3 has %d, and the removal is at %d", a, b,
 			c.cores[3].Status().Commit, removal)
 	}
 
 	c.cut[1] = true
-	c.hold = func(m *pb.Message) bool { // node 2 is not heard for now, and the first entry of node 3 does not leave
+	c.hold = func(m *pb.Message) bool { // drop node 2's pre-vote requests and node 3's first entry
 		if m.GetType() == pb.MsgPreVoteResp {
 			m.Commit, m.LogTerm = nil, nil // as from earlier releases
 		}
@@ -45,7 +44,7 @@ func TestCandidateLearnsOfARemovalFromAVote(t *testing.T) {
 		c.settle()
 	}
 	if s := c.cores[3].Status(); s.Role != raft.StateLeader {
-		t.Fatalf("node 3 is %v", s)
+		t.Fatalf("node 3 has status %v, want it to lead", s)
 	}
 	c.restart(3)
 	c.cut[4], c.hold = true, nil

@@ -14,8 +14,8 @@ func (c *systemCommand) Command() replica.Command {
 	return replica.Command{System: true, Data: []byte(c.data)}
 }
 
-// electWithSlowApply elects node 1, whose state machine takes entries and does not acknowledge them until catchUp is called.
-// The node revises a system command to the index that it expects.
+// electWithSlowApply elects node 1, whose state machine does not acknowledge entries until catchUp is called. The node rewrites
+// each system command to its expected index.
 func electWithSlowApply(t *testing.T) (c *cluster, catchUp func()) {
 	c = newCluster(t)
 	c.configure = func(config *replica.Config) {
@@ -38,8 +38,8 @@ func electWithSlowApply(t *testing.T) (c *cluster, catchUp func()) {
 	}
 }
 
-// The commands after the system command wait with it, so all keep their order. They need no tick to go on.
-func TestNewLeaderRevisesWhenItHasCaughtUp(t *testing.T) {
+// Commands behind the system command wait too, which preserves their order. They resume without a tick.
+func TestNewLeaderRewritesSystemCommandAfterCatchingUp(t *testing.T) {
 	c, catchUp := electWithSlowApply(t)
 	system := &systemCommand{command{data: "?"}}
 	c.cores[1].Propose([]replica.Proposal{&command{data: "a"}, system, &command{data: "b"}})
@@ -51,7 +51,7 @@ func TestNewLeaderRevisesWhenItHasCaughtUp(t *testing.T) {
 	}
 	catchUp()
 	if got, want := c.applied[2], []string{"a", fmt.Sprint(c.done[system]), "b"}; !slices.Equal(got, want) {
-		t.Errorf("%q is applied, want %q", got, want)
+		t.Errorf("applied %q, want %q", got, want)
 	}
 }
 

@@ -18,7 +18,7 @@ var errLost = errors.New("the log has lost its tail")
 
 func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
 
-// newReplica is newFake for a node with another id.
+// newReplica is like newFake, with the given replica ID.
 func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f, d := newFake(t, first...)
@@ -26,8 +26,9 @@ func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
 	return f, f.start(d.Node, first...)
 }
 
-// newDamaged is newFake for a member of three that starts again with entries 2 to 8, of which one is damaged; 0 = none is.
-func newDamaged(t *testing.T, damaged uint64) (*fake, *Driver) {
+// newCorrupted is like newFake, for one of three members that restarts with entries 2 to 8. The entry at corruptIndex is
+// corrupt, unless that is 0.
+func newCorrupted(t *testing.T, corruptIndex uint64) (*fake, *Driver) {
 	t.Helper()
 	f, d := newFake(t, 1, 2, 3)
 	updates := []wal.Update{{Group: 1, State: &wal.State{Term: 1, Commit: 1},
@@ -41,91 +42,91 @@ func newDamaged(t *testing.T, damaged uint64) (*fake, *Driver) {
 			t.Fatal(err)
 		}
 	}
-	return f, f.restart(d.Node, damaged)
+	return f, f.restart(d.Node, corruptIndex)
 }
 
-// restart opens the log again, as the next process does, after the disk has damaged an entry; 0 = none.
-func (f *fake) restart(n *Node, damaged uint64) *Driver {
+// restart reopens the WAL like a new process. It first corrupts the entry at corruptIndex, unless that is 0.
+func (f *fake) restart(n *Node, corruptIndex uint64) *Driver {
 	f.t.Helper()
 	if err := n.WAL().Close(); err != nil {
 		f.t.Fatal(err)
 	}
-	if damaged != 0 {
-		spoil(f.t, logOptions(f.disk, 1), damaged)
+	if corruptIndex != 0 {
+		corruptEntry(f.t, logOptions(f.disk, 1), corruptIndex)
 	}
 	n.Failed.Store(false)
 	setLog(n, f.openLog())
 	return f.start(n, f.group.InitialMembers...)
 }
 
-// The groups share the log, so what one of them may have lost retires the replica before any of them begins.
-func TestWhichLogRetiresAReplica(t *testing.T) {
+// The groups share the WAL, so possible data loss in one group retires the replica before any group starts.
+func TestLogLossRetiresReplica(t *testing.T) {
 	for name, c := range map[string]struct {
-		damaged uint64
-		before  func(*wal.Log) error
-		over    bool
+		corruptIndex uint64
+		before       func(*wal.Log) error
+		wantRetired  bool
 	}{
-		"whole":                   {},
-		"a hole":                  {damaged: 4},
-		"the last entry":          {damaged: 8, over: true},
-		"a mark in another group": {before: func(l *wal.Log) error { return l.Fence(2) }, over: true},
-		"a hole and a mark":       {damaged: 4, before: func(l *wal.Log) error { return l.Fence(1) }, over: true},
-		"an earlier release has rejoined": {over: true, before: func(l *wal.Log) error {
+		"intact":                  {},
+		"a hole":                  {corruptIndex: 4},
+		"the last entry":          {corruptIndex: 8, wantRetired: true},
+		"another group is fenced": {before: func(l *wal.Log) error { return l.Fence(2) }, wantRetired: true},
+		"a hole and a fence":      {corruptIndex: 4, before: func(l *wal.Log) error { return l.Fence(1) }, wantRetired: true},
+		"an earlier release has rejoined": {wantRetired: true, before: func(l *wal.Log) error {
 			//lint:ignore SA1019 earlier releases wrote this record
 			return errors.Join(l.Fence(1), l.Rejoin(1, 9))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, d := newDamaged(t, 0)
+			f, d := newCorrupted(t, 0)
 			if c.before != nil {
 				if err := c.before(d.Node.WAL()); err != nil {
 					t.Fatal(err)
 				}
 			}
-			d = f.restart(d.Node, c.damaged)
-			if e := d.Node.Retirement(); (e != nil) != c.over {
-				t.Fatalf("the replica is retired with %v, want it over: %t", e, c.over)
+			d = f.restart(d.Node, c.corruptIndex)
+			if e := d.Node.Retirement(); (e != nil) != c.wantRetired {
+				t.Fatalf("Retirement() = %v, want retired: %t", e, c.wantRetired)
 			}
-			if c.over {
-				if startAsking(f, d).wait(100); d.Started.Load() || len(f.sent) > 0 {
-					t.Errorf("the group has begun: %t, and sent %v", d.Started.Load(), f.sent)
+			if c.wantRetired {
+				if startDeferred(f, d).wait(100); d.Started.Load() || len(f.sent) > 0 {
+					t.Errorf("started = %t, sent = %v; want false and nothing", d.Started.Load(), f.sent)
 				}
 			}
 		})
 	}
 }
 
-// Before any group has begun, a replica is retired without a change of its log, and the process goes on with the next one.
+// Before any group has started, a replica is retired without modifying its log, and the process continues with a new replica.
 func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
-	f, d := newDamaged(t, 0)
+	f, d := newCorrupted(t, 0)
 	n := d.Node
 	_ = n.Retire(1, errLost)
 	_ = n.Retire(2, errors.New("another cause"))
 	e := n.Retirement()
 	if e == nil || e.Cause != errLost {
-		t.Fatalf("the replica is retired with %+v, want the first cause", e)
+		t.Fatalf("Retirement() = %+v, want the first cause", e)
 	}
-	a := startAsking(f, d)
+	a := startDeferred(f, d)
 	if got := a.wait(100); got != isRetired || d.RaftLog().Corruption() != nil {
 		t.Fatalf("%s; the log is marked: %v", got, d.RaftLog().Corruption())
 	}
 	setLog(n, openLog(t, logOptions(crashfs.NewMem(), newDisk)))
-	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.RaftLog().LastIndex() != 0 {
+	if got := a.wait(1); got != hasStarted || n.ID() != newDisk || d.RaftLog().LastIndex() != 0 {
 		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.RaftLog().LastIndex(), newDisk)
 	}
 }
 
-// Once a group has begun the node stops, and its next start knows that the replica is retired.
+// Once a group has started, retiring the replica stops the node, and takes effect at the next start.
 func TestReplicaThatHasStartedIsRetiredAtTheNextStart(t *testing.T) {
-	f, d := newDamaged(t, 0)
+	f, d := newCorrupted(t, 0)
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
 	f.fails = true
 	if err := d.Node.Retire(1, errLost); !errors.Is(err, errLost) || f.fails || d.Node.Retirement() != nil {
-		t.Fatalf("%v; the node has failed: %t; the process would go on with %v", err, !f.fails, d.Node.Retirement())
+		t.Fatalf("Retire = %v, node failed = %t, Retirement() = %v; want errLost, true, nil", err, !f.fails, d.Node.Retirement())
 	}
 	if f.restart(d.Node, 0).Node.Retirement() == nil {
-		t.Error("the next start takes the log for whole")
+		t.Error("the replica is not retired after a restart")
 	}
 }
