@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// color has text for two values only. A newer program may send a third one.
+// color has names for only two values. A newer binary may send a third one.
 type color int
 
 func (c color) MarshalBinary() ([]byte, error)    { return []byte{byte(c)}, nil }
@@ -15,14 +15,14 @@ func (c *color) UnmarshalBinary(src []byte) error { *c = color(src[0]); return n
 func (c color) MarshalText() ([]byte, error)      { return []byte([]string{"red", "blue"}[c]), nil }
 func (c *color) UnmarshalText([]byte) error       { return nil }
 
-// TestAnswerThatCannotBeShown formats a color that only a newer program knows.
-func TestAnswerThatCannotBeShown(t *testing.T) {
+// Formatting a value that only a newer binary defines returns an error instead of panicking.
+func TestUnformattableResponse(t *testing.T) {
 	d, green := typed.Declare("color", true, reflect.TypeFor[struct{}](), reflect.TypeFor[color]()), color(2)
 	answer, err := d.AppendResponse(nil, reflect.ValueOf(&green).Elem(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if tree, _, err := d.Tree(answer); err == nil {
-		t.Errorf("%v, want an error", tree)
+		t.Errorf("Tree = %v, want an error", tree)
 	}
 }

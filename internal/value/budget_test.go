@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// page takes 64 KiB, so 256 of them fill the room that any input has.
+// page takes 64 KiB, so 256 of them exhaust the base memory budget of an input.
 type page struct {
 	Below []page
 	Cells [1 << 13]int64
@@ -21,8 +21,8 @@ func repeated(item string, count int) string {
 	return strings.Join(slices.Repeat([]string{item}, count), ",")
 }
 
-// TestAllItemsShareOneRoom sends few and many large items in each form of text, and in each way that a type can hold them.
-func TestAllItemsShareOneRoom(t *testing.T) {
+// The memory budget covers all items of an input together, in every text format and every kind of container.
+func TestItemsShareOneMemoryBudget(t *testing.T) {
 	type args struct {
 		Pointers []*page
 		Lists    [][]page
@@ -60,25 +60,25 @@ func TestAllItemsShareOneRoom(t *testing.T) {
 	}
 }
 
-// TestPromisedItemsTakeRoom reads lists in each other, each of which promises 200 items and has the first one only.
-func TestPromisedItemsTakeRoom(t *testing.T) {
+// The input has nested lists, each of which declares 200 items but contains only the first.
+func TestDeclaredLengthsCountTowardBudget(t *testing.T) {
 	var got page
 	err := typeOf(t, got).ParseUntrusted(bytes.Repeat([]byte{0x81, 0x98, 200}, 5), reflect.ValueOf(&got).Elem())
-	taken := 0
+	allocated := 0
 	for list := got.Below; len(list) > 0; list = list[0].Below {
-		taken += cap(list)
+		allocated += cap(list)
 	}
-	if err == nil || taken > 256 {
-		t.Errorf("memory for %d items was taken, %v", taken, err)
+	if err == nil || allocated > 256 {
+		t.Errorf("allocated %d items, error %v; want at most 256 and an error", allocated, err)
 	}
 }
 
-// TestLongPathsAreCut checks that the path to an item does not grow with the input: each item has its own.
-func TestLongPathsAreCut(t *testing.T) {
+// Each item has its own error path, so the length of a path must not grow with the input.
+func TestLongPathsAreTruncated(t *testing.T) {
 	type tree map[string]tree
 	src := strings.Repeat(`{"branch":`, 900) + `{"leaf":1}` + strings.Repeat("}", 900)
 	err := typeOf(t, tree{}).ParseJSON([]byte(src), reflect.ValueOf(new(tree)).Elem())
 	if err == nil || len(err.Error()) > 400 || !strings.Contains(err.Error(), "branch.leaf") {
-		t.Errorf("%v, want the end of the path", err)
+		t.Errorf("got %v, want the end of the path", err)
 	}
 }

@@ -102,24 +102,24 @@ func TestDifferencesThatAffectAValue(t *testing.T) {
 		"longer array":        {[2]int{1}, [3]int{}, "was [2]int and is now [3]int"},
 		"the second list":     {struct{ A, B []int }{B: []int{1}}, struct{ A, B []string }{}, "B[] was int and is now string"},
 		"type of keys":        {map[int]int{1: 1}, map[string]int{}, "[key] was int and is now string"},
-		"nil is no number":    {[]int(nil), 0, "was []int and is now int"},
+		"nil slice to int":    {[]int(nil), 0, "was []int and is now int"},
 
-		"renamed":               {keyFirst{"k", "v"}, struct{ Name, Text string }{}, ""},
-		"added":                 {ab{1, 2}, struct{ A, B, C int }{}, ""},
-		"name used again":       {ab{1, 2}, struct{ Old, B, A int }{}, ""},
-		"name for another type": {struct{ In keyFirst }{keyFirst{"k", "v"}}, retyped{}, ""},
-		"back from that":        {retyped{Old: keyFirst{"k", "v"}}, struct{ In keyFirst }{}, ""},
-		"recursive and renamed": {treeBefore{Left: &treeBefore{N: 1}}, treeLonger{}, ""},
-		"endless":               {endlessBefore{"a": {"b": nil}}, endlessAfter{}, ""},
-		"Go map to Map":         {map[int]ab{1: {1, 2}}, statemachine.Map[int, ab]{}, ""},
-		"named":                 {1, plainLevel(0), ""},
-		"duration":              {int64(1), time.Second, ""},
-		"wider":                 {uint8(255), int16(0), ""},
-		"narrower, and fits":    {[]int{127, -128}, []int8{}, ""},
-		"array to slice":        {[2]int{1}, []int{}, ""},
-		"last was never set":    {ab{A: 1}, struct{ A int }{}, ""},
-		"no elements":           {map[int]keyFirst{}, map[int]valueFirst{}, ""},
-		"nil":                   {[]int(nil), map[int]int{}, ""},
+		"renamed":                      {keyFirst{"k", "v"}, struct{ Name, Text string }{}, ""},
+		"added":                        {ab{1, 2}, struct{ A, B, C int }{}, ""},
+		"name reused":                  {ab{1, 2}, struct{ Old, B, A int }{}, ""},
+		"name reused for another type": {struct{ In keyFirst }{keyFirst{"k", "v"}}, retyped{}, ""},
+		"reuse rolled back":            {retyped{Old: keyFirst{"k", "v"}}, struct{ In keyFirst }{}, ""},
+		"recursive and renamed":        {treeBefore{Left: &treeBefore{N: 1}}, treeLonger{}, ""},
+		"endless":                      {endlessBefore{"a": {"b": nil}}, endlessAfter{}, ""},
+		"Go map to Map":                {map[int]ab{1: {1, 2}}, statemachine.Map[int, ab]{}, ""},
+		"named":                        {1, plainLevel(0), ""},
+		"duration":                     {int64(1), time.Second, ""},
+		"wider":                        {uint8(255), int16(0), ""},
+		"narrower, and fits":           {[]int{127, -128}, []int8{}, ""},
+		"array to slice":               {[2]int{1}, []int{}, ""},
+		"last was never set":           {ab{A: 1}, struct{ A int }{}, ""},
+		"no elements":                  {map[int]keyFirst{}, map[int]valueFirst{}, ""},
+		"nil":                          {[]int(nil), map[int]int{}, ""},
 	} {
 		of, v := typeAndCopy(t, test.stored)
 		encoded, err := of.Append(nil, v)
@@ -135,18 +135,18 @@ func TestDifferencesThatAffectAValue(t *testing.T) {
 		now, into := typeAndCopy(t, test.now)
 		if into.SetZero(); test.want == "" {
 			if err := now.Parse(encoded, into); err != nil {
-				t.Errorf("%s: nothing is found, and the value cannot be read: %v", name, err)
+				t.Errorf("%s: no difference was found, but Parse failed: %v", name, err)
 			}
 		}
 		merged := c.Merged()
 		if again := value.Compare(merged, now.Layout()).Merged(); merged.Validate() != nil || !reflect.DeepEqual(again, merged) {
-			t.Errorf("%s: merged %v, and once more %v", name, merged, again)
+			t.Errorf("%s: Merged() = %v, then %v; want a valid, stable layout", name, merged, again)
 		}
 	}
 }
 
-// A value that another program has written says nothing about the recorded types.
-func TestValueOfOtherTypesIsNotJudged(t *testing.T) {
+// A value that does not match the recorded types was written by another binary, and is ignored.
+func TestValueOfOtherTypesIsIgnored(t *testing.T) {
 	of, v := typeAndCopy(t, keyFirst{"k", "v"})
 	encoded, _ := of.Append(nil, v)
 	for _, recorded := range []any{struct{ Value string }{}, struct{ Key, Value int }{}, 1, map[int]int{}} {

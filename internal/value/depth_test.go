@@ -19,24 +19,24 @@ func chainOf(count int) (first *inner) {
 
 type nest map[string]nest
 
-// TestDeepStates come back up to their own bound, and arguments keep theirs.
+// States round-trip up to their depth limit. Arguments have a lower limit.
 func TestDeepStates(t *testing.T) {
 	fulltest.Only(t)
-	comesBack(t, chainOf(49_999))
-	var maps nest // whose levels take the most stack
+	checkRoundTrip(t, chainOf(49_999))
+	var maps nest // nested maps use the most stack per level
 	for range 99_999 {
 		maps = nest{"": maps}
 	}
-	comesBack(t, maps)
+	checkRoundTrip(t, maps)
 	of := typeOf(t, chainOf(1))
 	if err := of.Write(io.Discard, variableOf(chainOf(50_001))); err == nil || !strings.Contains(err.Error(), "deeper than 100000") {
-		t.Errorf("a state that is too deep: %v", err)
+		t.Errorf("Write = %v, want a depth error", err)
 	}
 	var back *inner
 	v := reflect.ValueOf(&back).Elem()
 	if err := of.Read(bytes.NewReader(bytes.Repeat([]byte{0x81, 0x82, 0x60}, 60_000)), v); err == nil ||
 		!strings.Contains(err.Error(), "deeper than 100000") {
-		t.Errorf("a state that is too deep is read: %v", err)
+		t.Errorf("Read = %v, want a depth error", err)
 	}
 	if _, err := of.Append(nil, variableOf(chainOf(501))); err == nil {
 		t.Error("arguments that are too deep were encoded")
@@ -46,7 +46,7 @@ func TestDeepStates(t *testing.T) {
 	}
 }
 
-// TestCyclesInStates are found long before the bound of the depth.
+// Cycles are detected long before the depth limit is reached.
 func TestCyclesInStates(t *testing.T) {
 	type list []list
 	ring, maps, lists := chainOf(3), nest{}, make(list, 2)
@@ -54,7 +54,7 @@ func TestCyclesInStates(t *testing.T) {
 	for _, state := range []any{ring, maps, lists} {
 		err := typeOf(t, state).Write(io.Discard, variableOf(state))
 		if err == nil || !strings.Contains(err.Error(), "has a cycle") {
-			t.Errorf("%T: %v", state, err)
+			t.Errorf("Write(%T) = %v, want a cycle error", state, err)
 		}
 	}
 }

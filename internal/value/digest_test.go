@@ -25,11 +25,11 @@ func digestOf[T any](t testing.TB, v *T) value.Digest {
 	return of.Digest(reflect.ValueOf(v).Elem())
 }
 
-// moody writes other bytes each time, as gob does for a Go map.
-type moody struct{ N int }
+// unstable has a different encoding each time, like a Go map in gob.
+type unstable struct{ N int }
 
-func (moody) MarshalBinary() ([]byte, error) { return []byte{byte(rand.Uint32())}, nil }
-func (*moody) UnmarshalBinary([]byte) error  { return nil }
+func (unstable) MarshalBinary() ([]byte, error) { return []byte{byte(rand.Uint32())}, nil }
+func (*unstable) UnmarshalBinary([]byte) error  { return nil }
 
 type digestedID [4]byte
 
@@ -37,26 +37,26 @@ func (id digestedID) MarshalBinary() ([]byte, error)  { return id[:], nil }
 func (id *digestedID) UnmarshalBinary(b []byte) error { copy(id[:], b); return nil }
 
 type digested struct {
-	List    []int
-	Bytes   []byte
-	Plain   map[string][]string
-	Sorted  statemachine.Map[int, *digested]
-	When    time.Time
-	Floats  [2]float64
-	Address net.IP
-	Moody   moody
-	ID      digestedID
-	Text    string
-	Next    *digested
+	List     []int
+	Bytes    []byte
+	Plain    map[string][]string
+	Sorted   statemachine.Map[int, *digested]
+	When     time.Time
+	Floats   [2]float64
+	Address  net.IP
+	Unstable unstable
+	ID       digestedID
+	Text     string
+	Next     *digested
 }
 
-func TestDigestIgnoresWhatSnapshotsMayChange(t *testing.T) {
+func TestDigestIgnoresRepresentation(t *testing.T) {
 	now := time.Now()
 	a := &digested{When: now, Floats: [2]float64{math.NaN(), 0}, Address: net.IPv4(1, 2, 3, 4), Plain: map[string][]string{}}
 	b := &digested{When: now.Round(0).In(time.FixedZone("", 3600)), Address: a.Address.To4(), Plain: map[string][]string{},
 		Floats: [2]float64{math.Float64frombits(0xfff8 << 48), math.Copysign(0, -1)}, List: []int{}, Bytes: []byte{}}
 	a.Next, b.Next = &digested{}, &digested{Plain: map[string][]string{}}
-	for i := range 5000 { // more than is read
+	for i := range 5000 { // more than the digest samples
 		a.Sorted.Set(i, &digested{Text: strconv.Itoa(i)})
 		b.Sorted.Set(4999-i, &digested{Text: strconv.Itoa(4999 - i), List: []int{}})
 		a.Plain[strconv.Itoa(i%100)], b.Plain[strconv.Itoa(99-i%100)] = nil, []string{}
@@ -121,30 +121,30 @@ func TestDigestOfALargeStateIsBounded(t *testing.T) {
 }
 
 func TestEncodedSum(t *testing.T) {
-	type answer struct {
+	type response struct {
 		N    int
 		List []string
 		By   map[string]float64
 	}
-	of, _ := value.Of(reflect.TypeFor[answer]())
-	sum := func(a answer) uint64 {
+	of, _ := value.Of(reflect.TypeFor[response]())
+	sum := func(a response) uint64 {
 		encoded, _ := of.Append(nil, reflect.ValueOf(&a).Elem())
 		return value.EncodedSum(encoded)
 	}
-	if sum(answer{}) != sum(answer{List: []string{}, By: map[string]float64{}}) {
+	if sum(response{}) != sum(response{List: []string{}, By: map[string]float64{}}) {
 		t.Error("nil and empty have different sums")
 	}
-	seen := map[uint64]answer{}
-	for _, a := range []answer{{}, {N: 1}, {N: -1}, {List: []string{"a", "b"}}, {List: []string{"b", "a"}},
+	seen := map[uint64]response{}
+	for _, a := range []response{{}, {N: 1}, {N: -1}, {List: []string{"a", "b"}}, {List: []string{"b", "a"}},
 		{By: map[string]float64{"a": 1}}, {By: map[string]float64{"a": 2}}} {
 		if other, ok := seen[sum(a)]; ok {
-			t.Errorf("%v and %v have one sum", a, other)
+			t.Errorf("%v and %v have the same sum", a, other)
 		}
 		seen[sum(a)] = a
 	}
 }
 
-// BenchmarkDigest measures for how long a comparison holds up the commands of a large state.
+// BenchmarkDigest measures how long the digest of a large state blocks commands.
 func BenchmarkDigest(b *testing.B) {
 	type hold struct {
 		Who   string

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestLargeMapsAreWrittenInOrder compares a state, which is sorted in ranges, with an answer, which is sorted at once.
+// Write sorts a map range by range, and Append sorts it in one pass. Their output must be identical.
 func TestLargeMapsAreWrittenInOrder(t *testing.T) {
 	type pair struct{ A, B int8 }
 	random := rand.New(rand.NewPCG(3, 4))
@@ -32,14 +32,14 @@ func TestLargeMapsAreWrittenInOrder(t *testing.T) {
 		of, v := typeOf(t, state), variableOf(state)
 		want, err := of.Append(nil, v)
 		if got := write(t, state); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("a %T of %d is written in another way, %v", state, v.Len(), err)
+			t.Errorf("Write and Append differ for a %T with %d entries; error %v", state, v.Len(), err)
 		}
-		comesBack(t, state)
+		checkRoundTrip(t, state)
 	}
 }
 
-// TestWriteCopiesLittle checks that Write allocates less than the keys and elements of a state take.
-func TestWriteCopiesLittle(t *testing.T) {
+// Write allocates less memory than the state's keys and elements occupy.
+func TestWriteAllocationsAreBounded(t *testing.T) {
 	const count = 100_000
 	numbers := map[[2]int64][6]int64{}
 	for i := range int64(count) {
@@ -74,8 +74,8 @@ func write(t *testing.T, state any) []byte {
 	return out.Bytes()
 }
 
-// comesBack writes a state, and checks that it is read as the same.
-func comesBack(t *testing.T, state any) {
+// checkRoundTrip checks that a state is unchanged after Write and Read.
+func checkRoundTrip(t *testing.T, state any) {
 	t.Helper()
 	back := reflect.New(reflect.TypeOf(state)).Elem()
 	if err := typeOf(t, state).Read(bytes.NewReader(write(t, state)), back); err != nil {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestIntegersOfEverySize come back with all their bits, are refused where they do not fit, and leave what is beside them.
+// Integers of every size round-trip, are rejected on overflow, and do not overwrite adjacent memory.
 func TestIntegersOfEverySize(t *testing.T) {
 	testInteger[int8](t, math.MinInt8, math.MaxInt8)
 	testInteger[int16](t, math.MinInt16, math.MaxInt16)
@@ -27,9 +27,9 @@ type integer interface {
 	int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | uint64
 }
 
-func testInteger[T integer](t *testing.T, least, most T) {
+func testInteger[T integer](t *testing.T, lowest, highest T) {
 	of := typeOf(t, T(0))
-	for _, want := range []T{least, 1, most} {
+	for _, want := range []T{lowest, 1, highest} {
 		encoded, err := of.Append(nil, reflect.ValueOf(&want).Elem())
 		if err != nil {
 			t.Fatal(err)
@@ -39,25 +39,25 @@ func testInteger[T integer](t *testing.T, least, most T) {
 			t.Errorf("%T %d: %d, %v", want, want, got, err)
 		}
 	}
-	for _, beyond := range []any{int64(least) - 1, uint64(most) + 1} {
-		v := reflect.New(reflect.TypeOf(beyond)).Elem()
-		v.Set(reflect.ValueOf(beyond))
+	for _, outOfRange := range []any{int64(lowest) - 1, uint64(highest) + 1} {
+		v := reflect.New(reflect.TypeOf(outOfRange)).Elem()
+		v.Set(reflect.ValueOf(outOfRange))
 		if !v.CanInt() && v.Uint() == 0 || v.CanInt() && v.Int() > 0 {
-			continue // 64 bits have nothing beyond them
+			continue // no out-of-range value exists for 64 bits
 		}
-		encoded, err := typeOf(t, beyond).Append(nil, v)
+		encoded, err := typeOf(t, outOfRange).Append(nil, v)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got := [3]T{7, 0, 7}
 		if err := of.Parse(encoded, reflect.ValueOf(&got[1]).Elem()); err == nil || got[0] != 7 || got[2] != 7 {
-			t.Errorf("%T took %v: %d", least, beyond, got)
+			t.Errorf("Parse into %T of the out-of-range value %v: got %d, want an error and unchanged neighbors", lowest, outOfRange, got)
 		}
 	}
 }
 
-// TestBytesOfParse may be used again by its caller: a state keeps strings of commands, whose memory is not its own.
-func TestBytesOfParse(t *testing.T) {
+// The caller may reuse the input buffer, while the state retains strings from the decoded command.
+func TestParseDoesNotAliasInput(t *testing.T) {
 	want := before{"ann"}
 	of := typeOf(t, want)
 	encoded, err := of.Append(nil, reflect.ValueOf(&want).Elem())
@@ -71,14 +71,14 @@ func TestBytesOfParse(t *testing.T) {
 		}
 		clear(src)
 		if got != want {
-			t.Errorf("%s has kept the bytes: %q", name, got)
+			t.Errorf("%s aliases its input: got %q", name, got)
 		}
 	}
 }
 
-type full struct{}
+type failingWriter struct{}
 
-func (full) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
+func (failingWriter) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
 
 // TestWriteAfterAnError checks that the rest of a state is not buffered after a failed write: it may not fit in memory.
 func TestWriteAfterAnError(t *testing.T) {
@@ -90,8 +90,8 @@ func TestWriteAfterAnError(t *testing.T) {
 	of := typeOf(t, state)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if err := of.Write(full{}, reflect.ValueOf(&state).Elem()); !errors.Is(err, io.ErrShortWrite) {
-		t.Errorf("%v, want the error of the writer", err)
+	if err := of.Write(failingWriter{}, reflect.ValueOf(&state).Elem()); !errors.Is(err, io.ErrShortWrite) {
+		t.Errorf("got %v, want the error of the writer", err)
 	}
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; n > 20<<20 {

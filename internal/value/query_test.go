@@ -39,7 +39,7 @@ func TestBytesInAQueryString(t *testing.T) {
 		{query: "from=5pel", response: page{}, want: args{From: []byte("日")}},
 		{query: "from=AAAB", response: page{}, want: args{From: []byte{0, 0, 1}}},
 
-		// A tag ends the guessing.
+		// A tag disables the heuristic.
 		{query: "token=user&start=dHdv", response: page{}, want: args{Token: []byte{0xba, 0xc7, 0xab}, Start: []byte("dHdv")}},
 		{query: "start:base64=dHdv", response: page{}, want: args{Start: []byte("two")}},
 		{query: "token=two", response: 0, wantErr: "want base64"},

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// TestShapes asks whether a program with one version of a type can read a value of another.
+// A shape determines whether a binary with one version of a type can decode a value of another version.
 func TestShapes(t *testing.T) {
 	type oldItem struct{ Name string }
 	type newItem struct {
@@ -51,12 +51,12 @@ func TestShapes(t *testing.T) {
 		var old oldArgs
 		isRead := typeOf(t, old).Parse(encoded, reflect.ValueOf(&old).Elem()) == nil
 		if isRead != (test.want == nil) {
-			t.Errorf("%+v: the old program reads it: %t", test.args, isRead)
+			t.Errorf("%+v: decodable as the old type = %t", test.args, isRead)
 		}
 	}
 	for _, broken := range []string{"", "(", "#9;", "]", "({", "*"} {
 		if err := value.FitsShape([]byte{0x81, 0x01}, broken); err == nil {
-			t.Errorf("%q was taken for a shape", broken)
+			t.Errorf("FitsShape accepted the invalid shape %q", broken)
 		}
 	}
 }
@@ -67,8 +67,8 @@ type (
 	nodes []struct{ Next nodes }
 )
 
-// TestShapeOfTypesThatHaveThemselves has recursive types, most of them without a struct to refer back to.
-func TestShapeOfTypesThatHaveThemselves(t *testing.T) {
+// Most of these recursive types have no struct for a back reference to point to.
+func TestShapeOfRecursiveTypes(t *testing.T) {
 	for _, test := range []struct {
 		v    any
 		want string

@@ -57,7 +57,7 @@ func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		if n := len(tree.([]value.Member)); n != typ.Go().NumField() {
-			t.Errorf("the tree, of which RESP is made, has only %d fields", n)
+			t.Errorf("the tree used for RESP has only %d fields", n)
 		}
 		var got, expected taggedFields
 		if err := json.Unmarshal(want, &expected); err != nil {

@@ -53,26 +53,26 @@ func typeOf(t *testing.T, v any) *value.Type {
 	return of
 }
 
-// TestEveryValueComesBack encodes random values in both forms and reads them again.
-func TestEveryValueComesBack(t *testing.T) {
+// Random values round-trip through both Append and Write.
+func TestRandomValuesRoundTrip(t *testing.T) {
 	of := typeOf(t, all{})
 	same := func(v all) bool {
 		encoded, err := of.Append(nil, reflect.ValueOf(&v).Elem())
 		if err != nil {
 			t.Fatal(err)
 		}
-		var short, whole all
-		if err := of.Parse(encoded, reflect.ValueOf(&short).Elem()); err != nil {
+		var parsed, streamed all
+		if err := of.Parse(encoded, reflect.ValueOf(&parsed).Elem()); err != nil {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
 		if err := of.Write(&out, reflect.ValueOf(&v).Elem()); err != nil {
 			t.Fatal(err)
 		}
-		if err := of.Read(&out, reflect.ValueOf(&whole).Elem()); err != nil {
+		if err := of.Read(&out, reflect.ValueOf(&streamed).Elem()); err != nil {
 			t.Fatal(err)
 		}
-		return reflect.DeepEqual(v, short) && reflect.DeepEqual(v, whole)
+		return reflect.DeepEqual(v, parsed) && reflect.DeepEqual(v, streamed)
 	}
 	if err := quick.Check(same, &quick.Config{MaxCount: 300}); err != nil {
 		t.Error(err)
@@ -92,16 +92,16 @@ func TestLargeValuesAreStreamed(t *testing.T) {
 	if err := of.Write(&out, reflect.ValueOf(&large).Elem()); err != nil {
 		t.Fatal(err)
 	}
-	var back map[string][]byte
-	if err := of.Read(&out, reflect.ValueOf(&back).Elem()); err != nil {
+	var decoded map[string][]byte
+	if err := of.Read(&out, reflect.ValueOf(&decoded).Elem()); err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(large, back) {
+	if !reflect.DeepEqual(large, decoded) {
 		t.Error("the value has changed")
 	}
 }
 
-// TestEncodings compares with appendix A of RFC 8949, where the values have an encoding there.
+// The expected encodings are from appendix A of RFC 8949, for the values that it lists.
 func TestEncodings(t *testing.T) {
 	for _, test := range []struct {
 		value any
@@ -114,7 +114,7 @@ func TestEncodings(t *testing.T) {
 		{[]byte{1, 2, 3, 4}, "4401020304"}, {[]int{}, "80"}, {[]int{1, 2, 3}, "83010203"},
 		{map[int]int{3: 4, 1: 2}, "a201020304"}, {[]int(nil), "f6"},
 		{map[string]string{"b": "B", "a": "A", "aa": "1"}, "a361616141616261426261616131"},
-		{"\xff", "41ff"}, // no text, so bytes
+		{"\xff", "41ff"}, // invalid UTF-8 is encoded as a byte string
 		{inner{Name: "a"}, "816161"},
 		{time.Unix(1, 5).UTC(), "820105"}, {time.Minute, "1b0000000df8475800"},
 	} {
@@ -125,9 +125,9 @@ func TestEncodings(t *testing.T) {
 		if err != nil || hex.EncodeToString(got) != test.want {
 			t.Errorf("%T %v: %x, %v, want %s", test.value, test.value, got, err, test.want)
 		}
-		back := reflect.New(v.Type()).Elem()
-		if err := of.Parse(got, back); err != nil || !reflect.DeepEqual(back.Interface(), test.value) {
-			t.Errorf("%x: %v, %v, want %v", got, back, err, test.value)
+		decoded := reflect.New(v.Type()).Elem()
+		if err := of.Parse(got, decoded); err != nil || !reflect.DeepEqual(decoded.Interface(), test.value) {
+			t.Errorf("%x: %v, %v, want %v", got, decoded, err, test.value)
 		}
 	}
 }
@@ -139,7 +139,7 @@ type after struct {
 	Extra []string
 }
 
-// TestAddedFields reads values of one version of a program with another.
+// TestAddedFields decodes values across two versions of a struct.
 func TestAddedFields(t *testing.T) {
 	older, newer := typeOf(t, before{}), typeOf(t, after{})
 	encode := func(of *value.Type, v any) []byte {
@@ -159,11 +159,11 @@ func TestAddedFields(t *testing.T) {
 	}
 	used := encode(newer, &after{"x", 1, []string{"y"}})
 	if err := older.Parse(used, reflect.ValueOf(&b).Elem()); err == nil {
-		t.Error("a new value that uses the new field was read in part")
+		t.Error("Parse accepted a value with unknown fields")
 	}
 	b = before{}
 	if err := older.ParseKnown(used, reflect.ValueOf(&b).Elem()); err != nil || b.Name != "x" {
-		t.Errorf("what is known of a new value: %+v, %v", b, err)
+		t.Errorf("ParseKnown of a new value: %+v, %v", b, err)
 	}
 }
 
@@ -173,11 +173,11 @@ type withMutex struct {
 }
 type item struct{ mu int }
 
-// TestRefusedTypes names each place where something would be lost.
-func TestRefusedTypes(t *testing.T) {
+// The error lists every field that cannot be stored.
+func TestUnsupportedTypes(t *testing.T) {
 	_, err := value.Of(reflect.TypeFor[withMutex]())
 	if err == nil {
-		t.Fatal("accepted")
+		t.Fatal("Of succeeded, want an error")
 	}
 	for _, want := range []string{"value_test.withMutex.Held[].mu: an unexported field cannot be stored",
 		"value_test.withMutex.Ready: a chan int cannot be stored"} {
@@ -185,50 +185,50 @@ func TestRefusedTypes(t *testing.T) {
 			t.Errorf("%v: want %q", err, want)
 		}
 	}
-	type point struct{ X, Y float64 } // a NaN is never found again
+	type point struct{ X, Y float64 } // a NaN key cannot be looked up
 	type stamped struct {
-		time.Time // whose methods would write all of it
+		time.Time // its promoted methods would marshal the entire struct
 		Name      string
 	}
-	for _, refused := range []any{map[float64]int{}, []any{}, func() {}, struct{ Err error }{}, complex(1, 1),
+	for _, unsupported := range []any{map[float64]int{}, []any{}, func() {}, struct{ Err error }{}, complex(1, 1),
 		map[point]int{}, map[[1]*int]int{}, map[struct{ At time.Time }]int{}, stamped{}, []struct{ stamped }{},
 		map[struct{ *big.Int }]int{}} {
-		if _, err := value.Of(reflect.TypeOf(refused)); err == nil {
-			t.Errorf("%T was accepted", refused)
+		if _, err := value.Of(reflect.TypeOf(unsupported)); err == nil {
+			t.Errorf("%T was accepted", unsupported)
 		}
 	}
-	_ = item{}.mu // reflection finds it, which the linter does not see
+	_ = item{}.mu // used only through reflection, which the linter cannot see
 }
 
-// TestCycles ends with an error where a value has no end.
+// Cyclic values and excessively nested input cause an error.
 func TestCycles(t *testing.T) {
 	ring := &inner{Name: "a"}
 	ring.Next = ring
 	if _, err := typeOf(t, ring).Append(nil, reflect.ValueOf(&ring).Elem()); err == nil {
 		t.Error("a cycle was encoded")
 	}
-	var back *inner
+	var decoded *inner
 	deep := bytes.Repeat([]byte{0x81, 0x82, 0x60}, 100_000)
-	if err := typeOf(t, ring).Parse(deep, reflect.ValueOf(&back).Elem()); err == nil {
-		t.Error("a value that is nested without end was read")
+	if err := typeOf(t, ring).Parse(deep, reflect.ValueOf(&decoded).Elem()); err == nil {
+		t.Error("Parse accepted excessively nested input")
 	}
 }
 
-// TestSmallBytesThatTakeMuchMemory are refused when they come from outside.
-func TestSmallBytesThatTakeMuchMemory(t *testing.T) {
+// Short untrusted input is rejected if it would decode to a very large value.
+func TestMemoryAmplificationIsRejected(t *testing.T) {
 	type wide struct{ Columns [8]string }
 	of := typeOf(t, []wide{})
 	var list []wide
 	v := reflect.ValueOf(&list).Elem()
 	for _, count := range []int{1000, 1 << 20} {
-		isMuch := count > 1000
+		wantErr := count > 1000
 		src := append([]byte{0x9a, byte(count >> 24), byte(count >> 16), byte(count >> 8), byte(count)},
 			bytes.Repeat([]byte{0x80}, count)...)
-		if err := of.ParseUntrusted(src, v); (err != nil) != isMuch {
+		if err := of.ParseUntrusted(src, v); (err != nil) != wantErr {
 			t.Errorf("%d items: %v", count, err)
 		}
 		text := "[" + strings.Repeat("{},", count-1) + "{}]"
-		if err := of.ParseJSON([]byte(text), v); (err != nil) != isMuch {
+		if err := of.ParseJSON([]byte(text), v); (err != nil) != wantErr {
 			t.Errorf("%d items in JSON: %v", count, err)
 		}
 		list = nil
@@ -242,8 +242,8 @@ type reserve struct {
 	Tags      []string
 }
 
-// TestWords fills fields from a command line.
-func TestWords(t *testing.T) {
+// TestParseArgs fills fields from a command line.
+func TestParseArgs(t *testing.T) {
 	of := typeOf(t, reserve{})
 	if least, most := of.Arity(); least != 3 || most < 1000 || of.Usage() != "seat who for [count] [tags...]" {
 		t.Errorf("%d to %d words: %s", least, most, of.Usage())
@@ -260,15 +260,15 @@ func TestWords(t *testing.T) {
 	two := 2
 	got, err := parse("1A", "ann", "1m", "2", "a", "b")
 	if want := (reserve{"1A", "ann", time.Minute, &two, []string{"a", "b"}}); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v, want %+v", got, err, want)
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 	_, err = parse("1A", "ann", "soon")
 	if want := `for = "soon": want a duration such as 1m30s`; err == nil || err.Error() != want {
-		t.Errorf("%v, want %s", err, want)
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
-// TestJSON reads arguments from JSON and shows answers in it.
+// TestJSON parses arguments from JSON, and formats responses as JSON.
 func TestJSON(t *testing.T) {
 	of := typeOf(t, reserve{})
 	var r reserve
@@ -278,11 +278,11 @@ func TestJSON(t *testing.T) {
 	}
 	want := `{"seat":"1A","who":"\u003cann\u003e","for":"1m0s","count":null,"tags":["x"]}`
 	if got := string(value.AppendJSON(nil, of.Tree(v))); got != want {
-		t.Errorf("%s, want %s", got, want)
+		t.Errorf("got %s, want %s", got, want)
 	}
 	r = reserve{}
 	if err := of.ParseJSON([]byte(`{"seat":"\ud83d\ude00\\ud83d\n"}`), v); err != nil || r.Seat != "😀\\ud83d\n" {
-		t.Errorf("a text with escapes is %q, %v", r.Seat, err)
+		t.Errorf("string with escapes = %q, %v", r.Seat, err)
 	}
 	for src, want := range map[string]string{
 		`{"seat":1}`:                 `seat = "1": want string`,
@@ -307,8 +307,8 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-// TestNamesInMaps checks that no entry of a map is lost because another one has its name, at any depth.
-func TestNamesInMaps(t *testing.T) {
+// Duplicate map keys are rejected at any depth, so that no entry is silently lost.
+func TestDuplicateJSONKeys(t *testing.T) {
 	for src, want := range map[string]string{
 		`{"a":{"x":1,"y":2}}`:         "",
 		`{"a":{"x":1,"y":2,"x":3}}`:   "a.x is specified 2 times: want one value",
@@ -324,12 +324,12 @@ func TestNamesInMaps(t *testing.T) {
 	var text string
 	if err := typeOf(t, text).ParseJSON([]byte(deep), reflect.ValueOf(&text).Elem()); err == nil ||
 		!strings.Contains(err.Error(), "deep") {
-		t.Errorf("%d lists in each other: %v", len(deep), err)
+		t.Errorf("%d nested lists: got %v, want a depth error", len(deep), err)
 	}
 }
 
-// TestErrorsOfJSONWithoutFields checks that errors quote the input, and ask for base64 where bytes are wanted.
-func TestErrorsOfJSONWithoutFields(t *testing.T) {
+// Type errors quote the input, and mention base64 where bytes are expected.
+func TestJSONTypeErrors(t *testing.T) {
 	for _, test := range []struct {
 		into      any
 		src, want string
@@ -350,8 +350,8 @@ func TestErrorsOfJSONWithoutFields(t *testing.T) {
 	}
 }
 
-// TestNamesOfCallers checks that errors escape and shorten the field names that a caller has sent.
-func TestNamesOfCallers(t *testing.T) {
+// TestUnknownFieldNamesAreSanitized checks that errors escape and shorten the field names that a caller has sent.
+func TestUnknownFieldNamesAreSanitized(t *testing.T) {
 	var r reserve
 	var none struct{}
 	for _, test := range []struct {
@@ -377,20 +377,20 @@ func TestNamesOfCallers(t *testing.T) {
 	}
 }
 
-// TestNumbersForPeople shows numbers as they were written.
-func TestNumbersForPeople(t *testing.T) {
+// JSON output uses the conventional notation for each number.
+func TestJSONNumberFormatting(t *testing.T) {
 	for want, number := range map[string]any{"0.1": float32(0.1), "1000000": 1e6, "1e+21": 1e21, `"NaN"`: math.NaN(),
 		"18446744073709551615": uint64(math.MaxUint64)} {
 		v := reflect.New(reflect.TypeOf(number)).Elem()
 		v.Set(reflect.ValueOf(number))
 		if got := string(value.AppendJSON(nil, typeOf(t, number).Tree(v))); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }
 
-// TestFields reads the query of a URL, of which no part is ignored.
-func TestFields(t *testing.T) {
+// ParseFields decodes a URL query, and rejects parameters that it would otherwise have to ignore.
+func TestParseFields(t *testing.T) {
 	var seat string
 	var r reserve
 	for _, test := range []struct {
@@ -416,15 +416,15 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// TestTypesWithForms uses what types of others say about themselves.
-func TestTypesWithForms(t *testing.T) {
+// Types from other packages are encoded with their own marshaling methods.
+func TestTypesWithMarshalers(t *testing.T) {
 	type args struct {
 		From  netip.Addr
 		Total *big.Int
 		At    time.Time
 	}
 	of := typeOf(t, args{})
-	var a, back args
+	var a, decoded args
 	words := [][]byte{[]byte("127.0.0.1"), []byte("123456789012345678901234567890"), []byte("2026-01-02T03:04:05+02:00")}
 	if err := of.ParseArgs(words, reflect.ValueOf(&a).Elem()); err != nil {
 		t.Fatal(err)
@@ -433,16 +433,16 @@ func TestTypesWithForms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := of.Parse(encoded, reflect.ValueOf(&back).Elem()); err != nil || !reflect.DeepEqual(a, back) {
-		t.Errorf("%+v, %v, want %+v", back, err, a)
+	if err := of.Parse(encoded, reflect.ValueOf(&decoded).Elem()); err != nil || !reflect.DeepEqual(a, decoded) {
+		t.Errorf("got %+v, %v, want %+v", decoded, err, a)
 	}
 	want := `{"from":"127.0.0.1","total":"123456789012345678901234567890","at":"2026-01-02T01:04:05Z"}`
-	if got := string(value.AppendJSON(nil, of.Tree(reflect.ValueOf(&back).Elem()))); got != want {
-		t.Errorf("%s, want %s", got, want)
+	if got := string(value.AppendJSON(nil, of.Tree(reflect.ValueOf(&decoded).Elem()))); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-// FuzzParse looks for bytes that do more than be refused, or that read as a value which is written otherwise.
+// FuzzParse checks that Parse never panics, and that every accepted value can be encoded and parsed again.
 func FuzzParse(f *testing.F) {
 	of, err := value.Of(reflect.TypeFor[all]())
 	if err != nil {
@@ -459,23 +459,23 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		if err := of.Parse(encoded, reflect.ValueOf(&again).Elem()); err != nil {
-			t.Fatalf("%x was read, and what was written of it was not: %v", src, err)
+			t.Fatalf("%x was parsed, but its re-encoding was not: %v", src, err)
 		}
 	})
 }
 
-// TestZeroTimeInAnyZone encodes one moment in two zones.
+// The zero time has the same encoding in every time zone.
 func TestZeroTimeInAnyZone(t *testing.T) {
 	type span struct{ From, To time.Time }
 	elsewhere := span{To: time.Time{}.In(time.FixedZone("", 3600))}
 	encoded, err := typeOf(t, span{}).Append(nil, reflect.ValueOf(&elsewhere).Elem())
 	if err != nil || !bytes.Equal(encoded, []byte{0x80}) {
-		t.Errorf("%x, %v, want 80, as of the zero time", encoded, err)
+		t.Errorf("Append = %x, %v; want 80, as for the zero time", encoded, err)
 	}
 }
 
-// TestNegativeZeroComesBack has negative zeros at the end of a struct, where zero fields are omitted.
-func TestNegativeZeroComesBack(t *testing.T) {
+// A negative zero keeps its sign at the end of a struct, where zero fields are omitted.
+func TestNegativeZeroRoundTrips(t *testing.T) {
 	type point struct {
 		X float32
 		Y float64
@@ -484,11 +484,11 @@ func TestNegativeZeroComesBack(t *testing.T) {
 	of, negative := typeOf(t, line{}), math.Copysign(0, -1)
 	v := line{[]point{{Y: negative}, {X: float32(negative)}}}
 	encoded, err := of.Append(nil, reflect.ValueOf(&v).Elem())
-	var whole bytes.Buffer
-	if err = errors.Join(err, of.Write(&whole, reflect.ValueOf(&v).Elem())); err != nil {
+	var streamed bytes.Buffer
+	if err = errors.Join(err, of.Write(&streamed, reflect.ValueOf(&v).Elem())); err != nil {
 		t.Fatal(err)
 	}
-	for _, src := range [][]byte{encoded, whole.Bytes()} {
+	for _, src := range [][]byte{encoded, streamed.Bytes()} {
 		var got line
 		if err := of.Read(bytes.NewReader(src), reflect.ValueOf(&got).Elem()); err != nil {
 			t.Fatal(err)
@@ -499,8 +499,8 @@ func TestNegativeZeroComesBack(t *testing.T) {
 	}
 }
 
-// TestZeroThatMethodsWrite encodes zero numbers that are new, and others that are the result of a calculation.
-func TestZeroThatMethodsWrite(t *testing.T) {
+// A big number that was computed to be zero has the same encoding as the zero value.
+func TestComputedZeroIsOmitted(t *testing.T) {
 	type sums struct {
 		Count int
 		Whole big.Int
@@ -513,13 +513,13 @@ func TestZeroThatMethodsWrite(t *testing.T) {
 	for _, v := range []*sums{&fresh, &used} {
 		encoded, err := of.Append(nil, reflect.ValueOf(v).Elem())
 		if err != nil || !bytes.Equal(encoded, []byte{0x80}) {
-			t.Errorf("%x, %v, want 80", encoded, err)
+			t.Errorf("got %x, %v, want 80", encoded, err)
 		}
 	}
 }
 
-// TestStrangePointersTakeLittleMemory reads many pointers to large structs from a short input.
-func TestStrangePointersTakeLittleMemory(t *testing.T) {
+// TestUntrustedPointersCountTowardBudget reads many pointers to large structs from a short input.
+func TestUntrustedPointersCountTowardBudget(t *testing.T) {
 	type large struct{ Words [4096]uint64 }
 	const count = 10_000
 	src := append([]byte{0x99, count >> 8, count & 0xff}, bytes.Repeat([]byte{0x81, 0x80}, count)...)

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/vet"
 )
 
-func TestFormsOfEachMistake(t *testing.T) {
+func TestFindingsCoverSyntacticVariants(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	findings, err := vet.Check(t.Context(), "testdata/forms", ".")

@@ -9,9 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// A process that the program starts has a copy of every descriptor until it has loaded its own program. A lock that is
-// given up meanwhile is free all the same.
-func TestLockEndsWhileACopyOfItsDescriptorIsOpen(t *testing.T) {
+// A child process holds a copy of every descriptor until it calls exec. Closing a lock during that time must still release it.
+func TestCloseReleasesLockDespiteDuplicateDescriptor(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
 	lock, err := vfs.OS{}.Lock(name)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestOwnersChangeOnlyInsideTheParts(t *testing.T) {
+func TestOwnershipChangesOnlyInListedDirectories(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	other := filepath.Join(outside, "other")

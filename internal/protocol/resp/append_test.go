@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestForms has the bytes of each value in both versions.
-func TestForms(t *testing.T) {
+// TestAppendEncodings checks the encoding of each type in RESP2 and RESP3.
+func TestAppendEncodings(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		value  func(v Version) []byte
@@ -21,12 +21,12 @@ func TestForms(t *testing.T) {
 		{"large uint", func(v Version) []byte { return v.AppendUint(nil, math.MaxUint64) },
 			"$20\r\n18446744073709551615\r\n", "(18446744073709551615\r\n"},
 		{"float", func(v Version) []byte { return v.AppendFloat(nil, -0.25) }, "$5\r\n-0.25\r\n", ",-0.25\r\n"},
-		{"whole float", func(v Version) []byte { return v.AppendFloat(nil, 1e21) }, "$22\r\n1000000000000000000000\r\n",
+		{"integral float", func(v Version) []byte { return v.AppendFloat(nil, 1e21) }, "$22\r\n1000000000000000000000\r\n",
 			",1000000000000000000000\r\n"},
 		{"infinite", func(v Version) []byte { return v.AppendFloat(nil, math.Inf(1)) }, "$3\r\ninf\r\n", ",inf\r\n"},
 		{"negative infinite", func(v Version) []byte { return v.AppendFloat(nil, math.Inf(-1)) },
 			"$4\r\n-inf\r\n", ",-inf\r\n"},
-		{"no number", func(v Version) []byte { return v.AppendFloat(nil, math.NaN()) }, "$3\r\nnan\r\n", ",nan\r\n"},
+		{"not a number", func(v Version) []byte { return v.AppendFloat(nil, math.NaN()) }, "$3\r\nnan\r\n", ",nan\r\n"},
 		{"verbatim", func(v Version) []byte { return v.AppendVerbatim(nil, "a\r\nb") },
 			"$4\r\na\r\nb\r\n", "=8\r\ntxt:a\r\nb\r\n"},
 		{"map", func(v Version) []byte { return v.AppendMap(nil, 3) }, "*6\r\n", "%3\r\n"},

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestSplitLine has the words that a Redis server gets from each line.
+// SplitLine must split each line into the same arguments as a Redis server.
 func TestSplitLine(t *testing.T) {
 	for line, want := range map[string][]string{
 		"":                           nil,
@@ -21,7 +21,7 @@ func TestSplitLine(t *testing.T) {
 		`"" ''`:                      {"", ""},
 		"get \x00 a":                 {"get"},
 		"get a\x00b":                 {"get", "a"},
-		`\x41 \"`:                    nil, // the quote begins after a backslash that stands for itself
+		`\x41 \"`:                    nil, // a literal backslash, followed by an opening quote
 		`"a"b`:                       nil,
 		`"a`:                         nil,
 		`'a\'`:                       nil,
@@ -33,8 +33,8 @@ func TestSplitLine(t *testing.T) {
 		"*not at the beginning of x": {"*not", "at", "the", "beginning", "of", "x"},
 	} {
 		words, err := SplitLine([]byte(line))
-		isRefused := want == nil && strings.TrimSpace(line) != ""
-		if (err != nil) != isRefused || !slices.Equal(texts(words), want) {
+		wantErr := want == nil && strings.TrimSpace(line) != ""
+		if (err != nil) != wantErr || !slices.Equal(texts(words), want) {
 			t.Errorf("%q: got %q, %v; want %q", line, words, err, want)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 const testBytesMax = 1000
 
-// feed gives the stream to a parser in pieces of step bytes, the way a connection does, and returns its commands. One
-// that was skipped is there as its error.
+// feed passes the stream to a parser in chunks of step bytes, like a connection, and returns the commands. A skipped command is
+// represented by its error.
 func feed(stream string, step int) (commands [][]string, err error) {
 	p := NewParser(testBytesMax)
 	var buffer []byte
@@ -62,11 +62,11 @@ func TestCommands(t *testing.T) {
 		{"line with words", "set  a 1\r\n", [][]string{{"set", "a", "1"}}},
 		{"line with quotes", `set a "b c"` + "\r\n", [][]string{{"set", "a", "b c"}}},
 		{"empty lines", "\r\n\n\r\nincr\r\n", [][]string{{"incr"}}},
-		{"array of nothing", "*0\r\n*-1\r\n*1\r\n$4\r\nincr\r\n", [][]string{{"incr"}}},
+		{"empty array", "*0\r\n*-1\r\n*1\r\n$4\r\nincr\r\n", [][]string{{"incr"}}},
 		{"array and line", "*1\r\n$1\r\na\r\nb\r\n", [][]string{{"a"}, {"b"}}},
 		{"largest", fmt.Sprintf("*2\r\n$3\r\nget\r\n$%d\r\n%s\r\n", len(big), big), [][]string{{"get", big}}},
 		{"unfinished", "*2\r\n$3\r\nget\r\n$5\r\nab", nil},
-		{"zeros in front", "*01\r\n$0004\r\nincr\r\n", [][]string{{"incr"}}},
+		{"leading zeros", "*01\r\n$0004\r\nincr\r\n", [][]string{{"incr"}}},
 		{"too large word", fmt.Sprintf("*1\r\n$%d\r\n%s\r\nincr\r\n", testBytesMax+1, strings.Repeat("x", testBytesMax+1)),
 			[][]string{tooLarge, {"incr"}}},
 		{"too large together", "*3\r\n$1\r\na\r\n$1000\r\n" + strings.Repeat("x", 1000) + "\r\n$2\r\n\r\n\r\nincr\r\n",
@@ -97,11 +97,11 @@ func TestProtocolErrors(t *testing.T) {
 		{"plus sign", "*1\r\n$+1\r\n", bulk},
 		{"endless bulk header", "*1\r\n$" + strings.Repeat("0", 64), bulk},
 		{"no CR in bulk header", "*1\r\n$1\n", bulk},
-		{"word longer than said", "*1\r\n$1\r\nabc\r\n", bulk},
+		{"word longer than declared", "*1\r\n$1\r\nabc\r\n", bulk},
 		{"too many words", fmt.Sprintf("*%d\r\n", wordsMax+1), array},
 		{"4 billion words", "*4294967296\r\n", array},
 		{"no count", "*\r\n", array},
-		{"count is no number", "*x\r\n", array},
+		{"count is not a number", "*x\r\n", array},
 		{"endless array header", "*" + strings.Repeat("1", 64), array},
 		{"no bulk", "*1\r\n:5\r\n", "expected '$', got ':'"},
 		{"no bulk after one too large", "*2\r\n$1001\r\n" + strings.Repeat("x", 1001) + "\r\n:5\r\n",
@@ -121,12 +121,11 @@ func TestProtocolErrors(t *testing.T) {
 	}
 }
 
-// TestSkipTakesNoMemory sends a command of many MiB to a parser that allows little: what has arrived of it can be
-// thrown away at once.
-func TestSkipTakesNoMemory(t *testing.T) {
+// A command far above the parser's limit is discarded as it arrives, without being buffered.
+func TestOversizedCommandIsNotBuffered(t *testing.T) {
 	p := NewParser(testBytesMax)
 	if _, size, err := p.Next([]byte("*2\r\n$3\r\nset\r\n$50000000\r\nxxxx")); size == 0 || err != nil {
-		t.Fatalf("the header: %d, %v", size, err)
+		t.Fatalf("Next(header) = %d, %v; want it consumed", size, err)
 	}
 	piece, left := make([]byte, 1000), 50_000_000-4
 	for ; left > 0; left -= len(piece) {
@@ -136,48 +135,47 @@ func TestSkipTakesNoMemory(t *testing.T) {
 		}
 	}
 	if _, size, err := p.Next([]byte("\r\nget")); size != 2 || err != ErrTooLarge {
-		t.Fatalf("the end: %d, %v", size, err)
+		t.Fatalf("Next(end) = %d, %v; want 2, ErrTooLarge", size, err)
 	}
 	if words, size, err := p.Next([]byte("get a\n")); size != 6 || len(words) != 2 || err != nil {
 		t.Fatalf("the next command: %q, %d, %v", words, size, err)
 	}
 }
 
-// TestSkip gives up a command that has begun.
+// Skip discards a partially received command.
 func TestSkip(t *testing.T) {
 	p := NewParser(testBytesMax)
-	why := fmt.Errorf("no memory")
-	if p.Skip(why) {
-		t.Error("nothing has begun and is skipped")
+	cause := fmt.Errorf("no memory")
+	if p.Skip(cause) {
+		t.Error("Skip = true without a partial command, want false")
 	}
-	begun := []byte("*2\r\n$3\r\nget\r\n$4\r\nab")
-	if _, size, err := p.Next(begun); size != 0 || err != nil {
-		t.Fatalf("the beginning: %d, %v", size, err)
+	partial := []byte("*2\r\n$3\r\nget\r\n$4\r\nab")
+	if _, size, err := p.Next(partial); size != 0 || err != nil {
+		t.Fatalf("Next(partial) = %d, %v; want 0, nil", size, err)
 	}
-	if !p.Skip(why) {
-		t.Fatal("the command is not skipped")
+	if !p.Skip(cause) {
+		t.Fatal("Skip = false, want true")
 	}
-	if _, size, err := p.Next(begun); size != len(begun) || err != nil {
-		t.Fatalf("the beginning again: %d, %v", size, err)
+	if _, size, err := p.Next(partial); size != len(partial) || err != nil {
+		t.Fatalf("Next(partial) after Skip = %d, %v; want it consumed", size, err)
 	}
-	if _, size, err := p.Next([]byte("cd\r\nping\n")); size != 4 || err != why {
-		t.Fatalf("the end: %d, %v", size, err)
+	if _, size, err := p.Next([]byte("cd\r\nping\n")); size != 4 || err != cause {
+		t.Fatalf("Next(end) = %d, %v; want 4 and the error passed to Skip", size, err)
 	}
 	if words, _, err := p.Next([]byte("ping\n")); len(words) != 1 || err != nil {
 		t.Fatalf("the next command: %q, %v", words, err)
 	}
 }
 
-// FuzzParser checks that no stream makes the parser panic, and that it does not matter in which pieces a stream
-// arrives.
+// FuzzParser checks that the parser never panics, and that the result does not depend on how the stream is split into chunks.
 func FuzzParser(f *testing.F) {
 	f.Add("*2\r\n$3\r\nget\r\n$1\r\na\r\n", 3)
 	f.Add("set a \"b c\"\r\n*-1\r\n\n$", 1)
 	f.Add("*2\r\n$1001\r\n"+strings.Repeat("x", 1001)+"\r\n$1\r\na\r\nping\r\n", 7)
-	f.Fuzz(samePieces)
+	f.Fuzz(checkChunking)
 }
 
-func samePieces(t *testing.T, stream string, step int) {
+func checkChunking(t *testing.T, stream string, step int) {
 	whole, wholeErr := feed(stream, len(stream)+1)
 	pieces, piecesErr := feed(stream, max(1, step%100))
 	if !reflect.DeepEqual(whole, pieces) || (wholeErr == nil) != (piecesErr == nil) {
@@ -193,17 +191,18 @@ func TestGarbageNeverPanics(t *testing.T) {
 		for i := range b {
 			b[i] = alphabet[random.IntN(len(alphabet))]
 		}
-		samePieces(t, string(b), 1+random.IntN(5))
+		checkChunking(t, string(b), 1+random.IntN(5))
 	}
 }
 
-// TestDamagedCommands changes each byte of some commands in turn. A command that arrives whole is parsed by other code than one in pieces.
-func TestDamagedCommands(t *testing.T) {
+// TestCorruptCommands changes each byte of a stream in turn. Complete and fragmented commands take different code paths, which
+// must agree.
+func TestCorruptCommands(t *testing.T) {
 	const stream = "*3\r\n$3\r\nset\r\n$0\r\n\r\n$000000010\r\n012\r\n56789\r\n*1\r\n$4\r\nping\r\n"
 	for at := range len(stream) {
 		for _, other := range []string{"", "*", "$", "-", "0", "1", "9", "99", "/", ":", "\r", "\n"} {
-			samePieces(t, stream[:at]+other+stream[at+1:], 1)
-			samePieces(t, stream[:at]+other+stream[at:], 1)
+			checkChunking(t, stream[:at]+other+stream[at+1:], 1)
+			checkChunking(t, stream[:at]+other+stream[at:], 1)
 		}
 	}
 }

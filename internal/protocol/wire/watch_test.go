@@ -10,7 +10,7 @@ import (
 
 var notices = []wire.Notice{
 	{},
-	{Index: 1, Answer: []byte{}}, // an empty answer is no confirmation
+	{Index: 1, Answer: []byte{}}, // an empty response differs from a confirmation
 	{Index: 1 << 60, Generation: "restored"},
 	{Index: 2, Generation: "restored", Answer: []byte("answer")},
 }
@@ -26,7 +26,7 @@ func sendNotice(t testing.TB, n wire.Notice) wire.Frame {
 	return reply
 }
 
-func TestNoticesComeBackAsTheyWere(t *testing.T) {
+func TestNoticeRoundTrip(t *testing.T) {
 	for _, want := range notices {
 		reply := sendNotice(t, want)
 		if got, ok := wire.ParseNotice(&reply); !ok || !reflect.DeepEqual(got, want) {
@@ -38,19 +38,19 @@ func TestNoticesComeBackAsTheyWere(t *testing.T) {
 func TestMalformedNotices(t *testing.T) {
 	for _, payload := range [][]byte{nil, {0}, {1}, {2, 0}, {0, 0, 'a'}, {1, 2, 'g'}, {1, 0x80}} {
 		if n, ok := wire.ParseNotice(&wire.Frame{Payload: payload}); ok {
-			t.Errorf("% x passed as %+v", payload, n)
+			t.Errorf("ParseNotice(% x) = %+v, want a failure", payload, n)
 		}
 	}
 }
 
-// An older node has to take the question for a read of a group that it does not have.
-func TestCanFollowIsAProbeWithAPayload(t *testing.T) {
-	question, probe := wire.CanWatch(3), wire.Probe(3)
-	if !question.IsWatchProbe() || probe.IsWatchProbe() {
-		t.Error("the question is not told from a probe")
+// An older node must interpret the watch probe as a read of an unknown group.
+func TestCanWatchIsAProbeWithAPayload(t *testing.T) {
+	watchProbe, probe := wire.CanWatch(3), wire.Probe(3)
+	if !watchProbe.IsWatchProbe() || probe.IsWatchProbe() {
+		t.Error("IsWatchProbe does not distinguish a watch probe from a plain probe")
 	}
-	if question.Payload = nil; !reflect.DeepEqual(question, probe) {
-		t.Errorf("got %+v, want %+v", question, probe)
+	if watchProbe.Payload = nil; !reflect.DeepEqual(watchProbe, probe) {
+		t.Errorf("got %+v, want %+v", watchProbe, probe)
 	}
 }
 

@@ -46,17 +46,17 @@ func TestEdit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := f.Remove("b"); !errors.Is(err, ErrNoUser) {
-		t.Errorf("remove a user who is not there: %v", err)
+		t.Errorf("Remove of an unknown user = %v, want ErrNoUser", err)
 	}
 	if err := errors.Join(f.Remove("a"), f.Remove("c")); err == nil {
-		t.Error("the last user is removed")
+		t.Error("removing the last user succeeded, want an error")
 	}
 }
 
 // A command may wait long for a password. It must not overwrite what other commands have saved in the meantime.
-func TestEditOfAFileThatHasChanged(t *testing.T) {
+func TestEditDetectsConcurrentChange(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.toml")
-	for _, first := range []string{"a", "b"} { // with b the file is there before
+	for _, first := range []string{"a", "b"} { // the file already exists in the second iteration
 		slow, err := Edit(path)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestEditOfAFileThatHasChanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := errors.Join(slow.Put(Entry{"z", Read, hash, "", nil}), slow.Save()); !errors.Is(err, ErrChanged) {
-			t.Errorf("saved: %v", err)
+			t.Errorf("Save = %v, want ErrChanged", err)
 		}
 		if now, err := Edit(path); err != nil || now.index(first) < 0 || now.index("z") >= 0 {
 			t.Errorf("the users are %+v, %v", now.Users(), err)
@@ -75,8 +75,8 @@ func TestEditOfAFileThatHasChanged(t *testing.T) {
 	}
 }
 
-// People write between the users, and in other forms.
-func TestEditKeepsWhatIsWritten(t *testing.T) {
+// Manually edited files may contain comments and alternative TOML syntax.
+func TestEditPreservesFormatting(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.toml")
 	before := "# web\n[[user]] # x\nrole = 'read'\n# y\n\"name\" = \"web\"\ntoken = \"env:T\"\n"
 	after := "# ops\n[[user]]\nname = \"ops\"\nrole = \"admin\"\ntoken = \"env:O\""
@@ -88,7 +88,7 @@ func TestEditKeepsWhatIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := f.Remove("web"); err != nil || f.text != "# web\n"+after {
-		t.Errorf("%v, and the text is\n%s", err, f.text)
+		t.Errorf("Remove = %v, with text:\n%s", err, f.text)
 	}
 	if err := f.Put(Entry{"new", Read, "env:N", "", nil}); err != nil {
 		t.Error(err)
@@ -101,15 +101,15 @@ func TestEditKeepsWhatIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := f.Remove("a"); err == nil {
-		t.Errorf("removed from a list in one line:\n%s", f.text)
+		t.Errorf("Remove from an inline array succeeded, want an error:\n%s", f.text)
 	}
 	if err := f.Put(Entry{"new", Read, "env:N", "", nil}); err == nil || !strings.Contains(err.Error(), "edit the file manually") {
-		t.Errorf("added to a list in one line: %v", err)
+		t.Errorf("Put into an inline array = %v, want advice to edit manually", err)
 	}
 }
 
-// TestEditBeginsAfterComments adds a user to a file that has only comments.
-func TestEditBeginsAfterComments(t *testing.T) {
+// TestEditFileWithOnlyComments adds a user to a file that has only comments.
+func TestEditFileWithOnlyComments(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.toml")
 	if err := os.WriteFile(path, []byte("# no users yet\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestEditBeginsAfterComments(t *testing.T) {
 	}
 }
 
-// Whatever a file is like, a user is added to it, or nothing changes.
+// For any valid file, Put either adds the user or leaves the file unchanged.
 func FuzzEdit(f *testing.F) {
 	f.Add("# web\n[[user]] # x\nrole = 'read'\n\"name\" = \"web\"\ntoken = \"env:T\"\n")
 	f.Add("user = [{name = \"a\", role = \"read\", token = \"env:T\"}]")
@@ -137,7 +137,7 @@ func FuzzEdit(f *testing.F) {
 		wanted := Entry{"new", Admin, hash, "", nil}
 		if err := file.Put(wanted); err != nil {
 			if file.text != text {
-				t.Errorf("%v, and the text is\n%s", err, file.text)
+				t.Errorf("Put failed with %v, but changed the text to\n%s", err, file.text)
 			}
 			return
 		}

@@ -7,18 +7,18 @@ import (
 
 const hash = "$pbkdf2-sha256$i=10000$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
-// Every problem names its line and what is allowed, and none shows what may be a secret.
-func TestProblemsOfAFile(t *testing.T) {
+// Every error includes its line and the allowed values, and none reveals a possible secret.
+func TestParseErrors(t *testing.T) {
 	token := HashToken("x")
 	for _, c := range []struct {
 		name, text string
 		want       []string
 	}{
 		{"empty", "", []string{"u:1: user: missing; want " + wantUsers}},
-		{"no TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: syntax error; want valid TOML"}},
+		{"invalid TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: syntax error; want valid TOML"}},
 		{"twice", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
 			"u:4: syntax error (duplicate key); want valid TOML"}},
-		{"another form", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
+		{"not an array", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
 		{"unknown keys", "hunter = \"hunter2\"\n[[user]]\nname = \"a\"\nrole = \"read\"\npasword = \"hunter2\"\n" +
 			"token = \"" + token + "\"", []string{"u:1: hunter: unknown key; want [[user]]",
 			"u:5: user.pasword: unknown key; want " + wantKeys}},
@@ -32,7 +32,7 @@ func TestProblemsOfAFile(t *testing.T) {
 		{"missing", "[[user]]\n", []string{"u:1: user.name: missing; want " + wantName,
 			"u:1: user.password: missing; want a password or a token",
 			"u:1: user.role: missing; want " + wantRole}},
-		{"the same", strings.Repeat("[[user]]\nname = \"a\"\nrole = \"read\"\ntoken = \""+token+"\"\n", 2), []string{
+		{"duplicate user", strings.Repeat("[[user]]\nname = \"a\"\nrole = \"read\"\ntoken = \""+token+"\"\n", 2), []string{
 			"u:6: user.name: duplicate of line 2; want a unique name for each user",
 			"u:8: user.token: duplicate of line 4; want a unique token for each user"}},
 	} {
@@ -44,7 +44,7 @@ func TestProblemsOfAFile(t *testing.T) {
 		got := strings.Split(err.Error(), "\n")
 		for _, want := range c.want {
 			if !strings.Contains("\n"+err.Error()+"\n", "\n"+want+"\n") {
-				t.Errorf("%s: no problem %q in\n%v", c.name, want, err)
+				t.Errorf("%s: missing error %q in\n%v", c.name, want, err)
 			}
 		}
 		if len(got) != len(c.want) {
@@ -63,17 +63,17 @@ func TestStoredSecrets(t *testing.T) {
 		strings.Replace(hash, "10000", "1e4", 1): false, hash + "$": false, hash + "A": false, hash[:len(hash)-4]: false,
 	} {
 		if _, ok := parsePassword(stored); ok != isGood {
-			t.Errorf("%q is taken for a password: %v", stored, ok)
+			t.Errorf("parsePassword(%q): ok = %v", stored, ok)
 		}
 	}
 	for stored, isGood := range map[string]bool{HashToken("x"): true, "": false, "sha256:": false,
 		HashToken("x") + "00": false, strings.TrimPrefix(HashToken("x"), tokenPrefix): false} {
 		if _, ok := parseToken(stored); ok != isGood {
-			t.Errorf("%q is taken for a token: %v", stored, ok)
+			t.Errorf("parseToken(%q): ok = %v", stored, ok)
 		}
 	}
 	p, _ := parsePassword(hashPassword("pass", iterationsMin))
 	if !p.matches("pass") || p.matches("Pass") || p.matches("") {
-		t.Error("a hash does not match its password alone")
+		t.Error("the hash must match its own password and no other")
 	}
 }

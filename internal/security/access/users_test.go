@@ -17,17 +17,17 @@ import (
 
 const from = "192.0.2.1:1234"
 
-// written is a file of users that a test changes.
-type written struct {
+// usersFile is a users file that a test modifies.
+type usersFile struct {
 	t    *testing.T
 	path string
 	log  *strings.Builder
 	*Users
 }
 
-func open(t *testing.T, text string) written {
+func open(t *testing.T, text string) usersFile {
 	t.Helper()
-	w := written{t: t, path: filepath.Join(t.TempDir(), "users.toml"), log: new(strings.Builder)}
+	w := usersFile{t: t, path: filepath.Join(t.TempDir(), "users.toml"), log: new(strings.Builder)}
 	w.write(text)
 	var err error
 	w.Users, err = Open(w.path, environ, slog.New(slog.NewTextHandler(w.log, nil)))
@@ -41,22 +41,22 @@ func environ(name string) string {
 	return map[string]string{"WEB": "from outside", "SHORT": "0123456789abcde", "OPS": "0123456789abcdef"}[name]
 }
 
-func (w written) write(text string) {
+func (w usersFile) write(text string) {
 	w.t.Helper()
 	if err := os.WriteFile(w.path, []byte(text), 0o600); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// change writes the file and has the users follow it.
-func (w written) change(text string) {
+// change writes the file and reloads the users.
+func (w usersFile) change(text string) {
 	w.t.Helper()
 	w.write(text)
 	w.Refresh()
 	w.Refresh()
 }
 
-func (w written) login(name, password string) Grant {
+func (w usersFile) login(name, password string) Grant {
 	w.t.Helper()
 	g, err := w.Password(w.t.Context(), from, name, password)
 	if err != nil {
@@ -70,8 +70,8 @@ func entry(name string, role Role, password string) string {
 	return fmt.Sprintf("[[user]]\nname = %q\nrole = %q\npassword = %q\n", name, role, stored)
 }
 
-// A client may get its secret through the same tool as the node, or through another.
-func TestFormsOfASecretInTheEnvironment(t *testing.T) {
+// The client and the node may get a secret through different tools, which treat quotes and newlines differently.
+func TestEnvironmentSecretQuoting(t *testing.T) {
 	const s = "0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "users.toml")
 	for _, test := range []struct {
@@ -102,20 +102,20 @@ func TestFormsOfASecretInTheEnvironment(t *testing.T) {
 			t.Fatal(err)
 		}
 		right := append(test.right, test.value)
-		for _, shown := range slices.Concat(right, test.wrong, []string{""}) {
-			_, isKnown := u.Known("a", shown)
-			_, err := u.Token(shown)
-			if want := slices.Contains(right, shown); isKnown != want || (err == nil) != (want && hasToken) {
-				t.Errorf("%q for %q: as a password %v, as a token %v", shown, test.value, isKnown, err)
+		for _, presented := range slices.Concat(right, test.wrong, []string{""}) {
+			_, isKnown := u.Known("a", presented)
+			_, err := u.Token(presented)
+			if want := slices.Contains(right, presented); isKnown != want || (err == nil) != (want && hasToken) {
+				t.Errorf("%q for %q: as a password %v, as a token %v", presented, test.value, isKnown, err)
 			}
 		}
-		if said := log.String(); !strings.Contains(said, test.warning) || strings.Contains(said, s) {
-			t.Errorf("%q: the log has %q", test.value, said)
+		if logged := log.String(); !strings.Contains(logged, test.warning) || strings.Contains(logged, s) {
+			t.Errorf("%q: the log has %q", test.value, logged)
 		}
 	}
 }
 
-func TestWhoIsRecognized(t *testing.T) {
+func TestAuthentication(t *testing.T) {
 	token := NewToken()
 	u := open(t, entry("web", Write, "pass")+entry("ops", Admin, "word")+"token = \""+HashToken(token)+"\"\n"+
 		"[[user]]\nname = \"env\"\nrole = \"read\"\npassword = \"env:WEB\"\ntoken = \"env:OPS\"\n")
@@ -135,13 +135,13 @@ func TestWhoIsRecognized(t *testing.T) {
 	for _, c := range []struct{ token, name string }{{token, "ops"}, {"0123456789abcdef", "env"}, {"", ""}, {"word", ""},
 		{HashToken(token), ""}} {
 		if g, _ := u.Token(c.token); g.User() != c.name {
-			t.Errorf("token %q is that of %q", c.token, g.User())
+			t.Errorf("Token(%q) authenticated the wrong user %q", c.token, g.User())
 		}
 	}
 }
 
-// A right password is calculated once; whoever has shown it is not held up by those who guess.
-func TestKnownPasswordsDoNotWait(t *testing.T) {
+// A correct password is hashed only once, so later logins are not delayed by clients that guess passwords.
+func TestCachedPasswordsBypassLimiter(t *testing.T) {
 	u := open(t, entry("web", Write, "pass"))
 	u.login("web", "pass")
 	u.limiter.slot <- struct{}{}
@@ -149,11 +149,11 @@ func TestKnownPasswordsDoNotWait(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if _, err := u.Password(ctx, from, "web", "word"); !errors.Is(err, ErrBusy) {
-		t.Errorf("another password, while one is being calculated: %v", err)
+		t.Errorf("uncached password while the limiter is busy: got %v, want ErrBusy", err)
 	}
 }
 
-func TestChangesOfTheFile(t *testing.T) {
+func TestReload(t *testing.T) {
 	web, ops := entry("web", Write, "pass"), entry("ops", Admin, "word")
 	u := open(t, web+ops)
 	client := u.login("web", "pass")
@@ -166,7 +166,7 @@ func TestChangesOfTheFile(t *testing.T) {
 
 	u.write(strings.Replace(web, "write", "read", 1) + ops)
 	u.Refresh()
-	expect("half written, perhaps", Write)
+	expect("possibly a partial write", Write)
 	u.Refresh()
 	expect("another role", Read)
 
@@ -194,52 +194,52 @@ func TestChangesOfTheFile(t *testing.T) {
 	expect("another password", None)
 	client = u.login("web", "new")
 	u.change(ops)
-	expect("no such user any more", None)
+	expect("user removed", None)
 	u.change(entry("web", Write, "new") + ops)
-	expect("a user of the same name", None)
+	expect("user recreated", None)
 	if log := u.log.String(); strings.Contains(log, "hunter2") || strings.Contains(log, "pbkdf2") {
 		t.Errorf("the log has a secret:\n%s", log)
 	}
 }
 
-// Clients of one machine that guess hold up each other, and those of other machines by one hash.
-func TestTurns(t *testing.T) {
+// Wrong guesses delay clients from the same host, but delay other hosts by only one hash.
+func TestHashLimiterIsFairAcrossHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limiter, begun := newHashLimiter(), time.Now()
+		limiter, start := newHashLimiter(), time.Now()
 		var clients sync.WaitGroup
 		for _, c := range []struct {
-			from    string
-			isRight bool
-			answer  time.Duration
+			from      string
+			isRight   bool
+			wantDelay time.Duration
 		}{
-			{"192.0.2.1:1", false, 4 * time.Second}, // 1 for the hash, and 3 of rest
+			{"192.0.2.1:1", false, 4 * time.Second}, // 1 s for the hash, plus a penalty of 3 s
 			{"192.0.2.1:2", true, 5 * time.Second},
 			{"192.0.2.2:1", true, 2 * time.Second},
 		} {
 			clients.Go(func() {
 				isRight, err := limiter.do(t.Context(), c.from, func() bool { time.Sleep(time.Second); return c.isRight })
-				if took := time.Since(begun); isRight != c.isRight || err != nil || took != c.answer {
-					t.Errorf("%s: %v, %v after %v, want %v", c.from, isRight, err, took, c.answer)
+				if took := time.Since(start); isRight != c.isRight || err != nil || took != c.wantDelay {
+					t.Errorf("%s: %v, %v after %v, want %v", c.from, isRight, err, took, c.wantDelay)
 				}
 			})
 			synctest.Wait()
 		}
 		clients.Wait()
 		if n := len(limiter.mu.sources); n != 0 {
-			t.Errorf("%d machines are remembered", n)
+			t.Errorf("the limiter retains %d sources, want 0", n)
 		}
 	})
 }
 
-// A machine cannot guess faster with many clients, each of which leaves soon.
-func TestRestOutlastsClients(t *testing.T) {
+// A host cannot guess faster by using many short-lived clients.
+func TestPenaltyOutlastsClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const guessing, hash = 40 * time.Second, 100 * time.Millisecond
-		limiter, begun, guesses := newHashLimiter(), time.Now(), 0
+		limiter, start, guesses := newHashLimiter(), time.Now(), 0
 		var clients sync.WaitGroup
 		for range 50 {
 			clients.Go(func() {
-				for time.Since(begun) < guessing {
+				for time.Since(start) < guessing {
 					ctx, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
 					_, _ = limiter.do(ctx, "192.0.2.1:1", func() bool {
 						guesses++
@@ -251,27 +251,27 @@ func TestRestOutlastsClients(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		if most := int(guessing/(hash+penaltyFactor*hash)) + 1; guesses > most {
-			t.Errorf("%d guesses in %v, want at most %d", guesses, guessing, most)
+		if limit := int(guessing/(hash+penaltyFactor*hash)) + 1; guesses > limit {
+			t.Errorf("%d guesses in %v, want at most %d", guesses, guessing, limit)
 		}
 	})
 }
 
-func TestMachines(t *testing.T) {
+func TestPrefixOf(t *testing.T) {
 	for address, same := range map[string]string{"192.0.2.1:5": "192.0.2.1:6", "[2001:db8::1]:5": "[2001:db8::2]:5",
 		"[::ffff:192.0.2.1]:5": "192.0.2.1:5", "pipe": "", "[fe80::1%eth0]:5": "[fe80::1%eth1]:5"} {
 		if prefixOf(address) != prefixOf(same) {
-			t.Errorf("%s and %s are two machines", address, same)
+			t.Errorf("%s and %s have different prefixes, want the same", address, same)
 		}
 	}
 	if prefixOf("192.0.2.1:5") == prefixOf("192.0.2.2:5") ||
 		prefixOf("[2001:db8::1]:5") == prefixOf("[2001:db8:0:1::1]:5") {
-		t.Error("two machines are one")
+		t.Error("different hosts have the same prefix")
 	}
 }
 
-// What another program has hashed is recognized, and will be by every later version.
-func TestHashOfAnotherProgram(t *testing.T) {
+// A hash generated by another tool must be accepted by this and every later version.
+func TestExternallyGeneratedHash(t *testing.T) {
 	p, ok := parsePassword("$pbkdf2-sha256$i=10000$MDEyMzQ1Njc4OWFiY2RlZg$wRn2FxCz3UzFFWYQn81zGjnqgs2+eROwJPzmFtj5d8w")
 	if !ok || !p.matches("s3cret päss") {
 		t.Error("the password is not recognized")

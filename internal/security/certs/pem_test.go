@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A CA that the operator has disabled, and that other programs skip, must not be trusted because files are repaired.
-func TestWhichCAsOfAFileAreTrusted(t *testing.T) {
+// Repairing malformed PEM must not restore trust in a CA that the operator has disabled and that other programs skip.
+func TestParseRootsSkipsDisabledCAs(t *testing.T) {
 	a, first, _ := NewAuthority("a")
 	b, second, _ := NewAuthority("b")
 	one, two := string(first.Cert), string(second.Cert)

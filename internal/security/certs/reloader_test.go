@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func newTestKeeper(t *testing.T, s shelf) (*Reloader, *bytes.Buffer) {
+func newTestReloader(t *testing.T, s certDir) (*Reloader, *bytes.Buffer) {
 	t.Helper()
 	var log bytes.Buffer
 	k, err := newKeeper(s.Files, NodeName("main", 1), slog.New(slog.NewTextHandler(&log, nil)))
@@ -21,30 +21,30 @@ func newTestKeeper(t *testing.T, s shelf) (*Reloader, *bytes.Buffer) {
 	return k, &log
 }
 
-func TestNewCertificatesAreReadAgain(t *testing.T) {
-	s := newShelf(t)
-	k, log := newTestKeeper(t, s)
+func TestCertificatesAreReloaded(t *testing.T) {
+	s := newCertDir(t)
+	k, log := newTestReloader(t, s)
 	before := k.Set()
 	k.poll()
 	s.issue(t, NodeName("main", 1))
 	k.poll()
 	if k.Set() != before {
-		t.Error("taken at the first look: the files may be half written")
+		t.Error("reloaded at the first poll, when the files may be partially written")
 	}
 	k.poll()
 	if k.Set() == before {
-		t.Error("not taken at the second look")
+		t.Error("not reloaded at the second poll")
 	}
 	k.poll()
 	if n := strings.Count(log.String(), "reloaded certificates"); n != 1 {
-		t.Errorf("told %d times:\n%s", n, log)
+		t.Errorf("logged %d times, want once:\n%s", n, log)
 	}
 }
 
 // docs/security.md promises two seconds.
 func TestNewCertificatesAreUsedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t)
+		s := newCertDir(t)
 		k, err := Open(s.Files, NodeName("main", 1), slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
@@ -52,33 +52,33 @@ func TestNewCertificatesAreUsedInTime(t *testing.T) {
 		defer k.Close()
 		before := k.Set()
 		s.issue(t, NodeName("main", 1))
-		time.Sleep(2 * time.Second) // of the virtual clock
+		time.Sleep(2 * time.Second) // virtual time
 		if synctest.Wait(); k.Set() == before {
 			t.Error("the previous certificates are still in use")
 		}
 	})
 }
 
-func TestBrokenCertificatesChangeNothing(t *testing.T) {
-	s := newShelf(t)
-	k, log := newTestKeeper(t, s)
+func TestInvalidCertificatesAreIgnored(t *testing.T) {
+	s := newCertDir(t)
+	k, log := newTestReloader(t, s)
 	before := k.Set()
 	good := s.issue(t, NodeName("main", 1))
-	for _, spoil := range []func(){
+	for _, corrupt := range []func(){
 		func() { write(t, s.Cert, []byte("not a certificate")) },
 		func() { s.issue(t, NodeName("main", 2)) },
 		func() { write(t, s.Key, nil) },
 	} {
 		log.Reset()
-		spoil()
+		corrupt()
 		for range 3 {
 			k.poll()
 		}
 		if k.Set() != before {
-			t.Fatal("taken")
+			t.Fatal("invalid certificates were loaded")
 		}
 		if n := strings.Count(log.String(), "failed to reload certificates"); n != 1 {
-			t.Errorf("told %d times:\n%s", n, log)
+			t.Errorf("logged %d times, want once:\n%s", n, log)
 		}
 	}
 	write(t, s.Cert, good.Cert)
@@ -86,37 +86,36 @@ func TestBrokenCertificatesChangeNothing(t *testing.T) {
 	k.poll()
 	k.poll()
 	if k.Set() == before {
-		t.Error("good ones are not taken after broken ones")
+		t.Error("valid certificates were not loaded after invalid ones")
 	}
 }
 
-func TestTheEndIsToldInTime(t *testing.T) {
-	k, log := newTestKeeper(t, newShelf(t))
-	ends := k.Set().Expires()
-	told := func(now time.Time) bool {
+func TestExpiryWarning(t *testing.T) {
+	k, log := newTestReloader(t, newCertDir(t))
+	expiry := k.Set().Expires()
+	warns := func(now time.Time) bool {
 		log.Reset()
 		k.warn(now)
 		return log.Len() > 0
 	}
-	if told(ends.Add(-expirySoon - time.Hour)) {
-		t.Error("too early")
+	if warns(expiry.Add(-expirySoon - time.Hour)) {
+		t.Error("warned too early")
 	}
 	for _, step := range []struct {
 		before time.Duration
 		want   bool
 	}{{expirySoon, true}, {expirySoon - time.Hour, false}, {expirySoon - expiryPeriod, true}} {
-		if got := told(ends.Add(-step.before)); got != step.want {
-			t.Errorf("%v before the end: told %v, want %v", step.before, got, step.want)
+		if got := warns(expiry.Add(-step.before)); got != step.want {
+			t.Errorf("%v before expiry: warned = %v, want %v", step.before, got, step.want)
 		}
 	}
 }
 
-// TestCertificatesOfAClockAhead has certificates that are not valid yet. They must be loaded once they are, without another
-// change of the files.
-func TestCertificatesOfAClockAhead(t *testing.T) {
+// Certificates that are not valid yet must be loaded once they become valid, without another change to the files.
+func TestNotYetValidCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t)
-		k, log := newTestKeeper(t, s)
+		s := newCertDir(t)
+		k, log := newTestReloader(t, s)
 		before := k.Set()
 		ahead, err := template(pkix.Name{}, holderValidity)
 		if err != nil {
@@ -133,46 +132,46 @@ func TestCertificatesOfAClockAhead(t *testing.T) {
 			k.poll()
 		}
 		if n := strings.Count(log.String(), "is not valid before"); n != 1 || k.Set() != before {
-			t.Errorf("told %d times before it counts:\n%s", n, log)
+			t.Errorf("before NotBefore: logged %d times, want once and no reload:\n%s", n, log)
 		}
 		time.Sleep(time.Minute) // on the fake clock of synctest
 		if k.poll(); k.Set() == before {
-			t.Error("not taken when it counts")
+			t.Error("the certificate was not loaded after it became valid")
 		}
 	})
 }
 
-// While a CA is replaced, the file has two. Only the one that has signed the node's certificate counts.
-func TestTheEndOfTheCA(t *testing.T) {
+// During a CA rotation, the file has two CAs. Only the one that signed the node's certificate matters.
+func TestCAExpiryWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t)
+		s := newCertDir(t)
 		old, _ := os.ReadFile(s.CA)
-		time.Sleep(authorityValidity - expirySoon) // of the virtual clock
+		time.Sleep(authorityValidity - expirySoon) // virtual time
 		next, pair, _ := NewAuthority("main")
 		write(t, s.CA, append(pair.Cert, old...))
 		for _, signer := range []*Authority{s.ca, next} {
 			s.ca = signer
 			s.issue(t, NodeName("main", 1))
-			k, log := newTestKeeper(t, s)
+			k, log := newTestReloader(t, s)
 			k.warn(time.Now())
 			if end := k.Set().CAExpires(); !end.Equal(signer.cert.NotAfter) || strings.Contains(log.String(), "replace the CA") == (signer == next) {
-				t.Errorf("the CA ends on %v, want %v; the log has %q", end, signer.cert.NotAfter, log)
+				t.Errorf("CAExpires() = %v, want %v; log: %q", end, signer.cert.NotAfter, log)
 			}
 		}
 	})
 }
 
-// Replacing a CA takes weeks, and the node's certificate may end sooner.
-func TestTheEndOfTheCADoesNotHideThatOfTheNode(t *testing.T) {
+// Replacing a CA takes weeks, and the node's certificate may expire sooner.
+func TestCAExpiryDoesNotHideNodeExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t)
-		time.Sleep(authorityValidity - expirySoon) // of the virtual clock
+		s := newCertDir(t)
+		time.Sleep(authorityValidity - expirySoon) // virtual time
 		s.ca.validity = 48 * time.Hour
 		s.issue(t, NodeName("main", 1))
-		k, log := newTestKeeper(t, s)
+		k, log := newTestReloader(t, s)
 		k.warn(time.Now())
-		if said := log.String(); !strings.Contains(said, "CA certificate expires soon") || !strings.Contains(said, "node certificate expires soon") {
-			t.Errorf("the log has %q", said)
+		if logged := log.String(); !strings.Contains(logged, "CA certificate expires soon") || !strings.Contains(logged, "node certificate expires soon") {
+			t.Errorf("log = %q, want both warnings", logged)
 		}
 	})
 }

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// shelf is a directory with the certificates of node 1, and the CA that has signed them.
-type shelf struct {
+// certDir is a directory with the certificates of node 1, and the CA that has signed them.
+type certDir struct {
 	Files
 	ca *Authority
 }
 
-func newShelf(t *testing.T) shelf {
+func newCertDir(t *testing.T) certDir {
 	t.Helper()
 	dir := t.TempDir()
-	s := shelf{Files: Files{Cert: filepath.Join(dir, "node.crt"), Key: filepath.Join(dir, "node.key"),
+	s := certDir{Files: Files{Cert: filepath.Join(dir, "node.crt"), Key: filepath.Join(dir, "node.key"),
 		CA: filepath.Join(dir, "ca.crt")}}
 	var pair Pair
 	var err error
@@ -38,7 +38,7 @@ func write(t *testing.T, file string, text []byte) {
 }
 
 // issue replaces the certificate and its key.
-func (s shelf) issue(t *testing.T, name string) Pair {
+func (s certDir) issue(t *testing.T, name string) Pair {
 	t.Helper()
 	pair, err := s.ca.Issue(name, nil)
 	if err != nil {
@@ -49,48 +49,48 @@ func (s shelf) issue(t *testing.T, name string) Pair {
 	return pair
 }
 
-func TestProblemsNameTheFile(t *testing.T) {
+func TestLoadErrorsNameTheFile(t *testing.T) {
 	for _, test := range []struct {
 		name, key, reason string
-		spoil             func(t *testing.T, s shelf)
+		corrupt           func(t *testing.T, s certDir)
 	}{
-		{"no certificate", "cert", "no such file", func(t *testing.T, s shelf) { _ = os.Remove(s.Cert) }},
-		{"no key", "key", "no such file", func(t *testing.T, s shelf) { _ = os.Remove(s.Key) }},
-		{"a directory", "ca", "is a directory (Docker", func(t *testing.T, s shelf) {
+		{"no certificate", "cert", "no such file", func(t *testing.T, s certDir) { _ = os.Remove(s.Cert) }},
+		{"no key", "key", "no such file", func(t *testing.T, s certDir) { _ = os.Remove(s.Key) }},
+		{"a directory", "ca", "is a directory (Docker", func(t *testing.T, s certDir) {
 			_ = os.Remove(s.CA)
 			_ = os.Mkdir(s.CA, 0o700)
 		}},
-		{"an empty CA", "ca", "no certificate found", func(t *testing.T, s shelf) { write(t, s.CA, nil) }},
-		{"a key as the certificate", "cert", "no certificate found", func(t *testing.T, s shelf) {
+		{"an empty CA", "ca", "no certificate found", func(t *testing.T, s certDir) { write(t, s.CA, nil) }},
+		{"a key as the certificate", "cert", "no certificate found", func(t *testing.T, s certDir) {
 			write(t, s.Cert, s.issue(t, NodeName("main", 1)).Key)
 		}},
-		{"the key of another", "key", "does not match", func(t *testing.T, s shelf) {
+		{"mismatched key", "key", "does not match", func(t *testing.T, s certDir) {
 			before, _ := os.ReadFile(s.Key)
 			s.issue(t, NodeName("main", 1))
 			write(t, s.Key, before)
 		}},
-		{"of another node", "cert", "is for connect://main/node/2", func(t *testing.T, s shelf) {
+		{"wrong node", "cert", "is for connect://main/node/2", func(t *testing.T, s certDir) {
 			s.issue(t, NodeName("main", 2))
 		}},
-		{"of another CA", "cert", "not signed by a CA", func(t *testing.T, s shelf) {
+		{"wrong CA", "cert", "not signed by a CA", func(t *testing.T, s certDir) {
 			_, pair, _ := NewAuthority("main")
 			write(t, s.CA, pair.Cert)
 		}},
-		{"expired", "cert", "expired on", func(t *testing.T, s shelf) {
+		{"expired", "cert", "expired on", func(t *testing.T, s certDir) {
 			s.ca.validity = -time.Minute
 			s.issue(t, NodeName("main", 1))
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newShelf(t)
+			s := newCertDir(t)
 			if _, err := Load(s.Files, NodeName("main", 1)); err != nil {
-				t.Fatalf("before: %v", err)
+				t.Fatalf("Load of valid files: %v", err)
 			}
-			test.spoil(t, s)
+			test.corrupt(t, s)
 			_, err := Load(s.Files, NodeName("main", 1))
 			p, ok := errors.AsType[*Problem](err)
 			if !ok || p.Key != test.key || !strings.Contains(p.Reason, test.reason) || p.Want == "" {
-				t.Errorf("%v: want one of %s that says %q", err, test.key, test.reason)
+				t.Errorf("Load = %v, want a Problem for %s containing %q", err, test.key, test.reason)
 			}
 		})
 	}

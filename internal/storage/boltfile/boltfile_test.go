@@ -15,11 +15,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The check of a doubted state finds a page that the disk cannot read, and does not crash the process. Here the file is
-// truncated after it was mapped. The check gets the path of an intact copy, because it compares the file size first.
-func TestPageThatCannotBeReadIsFound(t *testing.T) {
+// Verifying a suspect state detects an unreadable page without crashing the process. Here the file is truncated after it was
+// mapped. The check gets the path of an intact copy, because it compares the file size first.
+func TestUnreadablePageIsDetected(t *testing.T) {
 	dir := t.TempDir()
-	path, whole := filepath.Join(dir, BucketsFile), filepath.Join(dir, "whole")
+	path, intact := filepath.Join(dir, BucketsFile), filepath.Join(dir, "whole")
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: PageBytes})
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestPageThatCannotBeReadIsFound(t *testing.T) {
 		return err
 	})
 	if err == nil {
-		err = db.View(func(tx *bbolt.Tx) error { return tx.CopyFile(whole, 0o600) })
+		err = db.View(func(tx *bbolt.Tx) error { return tx.CopyFile(intact, 0o600) })
 	}
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, suspectFile), nil, 0o600)
@@ -47,8 +47,8 @@ func TestPageThatCannotBeReadIsFound(t *testing.T) {
 	readAll := func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte("b")).ForEach(func(_, _ []byte) error { return nil })
 	}
-	if err := check(db, whole, readAll); !errors.Is(err, statemachine.ErrCorrupt) {
-		t.Errorf("%v, want %v", err, statemachine.ErrCorrupt)
+	if err := check(db, intact, readAll); !errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("got %v, want %v", err, statemachine.ErrCorrupt)
 	}
 	if err := Close(db); err != nil {
 		t.Error(err)

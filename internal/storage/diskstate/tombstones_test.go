@@ -157,7 +157,7 @@ func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
 	}
 }
 
-// Release 0.5 would take a mark for corruption.
+// Release 0.5 would mistake a mark for corruption.
 func TestLargeDeleteLeavesNoMarkDuringAHold(t *testing.T) {
 	m := openLongKeys(t, t.TempDir(), &host{free: ample, isHeld: true})
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))

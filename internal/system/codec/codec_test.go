@@ -12,30 +12,30 @@ func TestReader(t *testing.T) {
 		t.Errorf("read %d, %d, %d and %q", a, b, c, d)
 	}
 	if short := codec.NewReader([]byte{1, 2, 3, 4, 5, 6}); short.U16() != 0x0201 || short.U32() != 0x06050403 || !short.Done() {
-		t.Error("two and four bytes are not read with the lowest first")
+		t.Error("U16 and U32 did not decode little-endian values")
 	}
 	if r.Done() || r.Failed() {
-		t.Error("a byte and its length are left")
+		t.Error("the reader is done or has failed, want two bytes remaining")
 	}
 	if b := r.Bytes(); string(b) != "c" || cap(b) != 1 || !r.Done() {
-		t.Errorf("the last bytes are %q with room for %d", b, cap(b))
+		t.Errorf("Bytes() = %q with capacity %d, want c with capacity 1", b, cap(b))
 	}
 }
 
-func TestReaderFailsForGood(t *testing.T) {
+func TestReaderFailureIsSticky(t *testing.T) {
 	for name, read := range map[string]func(*codec.Reader){
-		"a byte":            func(r *codec.Reader) { r.Take(3); r.U8() },
-		"two bytes":         func(r *codec.Reader) { r.Take(2); r.U16() },
-		"four bytes":        func(r *codec.Reader) { r.U32() },
-		"eight bytes":       func(r *codec.Reader) { r.U64() },
-		"a varint":          func(r *codec.Reader) { r.Take(2); r.Uvarint() },
-		"bytes":             func(r *codec.Reader) { r.Take(1); r.Bytes() },
-		"more than is here": func(r *codec.Reader) { r.Take(1 << 63) },
+		"a byte":      func(r *codec.Reader) { r.Take(3); r.U8() },
+		"two bytes":   func(r *codec.Reader) { r.Take(2); r.U16() },
+		"four bytes":  func(r *codec.Reader) { r.U32() },
+		"eight bytes": func(r *codec.Reader) { r.U64() },
+		"a varint":    func(r *codec.Reader) { r.Take(2); r.Uvarint() },
+		"bytes":       func(r *codec.Reader) { r.Take(1); r.Bytes() },
+		"huge length": func(r *codec.Reader) { r.Take(1 << 63) },
 	} {
 		r := codec.NewReader([]byte{1, 9, 0x80})
 		read(&r)
 		if !r.Failed() || r.Done() || len(r.Rest()) != 0 || r.U8() != 0 || r.Uvarint() != 0 || r.Bytes() != nil {
-			t.Errorf("%s that is not there: the reader goes on", name)
+			t.Errorf("%s: the reader did not stay failed after reading past the end", name)
 		}
 	}
 }

@@ -16,18 +16,18 @@ func TestShared(t *testing.T) {
 		first := s.Context()
 		time.Sleep(time.Second - time.Nanosecond)
 		if s.Context() != first {
-			t.Error("requests of the same second do not share their context")
+			t.Error("requests within the same second got different contexts")
 		}
 		time.Sleep(time.Nanosecond)
 		second := s.Context()
 		if second == first {
-			t.Error("a request gets less than its time")
+			t.Error("a context was reused with less than the full timeout remaining")
 		}
-		begun := time.Now()
+		start := time.Now()
 		<-first.Done()
 		<-second.Done()
-		if took := time.Since(begun); took != 17*time.Second {
-			t.Errorf("the second context ends after %v, want 17s", took)
+		if took := time.Since(start); took != 17*time.Second {
+			t.Errorf("the second context expired after %v, want 17s", took)
 		}
 	})
 }
@@ -37,10 +37,10 @@ func TestNoLimit(t *testing.T) {
 	s := deadline.After(math.MaxInt64)
 	ctx := s.Context()
 	if end, ok := ctx.Deadline(); ctx.Err() != nil || !ok || time.Until(end) < 270*years {
-		t.Errorf("it ends in %v, %v", time.Until(end), ctx.Err())
+		t.Errorf("deadline in %v, Err() = %v; want at least 270 years, nil", time.Until(end), ctx.Err())
 	}
 	if s.Context() != ctx {
-		t.Error("each request has a context of its own, which stays for centuries")
+		t.Error("the context is not shared, so each request would leak one")
 	}
 }
 
@@ -48,13 +48,13 @@ func TestEndsWithin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := deadline.After(time.Minute).Context()
 		if !deadline.EndsWithin(ctx, time.Minute) || deadline.EndsWithin(ctx, time.Minute-time.Second) {
-			t.Error("a shared context of a minute does not end within one, or ends before")
+			t.Error("EndsWithin for a shared 1m context: want true for 1m and false for 59s")
 		}
 		for left, want := range map[time.Duration]bool{time.Minute: true, time.Minute + time.Second: false} {
 			ctx, cancel := context.WithTimeout(t.Context(), left)
 			defer cancel()
 			if got := deadline.EndsWithin(ctx, time.Minute); got != want {
-				t.Errorf("a caller's context of %v ends within a minute: %v", left, got)
+				t.Errorf("EndsWithin(context with timeout %v, 1m) = %v", left, got)
 			}
 		}
 	})

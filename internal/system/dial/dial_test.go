@@ -22,17 +22,17 @@ func TestTLSChecksTheName(t *testing.T) {
 		defer s.Close()
 		roots := x509.NewCertPool()
 		roots.AddCert(s.Certificate())
-		for name, isTaken := range map[string]bool{"": true, "example.com": true, "other.test": false} {
+		for name, wantOK := range map[string]bool{"": true, "example.com": true, "other.test": false} {
 			config := &tls.Config{RootCAs: roots, ServerName: name}
 			conn, err := dial.TLS(t.Context(), nettest.Dialer(t), s.Listener.Addr().String(), config)
 			if err == nil {
 				_ = conn.Close()
 			}
-			if _, isWrong := errors.AsType[x509.HostnameError](err); isTaken && err != nil || !isTaken && !isWrong {
-				t.Errorf("the name %q: %v, want it taken: %v", name, err, isTaken)
+			if _, isMismatch := errors.AsType[x509.HostnameError](err); wantOK && err != nil || !wantOK && !isMismatch {
+				t.Errorf("server name %q: got %v, want accepted: %v", name, err, wantOK)
 			}
 			if config.ServerName != name {
-				t.Errorf("the name %q in the configuration of the caller was changed to %q", name, config.ServerName)
+				t.Errorf("the caller's ServerName was changed from %q to %q", name, config.ServerName)
 			}
 		}
 	})

@@ -34,7 +34,7 @@ func TestCgroupLimit(t *testing.T) {
 	}
 }
 
-func TestConfiguredLimitPrecedesThatOfTheRuntime(t *testing.T) {
+func TestConfiguredLimitOverridesRuntimeLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(5 << 30))
 	if configured, other := Limit(7<<30), Limit(0); configured != 7<<30 || other != 5<<30 {
 		t.Errorf("the limits are %d and %d, want 7 and 5 GiB", configured, other)

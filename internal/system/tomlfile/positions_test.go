@@ -78,8 +78,7 @@ func FuzzPositions(f *testing.F) {
 	})
 }
 
-// plain leaves out escapes in keys, which Of reads as Go does; only the line of such a key
-// would not be found.
+// plain reports whether text has no escapes. Escapes in keys are decoded by Go's rules, so such a key may have no position.
 func plain(text string) bool { return !strings.Contains(text, `\`) }
 
 func requirePlaces(t *testing.T, places map[string]Position, path string, v any) {

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file has a state with reads and writes of every kind. They record what they do in a model, which knows keys by number.
+// This file defines a state with every kind of read and write. They record their accesses in a model, which identifies keys by number.
 
 const (
 	keys     = 48
@@ -52,10 +52,10 @@ func keyOf[K cmp.Ordered](number int) (key K) {
 // An element is a value times keys, plus the number of its key.
 func numberOf(elem int) int { return elem % keys }
 
-// span is a range of keys in one table, with both ends.
+// span is an inclusive range of keys in one table.
 type span struct{ table, from, to int }
 
-// record is what the running read has looked at, or the running command has changed.
+// record holds the keys that the current read has accessed, or that the current command has changed.
 type record struct {
 	spans []span
 	isAll bool // the command may make all reads stale
@@ -64,62 +64,62 @@ type record struct {
 // model is global because a state can only have fields that snapshots store. So the tests do not run in parallel.
 var model record
 
-// overlaps reports whether a read with this record may become stale by a command.
+// overlaps reports whether the command may invalidate a read with this record.
 func (r record) overlaps(command record) bool {
 	for _, changed := range command.spans {
-		looks := slices.DeleteFunc(slices.Clone(r.spans), func(s span) bool { return s.table != changed.table })
+		accesses := slices.DeleteFunc(slices.Clone(r.spans), func(s span) bool { return s.table != changed.table })
 		from, to := math.MaxInt, math.MinInt
-		for _, l := range looks {
+		for _, l := range accesses {
 			if l.from <= changed.from && changed.from <= l.to {
 				return true
 			}
 			from, to = min(from, l.from), max(to, l.to)
 		}
-		if len(looks) > footprint.SpansMax && from <= changed.from && changed.from <= to {
+		if len(accesses) > footprint.SpansMax && from <= changed.from && changed.from <= to {
 			return true
 		}
 	}
 	return command.isAll
 }
 
-// look is one step of a read.
-type look struct {
+// readStep is one step of a read.
+type readStep struct {
 	Kind       string
 	Table, Key int
-	To         int    // the exclusive end of a range
-	Limit      int    // a loop ends after so many keys; 0 = never
-	Each       []look // what a loop does for each key
+	To         int        // the exclusive end of a range
+	Limit      int        // the maximum number of keys that a loop visits, or 0 for no limit
+	Each       []readStep // the steps that a loop runs for each key
 }
 
-func drawLooks(r *rand.Rand, depth int) (looks []look) {
-	if r.IntN(12) == 0 { // about as many as are noted exactly, in a part of one table
+func randomSteps(r *rand.Rand, depth int) (accesses []readStep) {
+	if r.IntN(12) == 0 { // about SpansMax accesses, within a part of one table
 		table, first := r.IntN(tables), r.IntN(keys/2)
 		for range footprint.SpansMax - 1 + r.IntN(4) {
-			looks = append(looks, look{Kind: "get", Table: table, Key: first + 2*r.IntN(keys/4)})
+			accesses = append(accesses, readStep{Kind: "get", Table: table, Key: first + 2*r.IntN(keys/4)})
 		}
-		return looks
+		return accesses
 	}
 	kinds := []string{"get", "get", "get", "at", "at", "len", "all", "from", "from", "from", "plain", "whole", "copy", "panic",
 		"range", "range", "backward", "range backward", "range backward"}
 	for range 1 + r.IntN(2) {
-		l := look{Kind: kinds[r.IntN(len(kinds))], Table: r.IntN(tables), Key: r.IntN(keys), To: r.IntN(keys), Limit: r.IntN(4)}
+		l := readStep{Kind: kinds[r.IntN(len(kinds))], Table: r.IntN(tables), Key: r.IntN(keys), To: r.IntN(keys), Limit: r.IntN(4)}
 		if depth > 0 && r.IntN(3) == 0 {
-			l.Each = drawLooks(r, depth-1)
+			l.Each = randomSteps(r, depth-1)
 		}
-		looks = append(looks, l)
+		accesses = append(accesses, l)
 	}
-	return looks
+	return accesses
 }
 
-type answer[K cmp.Ordered] struct {
+type response[K cmp.Ordered] struct {
 	Seen  []int
 	Name  string
-	Whole statemachine.Map[K, int] // only the encoder looks at it, after the read has returned
+	Whole statemachine.Map[K, int] // only the encoder accesses it, after the read has returned
 }
 
-func (s *state[K]) read(looks []look) (a answer[K], _ error) {
+func (s *state[K]) read(accesses []readStep) (a response[K], _ error) {
 	whole := -1
-	s.lookAt(looks, &a, &whole)
+	s.access(accesses, &a, &whole)
 	if whole >= 0 {
 		a.Whole = *s.table(whole)
 		model.spans = append(model.spans, span{whole, -1, keys})
@@ -130,39 +130,39 @@ func (s *state[K]) read(looks []look) (a answer[K], _ error) {
 	return a, nil
 }
 
-func (s *state[K]) lookAt(looks []look, a *answer[K], whole *int) {
-	for _, l := range looks {
+func (s *state[K]) access(accesses []readStep, a *response[K], whole *int) {
+	for _, l := range accesses {
 		m, key := s.table(l.Table), keyOf[K](l.Key)
-		note := func(from, to int) { model.spans = append(model.spans, span{l.Table, from, to}) }
+		addSpan := func(from, to int) { model.spans = append(model.spans, span{l.Table, from, to}) }
 		switch l.Kind {
 		case "get", "copy":
 			if byValue := *m; l.Kind == "copy" {
 				m = &byValue
 			}
-			note(l.Key, l.Key)
+			addSpan(l.Key, l.Key)
 			if elem, ok := m.Get(key); ok {
 				a.Seen = append(a.Seen, elem)
 			}
 		case "at":
-			note(l.Key, l.Key)
+			addSpan(l.Key, l.Key)
 			a.Seen = append(a.Seen, m.At(key))
 		case "len":
-			note(atLength, atLength)
+			addSpan(atLength, atLength)
 			a.Seen = append(a.Seen, m.Len())
 		case "all", "from", "range", "backward", "range backward":
 			loop, first, last := loopOf(m, l)
-			noted, left := len(model.spans), l.Limit
+			spanIndex, left := len(model.spans), l.Limit
 			if first <= last {
-				note(first, last)
+				addSpan(first, last)
 			}
 			for _, elem := range loop {
 				a.Seen = append(a.Seen, elem)
-				s.lookAt(l.Each, a, whole)
+				s.access(l.Each, a, whole)
 				if left--; left == 0 {
 					if strings.HasSuffix(l.Kind, "backward") {
-						model.spans[noted].from = numberOf(elem)
+						model.spans[spanIndex].from = numberOf(elem)
 					} else {
-						model.spans[noted].to = numberOf(elem)
+						model.spans[spanIndex].to = numberOf(elem)
 					}
 					break
 				}
@@ -172,7 +172,7 @@ func (s *state[K]) lookAt(looks []look, a *answer[K], whole *int) {
 		case "whole":
 			*whole = l.Table
 		case "panic":
-			if note(l.Key, l.Key); m.At(key) != 0 {
+			if addSpan(l.Key, l.Key); m.At(key) != 0 {
 				panic(fmt.Sprint(a.Seen))
 			}
 		}
@@ -180,7 +180,7 @@ func (s *state[K]) lookAt(looks []look, a *answer[K], whole *int) {
 }
 
 // loopOf returns the iterator for l, and the numbers of the lowest and the highest key that it covers.
-func loopOf[K cmp.Ordered](m *statemachine.Map[K, int], l look) (loop iter.Seq2[K, int], first, last int) {
+func loopOf[K cmp.Ordered](m *statemachine.Map[K, int], l readStep) (loop iter.Seq2[K, int], first, last int) {
 	from, to := keyOf[K](l.Key), keyOf[K](l.To)
 	switch l.Kind {
 	case "all":
@@ -202,7 +202,7 @@ type change struct {
 	At                int64 // if not 0, Wake makes the change at this second
 }
 
-func drawChange(r *rand.Rand, now int64) change {
+func randomChange(r *rand.Rand, now int64) change {
 	kinds := []string{"set", "set", "set", "set", "delete", "delete", "delete func"}
 	if r.IntN(6) == 0 {
 		kinds = []string{"name", "count", "same fields", "empty", "swap", "move", "reset", "json", "undo", "json in a copy", "through a copy"}
@@ -240,24 +240,24 @@ func (s *state[K]) Wake(statemachine.Meta) {
 func (s *state[K]) change(c change) {
 	m, other := s.table(c.Table), s.table((c.Table+1)%tables)
 	key, elem, before := keyOf[K](c.Key), c.Value*keys+c.Key, m.Len()
-	note := func(number int) { model.spans = append(model.spans, span{c.Table, number, number}) }
+	addSpan := func(number int) { model.spans = append(model.spans, span{c.Table, number, number}) }
 	switch c.Kind {
 	case "set":
 		m.Set(key, elem)
-		note(c.Key)
+		addSpan(c.Key)
 	case "delete":
 		m.Delete(key)
-		note(c.Key)
+		addSpan(c.Key)
 	case "through a copy":
 		changed := *m
 		changed.Set(key, elem)
 		*m = changed
-		note(c.Key)
+		addSpan(c.Key)
 	case "delete func":
 		m.DeleteFunc(func(_ K, elem int) bool {
 			isGone := elem/keys%8 == c.Value%8
 			if isGone {
-				note(numberOf(elem))
+				addSpan(numberOf(elem))
 			}
 			return isGone
 		})
@@ -270,7 +270,7 @@ func (s *state[K]) change(c change) {
 		s.changeAll(c, m, other)
 	}
 	if m.Len() != before {
-		note(atLength)
+		addSpan(atLength)
 	}
 }
 

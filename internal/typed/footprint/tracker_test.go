@@ -21,7 +21,7 @@ func trackerOf(m statemachine.Machine) *footprint.Tracker {
 	return m.(interface{ Tracker() *footprint.Tracker }).Tracker()
 }
 
-// TestAgainstBruteForce runs every read after every command. A read whose answer has changed must be stale, and a read whose
+// TestAgainstBruteForce runs every read after every command. A read whose response has changed must be stale, and a read whose
 // footprint the command has not touched must not be.
 func TestAgainstBruteForce(t *testing.T) {
 	t.Run("int", runSeeds[int])
@@ -30,43 +30,43 @@ func TestAgainstBruteForce(t *testing.T) {
 
 func runSeeds[K cmp.Ordered](t *testing.T) {
 	for seed := range uint64(12) {
-		w := &world[K]{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)),
+		w := &harness[K]{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)),
 			read: statemachine.Read("read", (*state[K]).read), write: statemachine.Write("write", (*state[K]).write)}
 		w.machine = must(statemachine.NewMachine(func() *state[K] { return new(state[K]) }, w.read, w.write))
 		w.tracker = trackerOf(w.machine)
-		// With few reads there are often none that are fresh, and the tracker then stops to look at commands.
+		// With few reads, often none is fresh, and the tracker then stops inspecting commands.
 		w.run([]int{1, 3, 16}[seed%3])
 	}
 }
 
-// world is the run of one seed.
-type world[K cmp.Ordered] struct {
+// harness holds the state of the run for one seed.
+type harness[K cmp.Ordered] struct {
 	t       *testing.T
 	seed    uint64
 	random  *rand.Rand
-	read    *statemachine.Command[*state[K], []look, answer[K]]
+	read    *statemachine.Command[*state[K], []readStep, response[K]]
 	write   *statemachine.Command[*state[K], change, bool]
 	machine statemachine.Machine
 	tracker *footprint.Tracker
 
 	step     int64
-	reads    []*followed
+	reads    []*trackedRead
 	snapshot []byte
 	others   sync.WaitGroup
 }
 
-// followed is a read, and what it did when it last ran.
-type followed struct {
+// trackedRead is a read, with the results of its last run.
+type trackedRead struct {
 	footprint.Read
-	looks     []look
+	accesses  []readStep
 	query     []byte
-	answer    string
+	response  string
 	record    record
 	isStale   bool
 	isDropped atomic.Bool // Drop has returned
 }
 
-func (w *world[K]) run(reads int) {
+func (w *harness[K]) run(reads int) {
 	defer w.others.Wait()
 	for range reads {
 		w.reads = append(w.reads, w.newRead())
@@ -90,13 +90,13 @@ func (w *world[K]) run(reads int) {
 		w.drop(r)
 	}
 	if w.others.Wait(); !w.tracker.IsEmpty() {
-		w.t.Fatalf("seed %d: the tracker keeps something after all reads were dropped", w.seed)
+		w.t.Fatalf("seed %d: the tracker is not empty after all reads were dropped", w.seed)
 	}
 }
 
-func (w *world[K]) newRead() *followed {
-	r := &followed{looks: drawLooks(w.random, 1), isStale: true}
-	r.query = must(w.read.With(r.looks)).Command
+func (w *harness[K]) newRead() *trackedRead {
+	r := &trackedRead{accesses: randomSteps(w.random, 1), isStale: true}
+	r.query = must(w.read.With(r.accesses)).Command
 	r.OnStale = func() {
 		if r.isStale || r.isDropped.Load() {
 			w.t.Errorf("seed %d, step %d: OnStale of a read that is stale or dropped", w.seed, w.step)
@@ -107,7 +107,7 @@ func (w *world[K]) newRead() *followed {
 }
 
 // drop drops a read on another goroutine: before it runs once more, during that run, or at any time.
-func (w *world[K]) drop(r *followed) {
+func (w *harness[K]) drop(r *trackedRead) {
 	done := make(chan struct{})
 	begin := func() {
 		w.others.Go(func() {
@@ -131,32 +131,32 @@ func (w *world[K]) drop(r *followed) {
 	}
 }
 
-// track runs a read and notes its footprint. meanwhile, if not nil, is called during the run.
-func (w *world[K]) track(r *followed, meanwhile func()) {
+// track runs a read and records its footprint. during, if set, is called while the read runs.
+func (w *harness[K]) track(r *trackedRead, during func()) {
 	model = record{}
-	r.answer = recovered(func() (answer []byte) {
+	r.response = recovered(func() (response []byte) {
 		w.tracker.Run(&r.Read, func() {
-			if meanwhile != nil {
-				meanwhile()
+			if during != nil {
+				during()
 			}
-			answer = must(w.machine.Query(r.query))
+			response = must(w.machine.Query(r.query))
 		})
-		return answer
+		return response
 	})
 	r.record, r.isStale = model, false
 }
 
-func recovered(query func() []byte) (answer string) {
+func recovered(query func() []byte) (response string) {
 	defer func() {
 		if v := recover(); v != nil {
-			answer = fmt.Sprint("panic: ", v)
+			response = fmt.Sprint("panic: ", v)
 		}
 	}()
 	return string(query())
 }
 
 // freeze writes a frozen state on another goroutine, during one read or during the next steps. Its loops belong to no footprint.
-func (w *world[K]) freeze() {
+func (w *harness[K]) freeze() {
 	var want bytes.Buffer
 	check(w.machine.Snapshot(&want))
 	w.snapshot = want.Bytes()
@@ -177,9 +177,9 @@ func (w *world[K]) freeze() {
 	}
 }
 
-// checkCommand changes the state, and compares the reads that have become stale with the answers and with the model.
-func (w *world[K]) checkCommand() {
-	var fresh []*followed
+// checkCommand changes the state, and compares the reads that have become stale with the responses and with the model.
+func (w *harness[K]) checkCommand() {
+	var fresh []*trackedRead
 	for _, r := range w.reads {
 		if !r.isStale {
 			fresh = append(fresh, r)
@@ -190,16 +190,16 @@ func (w *world[K]) checkCommand() {
 	changed := model
 	for _, r := range fresh {
 		if r.isStale && !r.record.overlaps(changed) {
-			w.t.Fatalf("seed %d, step %d: %s has made a read stale that it does not concern: %+v", w.seed, w.step, what, r.looks)
+			w.t.Fatalf("seed %d, step %d: %s invalidated an unrelated read: %+v", w.seed, w.step, what, r.accesses)
 		}
-		if !r.isStale && r.answer != recovered(func() []byte { return must(w.machine.Query(r.query)) }) {
-			w.t.Fatalf("seed %d, step %d: %s has changed the answer of a read that is not stale: %+v", w.seed, w.step, what, r.looks)
+		if !r.isStale && r.response != recovered(func() []byte { return must(w.machine.Query(r.query)) }) {
+			w.t.Fatalf("seed %d, step %d: %s has changed the response of a read that is not stale: %+v", w.seed, w.step, what, r.accesses)
 		}
 	}
 }
 
 // command applies a write, a transaction or a tick, or restores a snapshot, and describes what it did.
-func (w *world[K]) command() string {
+func (w *harness[K]) command() string {
 	meta := statemachine.Meta{Index: uint64(w.step), Time: time.Unix(w.step, 0)}
 	switch n := w.random.IntN(40); {
 	case n == 0 && w.snapshot != nil:
@@ -210,16 +210,16 @@ func (w *world[K]) command() string {
 		must(w.machine.Apply(meta, typed.Tick()))
 		return "a tick"
 	case n < 10:
-		first, second := drawChange(w.random, w.step), drawChange(w.random, w.step)
+		first, second := randomChange(w.random, w.step), randomChange(w.random, w.step)
 		transaction := txn.Txn{Parts: []txn.Part{
 			{Command: must(w.write.With(first)).Command},
-			{Command: must(w.read.With([]look{{Kind: "plain"}})).Command, IsRead: true},
+			{Command: must(w.read.With([]readStep{{Kind: "plain"}})).Command, IsRead: true},
 			{Command: must(w.write.With(second)).Command},
 		}}
 		must(w.machine.Apply(meta, transaction.Append(nil)))
 		return fmt.Sprintf("a transaction of %+v and %+v", first, second)
 	}
-	c := drawChange(w.random, w.step)
+	c := randomChange(w.random, w.step)
 	must(w.machine.Apply(meta, must(w.write.With(c)).Command))
 	return fmt.Sprintf("%+v", c)
 }
@@ -287,7 +287,7 @@ func TestStatesWithoutATracker(t *testing.T) {
 	}
 }
 
-// BenchmarkSet applies a Map.Set that concerns none of the tracked reads, or one of them, which then runs again.
+// BenchmarkSet applies a Map.Set that affects none of the tracked reads, or one of them, which then runs again.
 func BenchmarkSet(b *testing.B) {
 	for _, c := range []struct {
 		name                string
@@ -314,7 +314,7 @@ func benchmarkSet(b *testing.B, reads, each, offset int) {
 	var stale []func()
 	for i := range reads {
 		r := new(footprint.Read)
-		run := func() { trackerOf(m).Run(r, func() { lookAt(&s.M, 10*i, each) }) }
+		run := func() { trackerOf(m).Run(r, func() { access(&s.M, 10*i, each) }) }
 		r.OnStale = func() { stale = append(stale, run) }
 		run()
 	}
@@ -332,7 +332,7 @@ func benchmarkSet(b *testing.B, reads, each, offset int) {
 	}
 }
 
-func lookAt(m *statemachine.Map[int, int], first, count int) {
+func access(m *statemachine.Map[int, int], first, count int) {
 	if count == 0 {
 		m.Get(first)
 		return

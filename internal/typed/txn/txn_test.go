@@ -21,36 +21,36 @@ func samples() []txn.Txn {
 	}
 }
 
-func TestBlocksPassTheLogUnchanged(t *testing.T) {
+func TestTransactionRoundTrip(t *testing.T) {
 	for _, b := range samples() {
 		encoded := b.Append(nil)
 		got, err := txn.Parse(encoded)
 		if err != nil || !txn.Is(encoded) || !reflect.DeepEqual(*got, b) {
-			t.Errorf("%+v became %+v, %v", b, got, err)
+			t.Errorf("round trip of %+v = %+v, %v", b, got, err)
 		}
 		for n := range encoded {
 			if got, err := txn.Parse(encoded[:n]); err == nil {
-				t.Errorf("the first %d bytes of %+v are %+v", n, b, got)
+				t.Errorf("Parse(first %d bytes of %+v) = %+v, want an error", n, b, got)
 			}
 		}
 		if _, err := txn.Parse(append(encoded, 0)); err == nil {
-			t.Errorf("%+v with a byte more was parsed", b)
+			t.Errorf("Parse accepted %+v with a trailing byte", b)
 		}
 	}
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponsesRoundTrip(t *testing.T) {
 	want := []txn.Response{{txn.Written, []byte("a")}, {txn.Read, []byte{}}, {txn.Panicked, []byte{}}}
 	got, ok, err := txn.ParseResponses(txn.AppendResponses(nil, want))
 	if err != nil || !ok || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v became %v, %v, %v", want, got, ok, err)
+		t.Errorf("round trip of %v = %v, %v, %v", want, got, ok, err)
 	}
 	if got, ok, err := txn.ParseResponses(txn.AppendAborted(nil)); err != nil || ok || got != nil {
-		t.Errorf("a block that was not carried out has %v, %v, %v", got, ok, err)
+		t.Errorf("ParseResponses(aborted) = %v, %v, %v; want nil, false, nil", got, ok, err)
 	}
 	for _, bad := range []string{"", "+OK\r\n", "\x10\x00", "\x10\x00\x05a"} {
 		if got, _, err := txn.ParseResponses([]byte(bad)); err == nil {
-			t.Errorf("%q is %v", bad, got)
+			t.Errorf("ParseResponses(%q) = %v, want an error", bad, got)
 		}
 	}
 }
@@ -58,30 +58,29 @@ func TestAnswers(t *testing.T) {
 func TestVersions(t *testing.T) {
 	keys := []string{"a", "", "long"}
 	query := txn.AppendVersionsOf(nil, keys)
-	answer := txn.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
-	got, err := txn.ParseVersions(answer, len(keys))
+	response := txn.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
+	got, err := txn.ParseVersions(response, len(keys))
 	if want := []uint64{1 << 40, 0, 4 << 40}; err != nil || !txn.IsVersionsOf(query) || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	answer = txn.Versions(query, func(string) (uint64, bool) { return 0, false })
-	if got, err := txn.ParseVersions(answer, len(keys)); got != nil || err != nil {
+	response = txn.Versions(query, func(string) (uint64, bool) { return 0, false })
+	if got, err := txn.ParseVersions(response, len(keys)); got != nil || err != nil {
 		t.Errorf("a service without versions: %v, %v", got, err)
 	}
 	if got, err := txn.ParseVersions([]byte{1, 2}, len(keys)); err == nil {
-		t.Errorf("two versions of three keys: %v", got)
+		t.Errorf("ParseVersions with two versions for three keys = %v, want an error", got)
 	}
 }
 
-// FuzzBlock checks that what is parsed is the encoding of what it says, and that nothing panics or takes memory for
-// counts that are not true.
-func FuzzBlock(f *testing.F) {
+// FuzzTransaction checks that parsed transactions round-trip, and that invalid counts cause no panic or large allocation.
+func FuzzTransaction(f *testing.F) {
 	for _, b := range samples() {
 		f.Add(b.Append(nil))
 	}
-	f.Fuzz(same)
+	f.Fuzz(checkRoundTrip)
 }
 
-func same(t *testing.T, encoded []byte) {
+func checkRoundTrip(t *testing.T, encoded []byte) {
 	_, _, _ = txn.ParseResponses(encoded)
 	b, err := txn.Parse(encoded)
 	if err != nil {
@@ -89,7 +88,7 @@ func same(t *testing.T, encoded []byte) {
 	}
 	again, err := txn.Parse(b.Append(nil))
 	if err != nil || !reflect.DeepEqual(b, again) {
-		t.Fatalf("% x is %+v, and then %+v, %v", encoded, b, again, err)
+		t.Fatalf("Parse(% x) = %+v, but its round trip = %+v, %v", encoded, b, again, err)
 	}
 }
 
@@ -101,6 +100,6 @@ func TestGarbageNeverPanics(t *testing.T) {
 		for range 1 + random.IntN(3) {
 			encoded[random.IntN(len(encoded))] = byte(random.Uint32())
 		}
-		same(t, encoded[:1+random.IntN(len(encoded))])
+		checkRoundTrip(t, encoded[:1+random.IntN(len(encoded))])
 	}
 }

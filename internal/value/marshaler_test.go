@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// level is an enum without a name for 0, which it writes and does not read.
+// level is an enum whose zero value can be marshaled but not unmarshaled.
 type level int
 
 func (l level) MarshalText() ([]byte, error) { return []byte([]string{"", "low", "high"}[l]), nil }
@@ -29,24 +29,24 @@ func (l *level) UnmarshalText(text []byte) error {
 	return errors.New("unknown level")
 }
 
-// TestZeroThatIsNotRead comes back in states and answers, and is refused in arguments.
-func TestZeroThatIsNotRead(t *testing.T) {
+// A zero value that UnmarshalText rejects round-trips in states and responses, but is rejected in arguments.
+func TestZeroRejectedByUnmarshal(t *testing.T) {
 	type alarm struct {
 		Level level
 		Count int
 	}
 	of, want := typeOf(t, alarm{}), alarm{Count: 1}
 	var state bytes.Buffer
-	answer, err := of.Append(nil, reflect.ValueOf(&want).Elem())
+	response, err := of.Append(nil, reflect.ValueOf(&want).Elem())
 	if err = errors.Join(err, of.Write(&state, reflect.ValueOf(&want).Elem())); err != nil {
 		t.Fatal(err)
 	}
 	for name, read := range map[string]func(v reflect.Value) error{
 		"a state": func(v reflect.Value) error {
-			v.Field(0).SetInt(2) // with which a new state begins
+			v.Field(0).SetInt(2) // the initial value in a new state
 			return of.Read(&state, v)
 		},
-		"an answer": func(v reflect.Value) error { return of.ParseKnown(answer, v) },
+		"a response": func(v reflect.Value) error { return of.ParseKnown(response, v) },
 	} {
 		var got alarm
 		if err := read(reflect.ValueOf(&got).Elem()); err != nil || got != want {
@@ -54,12 +54,12 @@ func TestZeroThatIsNotRead(t *testing.T) {
 		}
 	}
 	var got alarm
-	if err := of.Parse(answer, reflect.ValueOf(&got).Elem()); err == nil {
-		t.Error("arguments without a level were read")
+	if err := of.Parse(response, reflect.ValueOf(&got).Elem()); err == nil {
+		t.Error("Parse accepted arguments without a level")
 	}
 }
 
-// tags is a set with methods that need the map which UnmarshalText makes.
+// tags is a set whose map is allocated by UnmarshalText.
 type tags struct{ names map[string]bool }
 
 func (l tags) MarshalText() ([]byte, error) {
@@ -74,8 +74,8 @@ func (l *tags) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// TestEmptyAfterItIsRead has a set without members at the end of structs, where zero fields are omitted.
-func TestEmptyAfterItIsRead(t *testing.T) {
+// An empty set must round-trip at the end of a struct, where zero fields are omitted.
+func TestTrailingEmptyMarshalerRoundTrips(t *testing.T) {
 	type note struct {
 		Text   string
 		Labels [1]tags
@@ -98,11 +98,11 @@ func TestEmptyAfterItIsRead(t *testing.T) {
 	}
 }
 
-// TestEmbeddedTimeIsTheSameEverywhere reads a time on machines in two places.
-func TestEmbeddedTimeIsTheSameEverywhere(t *testing.T) {
+// An embedded time decodes identically on machines in different time zones.
+func TestEmbeddedTimeIgnoresLocalZone(t *testing.T) {
 	type due struct{ time.Time }
-	here := time.Local
-	defer func() { time.Local = here }()
+	original := time.Local
+	defer func() { time.Local = original }()
 	berlin := time.FixedZone("CET", 3600)
 	for _, zone := range []*time.Location{berlin, time.UTC, time.FixedZone("", 0)} {
 		of, want := typeOf(t, due{}), due{time.Date(2026, 1, 1, 12, 0, 0, 0, zone)}
@@ -111,21 +111,21 @@ func TestEmbeddedTimeIsTheSameEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		var texts [2]string
-		for i, place := range []*time.Location{berlin, time.FixedZone("UTC", 0)} {
-			time.Local = place
+		for i, local := range []*time.Location{berlin, time.FixedZone("UTC", 0)} {
+			time.Local = local
 			var got due
 			if err := of.Parse(encoded, reflect.ValueOf(&got).Elem()); err != nil || !got.Equal(want.Time) {
-				t.Errorf("%v, %v, want %v", got, err, want)
+				t.Errorf("got %v, %v, want %v", got, err, want)
 			}
 			texts[i] = got.String()
 		}
 		if texts[0] != texts[1] {
-			t.Errorf("%s in one place, %s in another", texts[0], texts[1])
+			t.Errorf("decoded %s in one time zone and %s in another", texts[0], texts[1])
 		}
 	}
 }
 
-// TestEmbeddedPointers are read into a value of their own.
+// Decoding allocates a new value for an embedded pointer.
 func TestEmbeddedPointers(t *testing.T) {
 	type amount struct{ *big.Int }
 	type account struct{ Limit, Total amount }
@@ -136,14 +136,14 @@ func TestEmbeddedPointers(t *testing.T) {
 	}
 	var got account
 	if err := of.Read(&state, reflect.ValueOf(&got).Elem()); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, %v, want %v", got, err, want)
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 	encoded, err := of.Append(nil, reflect.ValueOf(&want).Elem())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := of.Parse(encoded, reflect.ValueOf(new(account)).Elem()); err == nil {
-		t.Error("arguments without a limit were read")
+		t.Error("Parse accepted arguments without a limit")
 	}
 	got = account{}
 	if err := of.ParseJSON([]byte(`{"total": "5"}`), reflect.ValueOf(&got).Elem()); err != nil || !reflect.DeepEqual(got, want) {
@@ -151,8 +151,8 @@ func TestEmbeddedPointers(t *testing.T) {
 	}
 }
 
-// TestStateThatCannotBeReadIsNotWritten has a text that its type does not read.
-func TestStateThatCannotBeReadIsNotWritten(t *testing.T) {
+// Write fails if a type cannot unmarshal its own output.
+func TestWriteRejectsUndecodableState(t *testing.T) {
 	for _, state := range []any{
 		map[string]port{"a": 1, "b": 100_000},
 		map[port]string{1: "a", 100_000: "b"},
@@ -160,12 +160,12 @@ func TestStateThatCannotBeReadIsNotWritten(t *testing.T) {
 		v := reflect.New(reflect.TypeOf(state)).Elem()
 		v.Set(reflect.ValueOf(state))
 		if err := typeOf(t, state).Write(io.Discard, v); err == nil || !strings.Contains(err.Error(), `does not read "100000"`) {
-			t.Errorf("%v: %v, want one that tells", state, err)
+			t.Errorf("Write(%v) = %v, want an error that quotes the value", state, err)
 		}
 	}
 }
 
-// port is a number that is read only if it is the number of a port.
+// port marshals any number, but unmarshals only valid port numbers.
 type port int
 
 func (p port) MarshalText() ([]byte, error) { return strconv.AppendInt(nil, int64(p), 10), nil }
@@ -176,7 +176,7 @@ func (p *port) UnmarshalText(text []byte) error {
 	return err
 }
 
-// strict does not write its zero value.
+// strict fails to marshal its zero value.
 type strict int
 
 func (s strict) MarshalText() ([]byte, error) {
@@ -188,8 +188,8 @@ func (s strict) MarshalText() ([]byte, error) {
 
 func (s *strict) UnmarshalText(text []byte) error { *s = strict(text[0] - '0'); return nil }
 
-// TestZeroThatIsNotWritten comes back in a state: a method fails, and another one panics.
-func TestZeroThatIsNotWritten(t *testing.T) {
+// A zero value round-trips in a state even if its marshaler fails or panics.
+func TestZeroRejectedByMarshal(t *testing.T) {
 	type due struct{ *time.Time }
 	type task struct {
 		Level strict
@@ -203,11 +203,11 @@ func TestZeroThatIsNotWritten(t *testing.T) {
 	}
 	got := []task{{Level: 3}}
 	if err := typeOf(t, want).Read(&state, reflect.ValueOf(&got).Elem()); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, %v, want %v", got, err, want)
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 
-// ranking is read with an order that the program has set.
+// ranking needs its order function to be set before it is unmarshaled.
 type ranking struct {
 	names []string
 	order func(a, b string) int
@@ -220,8 +220,8 @@ func (r *ranking) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// TestNewStateHelpsToRead a type that a zero value is not enough for.
-func TestNewStateHelpsToRead(t *testing.T) {
+// Read decodes into the initial state, which supports types that cannot be unmarshaled into a zero value.
+func TestReadUsesInitialState(t *testing.T) {
 	type service struct{ Best ranking }
 	of, want := typeOf(t, service{}), service{ranking{[]string{"b", "a"}, func(a, b string) int { return strings.Compare(b, a) }}}
 	var state bytes.Buffer
@@ -230,6 +230,6 @@ func TestNewStateHelpsToRead(t *testing.T) {
 	}
 	got := service{ranking{order: want.Best.order}}
 	if err := of.Read(&state, reflect.ValueOf(&got).Elem()); err != nil || !slices.Equal(got.Best.names, want.Best.names) {
-		t.Errorf("%v, %v, want %v", got.Best.names, err, want.Best.names)
+		t.Errorf("got %v, %v, want %v", got.Best.names, err, want.Best.names)
 	}
 }
