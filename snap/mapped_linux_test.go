@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// mapped returns how much of the files in a directory counts as memory of this process, in KiB.
+// mapped returns the resident size of this process's mappings of files in dir, in KiB.
 func mapped(t *testing.T, dir string) (sum int) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/smaps")
@@ -29,10 +29,10 @@ func mapped(t *testing.T, dir string) (sum int) {
 	return sum
 }
 
-// A snapshot is written and read through a map of its file. That must not make the process as large as the file.
-func TestMappedFileTakesNoMemory(t *testing.T) {
+// Snapshots are written and read through a memory mapping. The resident size must not grow with the file.
+func TestResidentMemoryOfMappingIsBounded(t *testing.T) {
 	fulltest.Only(t)
-	const blocks, mostKiB = 60, 5 << 10
+	const blocks, maxKiB = 60, 5 << 10
 	dir, block := t.TempDir(), strings.Repeat("x", 1<<20)
 	s, err := Open(dir, Options{})
 	if err != nil {
@@ -43,32 +43,32 @@ func TestMappedFileTakesNoMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	most := 0
+	peak := 0
 	for range blocks {
 		if _, err := io.WriteString(w, block); err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, mapped(t, dir))
+		peak = max(peak, mapped(t, dir))
 	}
 	if _, err := w.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	if most > mostKiB {
-		t.Errorf("%d KiB are mapped while a snapshot of %d MiB is written, want at most %d", most, blocks, mostKiB)
+	if peak > maxKiB {
+		t.Errorf("%d KiB are mapped while a snapshot of %d MiB is written, want at most %d", peak, blocks, maxKiB)
 	}
 	r, err := s.Load(1, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	most = 0
+	peak = 0
 	for range blocks {
 		if _, err := io.CopyN(io.Discard, r, int64(len(block))); err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, mapped(t, dir))
+		peak = max(peak, mapped(t, dir))
 	}
-	if most == 0 || most > mostKiB {
-		t.Errorf("%d KiB are mapped while a snapshot of %d MiB is read, want some and at most %d", most, blocks, mostKiB)
+	if peak == 0 || peak > maxKiB {
+		t.Errorf("%d KiB are mapped while a snapshot of %d MiB is read, want some and at most %d", peak, blocks, maxKiB)
 	}
 }

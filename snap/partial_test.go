@@ -15,17 +15,17 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// stream is the body of a transfer that can go on in the middle, and breaks where it is told to.
+// stream is a resumable transfer body that fails at the offset breakAt.
 type stream struct {
-	file    []byte
-	breakAt int
-	deaf    bool // it begins at the beginning all the same
-	from    int64
-	at      int
+	file     []byte
+	breakAt  int
+	noResume bool // Resume always restarts at offset 0
+	from     int64
+	at       int
 }
 
 func (b *stream) Resume(have int64) (int64, error) {
-	if b.deaf {
+	if b.noResume {
 		have = 0
 	}
 	b.from, b.at = have, int(have)
@@ -44,7 +44,7 @@ func (b *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// sent returns a snapshot of group 7 as it travels.
+// sent returns the manifest and file contents of a snapshot of group 7.
 func sent(t *testing.T, index uint64, size int) (snap.Manifest, []byte) {
 	t.Helper()
 	from := open(t, t.TempDir())
@@ -60,17 +60,17 @@ func sent(t *testing.T, index uint64, size int) (snap.Manifest, []byte) {
 	return m, body
 }
 
-func TestReceiveGoesOnWhereItBroke(t *testing.T) {
+func TestReceiveResumesInterruptedTransfer(t *testing.T) {
 	dir := t.TempDir()
 	m, file := sent(t, 5, 3<<20)
 	for i, c := range []struct {
-		breakAt int
-		deaf    bool
-		from    int
+		breakAt  int
+		noResume bool
+		from     int
 	}{
 		{breakAt: 1 << 20},
 		{breakAt: 2 << 20, from: 1 << 20},
-		{breakAt: 500_000, deaf: true}, // nothing of what was there is lost
+		{breakAt: 500_000, noResume: true}, // previously received data is kept
 		{breakAt: len(file) - 1, from: 2 << 20},
 		{breakAt: len(file), from: len(file) - 1},
 	} {
@@ -78,33 +78,33 @@ func TestReceiveGoesOnWhereItBroke(t *testing.T) {
 		if err := to.RemoveUnfinished(); err != nil {
 			t.Fatal(err)
 		}
-		body := &stream{file: file, breakAt: c.breakAt, deaf: c.deaf}
+		body := &stream{file: file, breakAt: c.breakAt, noResume: c.noResume}
 		err := to.ReceiveContext(t.Context(), m, body)
-		if ends := c.breakAt == len(file); ends != (err == nil) || !ends && !errors.Is(err, errBroken) {
+		if completes := c.breakAt == len(file); completes != (err == nil) || !completes && !errors.Is(err, errBroken) {
 			t.Fatalf("transfer %d: %v", i, err)
 		}
 		if body.from != int64(c.from) {
-			t.Errorf("transfer %d goes on at %d, want %d", i, body.from, c.from)
+			t.Errorf("transfer %d resumed at %d, want %d", i, body.from, c.from)
 		}
 	}
 	to := open(t, dir)
 	if _, got := load(t, to, 7, 5); !bytes.Equal(got, content(5, 3<<20)) {
-		t.Error("what was received is not what was sent")
+		t.Error("the received snapshot differs from the one sent")
 	}
 	if got := files(t, dir); len(got) != 1 {
 		t.Errorf("left behind: %q", got)
 	}
-	// The sender was not told: it offers the same again.
+	// The sender missed the acknowledgement, and offers the same snapshot again.
 	again := &stream{file: file, breakAt: len(file)}
 	if err := to.ReceiveContext(t.Context(), m, again); err != nil || again.from != m.Size {
-		t.Errorf("a snapshot that is here is received from %d: %v", again.from, err)
+		t.Errorf("the transfer of an existing snapshot resumed at %d, error %v; want the end of the file", again.from, err)
 	}
 	if got := files(t, dir); len(got) != 1 {
 		t.Errorf("left behind: %q", got)
 	}
 }
 
-func TestWrongPartialFileIsThrownAway(t *testing.T) {
+func TestCorruptPartialFileIsDiscarded(t *testing.T) {
 	dir := t.TempDir()
 	m, file := sent(t, 5, 1<<20)
 	to := open(t, dir)
@@ -126,7 +126,7 @@ func TestWrongPartialFileIsThrownAway(t *testing.T) {
 			t.Errorf("attempt %d: %v, want %v", i, err, want)
 		}
 		if i == 1 && body.from != 0 {
-			t.Errorf("it goes on at %d of a file that is wrong", body.from)
+			t.Errorf("resumed a corrupt file at %d, want 0", body.from)
 		}
 	}
 }
@@ -140,19 +140,19 @@ func partial(t *testing.T, s *snap.Store, index uint64) {
 	}
 }
 
-func TestPartialFilesGoWhenTheyAreOfNoUse(t *testing.T) {
+func TestObsoletePartialFilesAreRemoved(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		after func(dir string, s *snap.Store) error
-		stays bool
+		name     string
+		after    func(dir string, s *snap.Store) error
+		wantKept bool
 	}{
 		{"a newer snapshot", func(_ string, s *snap.Store) error { write(t, s, meta(9), nil); return nil }, false},
 		{"an older snapshot", func(_ string, s *snap.Store) error { write(t, s, meta(3), nil); return nil }, true},
-		{"the log has got past it", func(_ string, s *snap.Store) error { s.RemovePartials(7, 5); return nil }, false},
-		{"another group", func(_ string, s *snap.Store) error { return s.RemoveGroup(8) }, true},
-		{"the group", func(_ string, s *snap.Store) error { return s.RemoveGroup(7) }, false},
-		{"a start", func(dir string, _ *snap.Store) error { return open(t, dir).RemoveUnfinished() }, true},
-		{"a late start", func(dir string, _ *snap.Store) error {
+		{"the log has advanced past it", func(_ string, s *snap.Store) error { s.RemovePartials(7, 5); return nil }, false},
+		{"another group is removed", func(_ string, s *snap.Store) error { return s.RemoveGroup(8) }, true},
+		{"its group is removed", func(_ string, s *snap.Store) error { return s.RemoveGroup(7) }, false},
+		{"restart", func(dir string, _ *snap.Store) error { return open(t, dir).RemoveUnfinished() }, true},
+		{"restart after two days", func(dir string, _ *snap.Store) error {
 			old := time.Now().Add(-48 * time.Hour)
 			if err := os.Chtimes(filepath.Join(dir, files(t, dir)[0]), old, old); err != nil {
 				return err
@@ -170,62 +170,62 @@ func TestPartialFilesGoWhenTheyAreOfNoUse(t *testing.T) {
 			if err := c.after(dir, s); err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Contains(strings.Join(files(t, dir), " "), ".part"); got != c.stays {
-				t.Errorf("the partial file is there: %v, want %v", got, c.stays)
+			if got := strings.Contains(strings.Join(files(t, dir), " "), ".part"); got != c.wantKept {
+				t.Errorf("partial file exists = %v, want %v", got, c.wantKept)
 			}
 		})
 	}
 }
 
-// held is a body that gives nothing until it is let go.
-type held struct {
+// blockedStream is a stream whose Resume blocks until release is closed.
+type blockedStream struct {
 	stream
-	begun, goOn chan struct{}
+	started, release chan struct{}
 }
 
-func (h *held) Resume(have int64) (int64, error) {
-	close(h.begun)
-	<-h.goOn
+func (h *blockedStream) Resume(have int64) (int64, error) {
+	close(h.started)
+	<-h.release
 	return h.stream.Resume(have)
 }
 
 func TestReceiveWaitsForTheSameFile(t *testing.T) {
 	s := open(t, t.TempDir())
 	m, file := sent(t, 5, 1<<20)
-	first := &held{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
+	first := &blockedStream{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
 	broken := make(chan error, 1)
 	go func() { broken <- s.ReceiveContext(t.Context(), m, first) }()
-	<-first.begun
+	<-first.started
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.ReceiveContext(ctx, m, &stream{file: file}); !errors.Is(err, context.Canceled) {
-		t.Errorf("a transfer whose connection is gone waits for another one: %v", err)
+		t.Errorf("canceled ReceiveContext = %v, want context.Canceled", err)
 	}
 	second, done := &stream{file: file, breakAt: len(file)}, make(chan error, 1)
 	go func() { done <- s.ReceiveContext(t.Context(), m, second) }()
-	close(first.goOn)
+	close(first.release)
 	if err := <-broken; !errors.Is(err, errBroken) {
 		t.Error(err)
 	}
 	if err := <-done; err != nil || second.from != 600_000 {
-		t.Errorf("the second transfer goes on at %d: %v", second.from, err)
+		t.Errorf("the second transfer resumed at %d, error %v; want 600000", second.from, err)
 	}
 }
 
-func TestGroupIsRemovedWhileItsSnapshotComes(t *testing.T) {
+func TestRemoveGroupDuringReceive(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	m, file := sent(t, 5, 1<<20)
-	body := &held{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
-	ended := make(chan error, 1)
-	go func() { ended <- s.ReceiveContext(t.Context(), m, body) }()
-	<-body.begun
+	body := &blockedStream{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
+	done := make(chan error, 1)
+	go func() { done <- s.ReceiveContext(t.Context(), m, body) }()
+	<-body.started
 	if err := s.RemoveGroup(7); err != nil {
 		t.Fatal(err)
 	}
-	close(body.goOn)
-	if err := <-ended; !errors.Is(err, errBroken) {
+	close(body.release)
+	if err := <-done; !errors.Is(err, errBroken) {
 		t.Error(err)
 	}
 	if got := files(t, dir); len(got) != 0 {
@@ -233,7 +233,7 @@ func TestGroupIsRemovedWhileItsSnapshotComes(t *testing.T) {
 	}
 }
 
-func TestFewPartialFilesOfAGroupStay(t *testing.T) {
+func TestPartialFilesPerGroupAreBounded(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	for _, index := range []uint64{5, 9, 7, 5, 8} {
@@ -241,6 +241,6 @@ func TestFewPartialFilesOfAGroupStay(t *testing.T) {
 	}
 	got := strings.Join(files(t, dir), " ")
 	if len(files(t, dir)) != 2 || !strings.Contains(got, "5-") || !strings.Contains(got, "8-") {
-		t.Errorf("left are %s, want those that came last", got)
+		t.Errorf("remaining files = %s, want the two most recent", got)
 	}
 }

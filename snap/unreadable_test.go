@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// A snapshot that the disk cannot read is damaged like one that has changed: as long as it is listed, peers are to be sent
-// that one, and a state machine is to begin with it. In the test a directory has its place, which the system refuses to
-// read too.
-func TestUnreadableSnapshotIsDamaged(t *testing.T) {
+// An unreadable snapshot counts as corrupt. If it stayed listed, it would be sent to peers and used for restores. The test
+// causes read errors by replacing the file with a directory.
+func TestUnreadableSnapshotIsCorrupt(t *testing.T) {
 	for name, read := range map[string]func(*Store, *os.File) error{
 		"load": func(s *Store, _ *os.File) error {
 			_, err := s.Load(1, 5)
@@ -49,12 +48,12 @@ func TestUnreadableSnapshotIsDamaged(t *testing.T) {
 			if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o700)); err != nil {
 				t.Fatal(err)
 			}
-			place, err := os.Open(path)
+			unreadable, err := os.Open(path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer place.Close()
-			err = read(s, place)
+			defer unreadable.Close()
+			err = read(s, unreadable)
 			if _, ok := errors.AsType[*CorruptionError](err); !ok {
 				t.Errorf("got %v, want a *CorruptionError", err)
 			}

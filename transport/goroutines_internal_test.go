@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// GoroutinesIn counts the goroutines that are inside all the named functions. So a test can wait until one has come to a
-// mutex, which testing/synctest cannot do.
+// GoroutinesIn counts the goroutines whose stacks contain all the named functions. It lets a test wait until a goroutine blocks
+// on a mutex, which testing/synctest cannot do.
 func GoroutinesIn(functions ...string) (n int) {
 	stacks := make([]byte, 1<<20)
 	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {

@@ -16,7 +16,7 @@ import (
 // nowhere is an address at which every dial of these tests is refused, without a packet being sent.
 const nowhere = "127.0.0.1:1"
 
-// networks has the *memnet.Network of each test that runs in virtual time. All other tests use loopback sockets.
+// networks holds the *memnet.Network of each test that runs in virtual time. All other tests use loopback sockets.
 var networks sync.Map
 
 // virtual runs a test on a virtual clock and a network in memory. It is for tests in which a timer of the transport could
@@ -29,7 +29,7 @@ func virtual(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// listen listens at a new address of the test's network. After Close the address is kept free for the test.
+// listen listens on a new address in the test's network. The address stays reserved for the test after Close.
 func listen(t testing.TB) net.Listener {
 	t.Helper()
 	var l net.Listener
@@ -45,7 +45,7 @@ func listen(t testing.TB) net.Listener {
 	return l
 }
 
-// dial connects on the test's network. A socket ignores ctx, which has a time limit: a dial on loopback does not wait.
+// dial connects through the test's network. Real sockets ignore the deadline of ctx, because a loopback dial does not block.
 func dial(ctx context.Context, t testing.TB, address string) (net.Conn, error) {
 	if n, ok := networks.Load(t); ok {
 		return n.(*memnet.Network).Dial(ctx, address)
@@ -57,15 +57,15 @@ func dial(ctx context.Context, t testing.TB, address string) (net.Conn, error) {
 	return patient(conn), err
 }
 
-// patientConn is a socket without deadlines. With them a node would give up its peer when the machine stalls for a few
-// seconds. The tests of timeout_test.go check the deadlines.
+// patientConn is a socket that ignores deadlines, which would disconnect peers when the machine stalls for a few seconds.
+// Deadlines are tested in timeout_test.go.
 type patientConn struct{ *net.TCPConn }
 
 func (patientConn) SetDeadline(time.Time) error      { return nil }
 func (patientConn) SetReadDeadline(time.Time) error  { return nil }
 func (patientConn) SetWriteDeadline(time.Time) error { return nil }
 
-// patient takes the deadlines from a socket, and leaves any other connection as it is.
+// patient disables the deadlines of a TCP socket, and returns any other connection unchanged.
 func patient(conn net.Conn) net.Conn {
 	if socket, ok := conn.(*net.TCPConn); ok {
 		return patientConn{socket}

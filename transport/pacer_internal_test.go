@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// TestPacerForgetsWhoHasLeft has snapshots end while they wait for their turn: those that go on do not wait for what was never
-// sent.
-func TestPacerForgetsWhoHasLeft(t *testing.T) {
+// Transfers that are canceled while waiting release their reservations, so later transfers do not wait for bytes that were never sent.
+func TestPacerReleasesCanceledReservations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pacer{rate: 1000}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -19,12 +18,12 @@ func TestPacerForgetsWhoHasLeft(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		synctest.Wait()
-		begun := time.Now()
+		start := time.Now()
 		if err := p.wait(t.Context(), 1000); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begun); took > time.Second { // for the first one, which had its turn
-			t.Errorf("the next snapshot waits for %v", took)
+		if took := time.Since(start); took > time.Second { // only the first transfer has used its reservation
+			t.Errorf("wait took %v, want at most 1s", took)
 		}
 	})
 }

@@ -24,7 +24,7 @@ const (
 	typeResume   = 7
 )
 
-// resuming is a handler that has the first bytes of a snapshot and wants those of body after them.
+// resuming returns a handler that resumes a snapshot at the offset have, and expects the rest of body.
 func resuming(have int64, body []byte) snapshotHandler {
 	return func(_ context.Context, _, _ uint64, _ *raftpb.Message, _ int64, r io.Reader) error {
 		from, err := r.(transport.Resumer).Resume(have)
@@ -36,7 +36,7 @@ func resuming(have int64, body []byte) snapshotHandler {
 			return err
 		}
 		if !bytes.Equal(rest, body[from:]) {
-			return fmt.Errorf("%d bytes from %d on are not the rest", len(rest), from)
+			return fmt.Errorf("the %d bytes from offset %d differ from the body", len(rest), from)
 		}
 		return nil
 	}
@@ -51,7 +51,7 @@ func sentBytes(n *testNode) uint64 {
 	return 0
 }
 
-func TestSnapshotGoesOnInTheMiddle(t *testing.T) {
+func TestSnapshotResumesAtOffset(t *testing.T) {
 	body := randomBody(3_000_000)
 	for _, have := range []int64{0, 1, 2_999_999, 3_000_000} {
 		t.Run(fmt.Sprint(have), func(t *testing.T) {
@@ -61,15 +61,15 @@ func TestSnapshotGoesOnInTheMiddle(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if sent, most := sentBytes(sender)-before, uint64(len(body))-uint64(have)+10_000; sent > most {
-				t.Errorf("%d bytes are sent, want at most %d", sent, most)
+			if sent, limit := sentBytes(sender)-before, uint64(len(body))-uint64(have)+10_000; sent > limit {
+				t.Errorf("sent %d bytes, want at most %d", sent, limit)
 			}
 		})
 	}
 }
 
-// A body that cannot be sought is sent as a whole.
-func TestSnapshotWithoutSeekBeginsAtTheBeginning(t *testing.T) {
+// A body that is not seekable is sent in full.
+func TestUnseekableSnapshotRestartsAtZero(t *testing.T) {
 	body := randomBody(1 << 20)
 	sender, _ := startSnapshotPair(t, resuming(1000, body))
 	err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), int64(len(body)),
@@ -79,12 +79,12 @@ func TestSnapshotWithoutSeekBeginsAtTheBeginning(t *testing.T) {
 	}
 }
 
-func TestSnapshotIsRefusedBeforeItsBody(t *testing.T) {
+func TestSnapshotIsRejectedBeforeItsBody(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		refuse := func(context.Context, uint64, uint64, *raftpb.Message, int64, io.Reader) error {
+		reject := func(context.Context, uint64, uint64, *raftpb.Message, int64, io.Reader) error {
 			return errors.New("not now")
 		}
-		sender, _ := startSnapshotPair(t, refuse)
+		sender, _ := startSnapshotPair(t, reject)
 		body := randomBody(1 << 20)
 		err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), int64(len(body)), bytes.NewReader(body))
 		if !errors.Is(err, transport.ErrSnapshotRefused) {
@@ -93,7 +93,7 @@ func TestSnapshotIsRefusedBeforeItsBody(t *testing.T) {
 	})
 }
 
-// readFrame reads a frame that is no ping.
+// readFrame reads the next frame, skipping pings.
 func readFrame(t *testing.T, conn net.Conn) (frameType, kind byte, payload []byte) {
 	t.Helper()
 	for {
@@ -113,8 +113,7 @@ func readFrame(t *testing.T, conn net.Conn) (frameType, kind byte, payload []byt
 	}
 }
 
-// TestSnapshotToAnOldPeer has a peer of the first release take a snapshot: its welcome tells no features, and it gets
-// the body at once.
+// A peer of the first release advertises no features in its handshake, so the body is sent immediately.
 func TestSnapshotToAnOldPeer(t *testing.T) {
 	body := randomBody(600 << 10)
 	address := rawPeer(t, 2, func(conn net.Conn, lane byte) {
@@ -124,13 +123,13 @@ func TestSnapshotToAnOldPeer(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(patience))
 		if frameType, kind, payload := readFrame(t, conn); frameType != typeSnapshot || kind != 0 ||
 			binary.LittleEndian.Uint64(payload) != uint64(len(body)) {
-			t.Errorf("type %d, kind %d opens the stream", frameType, kind)
+			t.Errorf("first frame has type %d, kind %d; want a non-resumable snapshot", frameType, kind)
 		}
 		var got []byte
 		for len(got) < len(body) {
 			frameType, _, payload := readFrame(t, conn)
 			if frameType != typeChunk {
-				t.Errorf("type %d in the stream", frameType)
+				t.Errorf("frame type = %d, want a chunk", frameType)
 				return
 			}
 			got = append(got, payload...)
@@ -157,7 +156,7 @@ func TestWelcomeAcceptsSnapshotsOfFollowers(t *testing.T) {
 	}
 }
 
-// openStream begins a snapshot of size bytes as node 1 would.
+// openStream starts a transfer of size bytes, acting as node 1.
 func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	t.Helper()
 	messages, err := private.Static[transport.Transport]().EncodeMessages([]*raftpb.Message{snapshotMessage()})
@@ -172,8 +171,8 @@ func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	return conn
 }
 
-// TestSnapshotOfAnOldPeer sends one as the first release does, to a handler that has a part of it.
-func TestSnapshotOfAnOldPeer(t *testing.T) {
+// A sender of the first release cannot resume, although the handler already has part of the snapshot.
+func TestSnapshotFromAnOldPeer(t *testing.T) {
 	body := randomBody(200 << 10)
 	receiver := startNode(t, 2, func(o *transport.Options) {
 		o.Handler.(*recorder).onSnapshot = resuming(1000, body)
@@ -183,29 +182,29 @@ func TestSnapshotOfAnOldPeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if frameType, kind, payload := readFrame(t, conn); frameType != typeResult || kind != 0 {
-		t.Errorf("the answer is of type %d, kind %d: %s", frameType, kind, payload)
+		t.Errorf("response has type %d, kind %d: %s; want success", frameType, kind, payload)
 	}
 }
 
-// TestSnapshotThatResumesByHand speaks the frames of a sender that can resume.
-func TestSnapshotThatResumesByHand(t *testing.T) {
+// The test writes the raw frames of a sender that supports resuming.
+func TestSnapshotResumeWireFormat(t *testing.T) {
 	body := randomBody(200 << 10)
 	receiver := startNode(t, 2, func(o *transport.Options) {
 		o.Handler.(*recorder).onSnapshot = resuming(1000, body)
 	})
 	conn := openStream(t, receiver, 1, len(body))
 	if frameType, _, payload := readFrame(t, conn); frameType != typeResume || binary.LittleEndian.Uint64(payload) != 1000 {
-		t.Fatalf("the receiver says type %d, %x", frameType, payload)
+		t.Fatalf("response has type %d, payload %x; want a resume at 1000", frameType, payload)
 	}
 	if _, err := conn.Write(rawFrame(typeChunk, 0, 4, body[1000:])); err != nil {
 		t.Fatal(err)
 	}
 	if frameType, kind, payload := readFrame(t, conn); frameType != typeResult || kind != 0 {
-		t.Errorf("the answer is of type %d, kind %d: %s", frameType, kind, payload)
+		t.Errorf("response has type %d, kind %d: %s; want success", frameType, kind, payload)
 	}
 }
 
-// Two snapshots at once share the rate.
+// Concurrent snapshots share the rate limit.
 func TestSnapshotRate(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const rate, size = 4 << 20, 1 << 20
@@ -214,21 +213,21 @@ func TestSnapshotRate(t *testing.T) {
 		})
 		sender := startNode(t, 1, func(o *transport.Options) { o.SnapshotRate = rate })
 		sender.SetPeer(2, receiver.address)
-		begin, ended := time.Now(), make(chan error, 2)
+		begin, done := time.Now(), make(chan error, 2)
 		for range 2 {
 			go func() {
-				ended <- sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, bytes.NewReader(make([]byte, size)))
+				done <- sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), size, bytes.NewReader(make([]byte, size)))
 			}()
 		}
 		for range 2 {
-			if err := <-ended; err != nil {
+			if err := <-done; err != nil {
 				t.Error(err)
 			}
 		}
-		// The last chunk leaves at once when its turn has come, and what is late by up to 50 ms is made up for.
+		// The last chunk is sent at the start of its time slot, and the pacer compensates for delays of up to 50 ms.
 		const chunk = 256 << 10
-		if took, least := time.Since(begin), (2*size-chunk)*time.Second/rate-50*time.Millisecond; took < least {
-			t.Errorf("%d bytes took %v, want at least %v", 2*size, took, least)
+		if took, minimum := time.Since(begin), (2*size-chunk)*time.Second/rate-50*time.Millisecond; took < minimum {
+			t.Errorf("%d bytes took %v, want at least %v", 2*size, took, minimum)
 		}
 	})
 }

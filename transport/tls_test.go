@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// authority makes the certificates of one CA.
+// authority issues the certificates of one CA.
 type authority struct {
 	*certs.Authority
 	roots *x509.CertPool
@@ -34,7 +34,7 @@ func newAuthority(t testing.TB) *authority {
 	return &authority{a, roots}
 }
 
-// as gives a node a certificate for a name.
+// as returns an option that gives a node a certificate for name.
 func (a *authority) as(t testing.TB, name string) nodeOption {
 	t.Helper()
 	pair, err := a.Issue(name, nil)
@@ -58,7 +58,7 @@ func (a *authority) asNode(t testing.TB, id uint64) nodeOption {
 
 func optionally(o *transport.Options) { o.TLSOptional = true }
 
-// startSecurePair starts nodes 1 and 2 with options of their own. They know each other.
+// startSecurePair starts nodes 1 and 2 with separate options, and configures them as peers.
 func startSecurePair(t testing.TB, first, second []nodeOption) (a, b *testNode) {
 	t.Helper()
 	a, b = startNode(t, 1, first...), startNode(t, 2, second...)
@@ -67,8 +67,8 @@ func startSecurePair(t testing.TB, first, second []nodeOption) (a, b *testNode) 
 	return a, b
 }
 
-// TestTLSCarriesEverything sends small and large messages and a snapshot with a body that takes many records.
-func TestTLSCarriesEverything(t *testing.T) {
+// TestMessagesAndSnapshotsOverTLS sends small and large messages and a snapshot with a body that spans many TLS records.
+func TestMessagesAndSnapshotsOverTLS(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		body := bytes.Repeat([]byte("snapshot"), 1<<17)
@@ -107,7 +107,7 @@ func TestTLSCarriesEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(stored, body) {
-			t.Errorf("%d bytes of the snapshot arrived, or others, of %d", len(stored), len(body))
+			t.Errorf("the received snapshot (%d bytes) differs from the one sent (%d bytes)", len(stored), len(body))
 		}
 		if n := a.losses(2) + b.losses(1); n != 0 {
 			t.Errorf("%d losses reported", n)
@@ -115,55 +115,54 @@ func TestTLSCarriesEverything(t *testing.T) {
 	})
 }
 
-// TestTLSRefusesStrangers has nodes that are not what they say dial a node with TLS, and be dialled by it.
-func TestTLSRefusesStrangers(t *testing.T) {
+// A node with TLS rejects peers whose certificates do not match their identity, on both incoming and outgoing connections.
+func TestTLSRejectsWrongCertificates(t *testing.T) {
 	ca, foreign := newAuthority(t), newAuthority(t)
 	for _, test := range []struct {
-		name    string
-		options []nodeOption
-		here    string // in the log, and as the last error of the peer, of the node that refuses
-		there   string // the same of the stranger
+		name      string
+		options   []nodeOption
+		localErr  string // expected in the log and LastError of the rejecting node
+		remoteErr string // the same for the rejected node
 	}{
-		{"of another node", []nodeOption{ca.asNode(t, 3)},
+		{"wrong node", []nodeOption{ca.asNode(t, 3)},
 			"the certificate is for connect://test/node/3; want connect://test/node/2", "want connect://test/node/2"},
-		{"of another cluster", []nodeOption{ca.as(t, certs.NodeName("other", 2))},
+		{"wrong cluster", []nodeOption{ca.as(t, certs.NodeName("other", 2))},
 			"the certificate is for connect://other/node/2", "want connect://test/node/2"},
-		{"of an operator", []nodeOption{ca.as(t, certs.OperatorName("test"))},
+		{"operator certificate", []nodeOption{ca.as(t, certs.OperatorName("test"))},
 			"the certificate is for connect://test/operator", "want connect://test/node/2"},
-		{"of another CA", []nodeOption{foreign.asNode(t, 2)},
+		{"wrong CA", []nodeOption{foreign.asNode(t, 2)},
 			"not signed by a CA that is trusted here", "not signed by a CA that is trusted here"},
 		{"none", nil, "that node may have no [tls] in its configuration", "node 2 needs [tls] in its configuration"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1)}, test.options)
-			waitFor(t, "both to say why", func() bool {
-				return strings.Contains(statsOf(a, 2).LastError, test.here) &&
-					strings.Contains(statsOf(b, 1).LastError, test.there) &&
-					len(a.log.lines(test.here)) > 0 && len(b.log.lines(test.there)) > 0
+			waitFor(t, "both nodes to report the reason", func() bool {
+				return strings.Contains(statsOf(a, 2).LastError, test.localErr) &&
+					strings.Contains(statsOf(b, 1).LastError, test.remoteErr) &&
+					len(a.log.lines(test.localErr)) > 0 && len(b.log.lines(test.remoteErr)) > 0
 			})
 			b.SendRaft(1, 1, []*raftpb.Message{heartbeat(2, 1)})
 			if up, _ := a.arrivals(2); up > 0 || statsOf(a, 2).Connected || statsOf(a, 2).Heard || len(a.raftArrivals()) > 0 {
-				t.Errorf("the stranger was taken for node 2")
+				t.Errorf("the unauthenticated peer was accepted as node 2")
 			}
 			if up, _ := b.arrivals(1); up > 0 {
-				t.Errorf("the stranger counts node 1 as connected")
+				t.Errorf("the unauthenticated peer reports node 1 as connected")
 			}
 		})
 	}
 }
 
-// TestTLSComesNodeByNode has nodes without TLS, with TLS that others need not have, and with TLS alone talk to each
-// other.
-func TestTLSComesNodeByNode(t *testing.T) {
+// A node with optional TLS connects to nodes on which TLS is disabled, optional or required.
+func TestRollingTLSMigration(t *testing.T) {
 	ca := newAuthority(t)
 	for _, test := range []struct {
 		name string
 		b    []nodeOption
 	}{
-		{"a node without TLS", nil},
-		{"another in between", []nodeOption{ca.asNode(t, 2), optionally}},
-		{"a node with TLS alone", []nodeOption{ca.asNode(t, 2)}},
+		{"TLS disabled", nil},
+		{"TLS optional", []nodeOption{ca.asNode(t, 2), optionally}},
+		{"TLS required", []nodeOption{ca.asNode(t, 2)}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -172,7 +171,7 @@ func TestTLSComesNodeByNode(t *testing.T) {
 			waitConnected(t, b, 1)
 		})
 	}
-	t.Run("but nobody with the certificate of another node", func(t *testing.T) {
+	t.Run("another node's certificate is still rejected", func(t *testing.T) {
 		t.Parallel()
 		a, _ := startSecurePair(t, []nodeOption{ca.asNode(t, 1), optionally}, []nodeOption{ca.asNode(t, 3), optionally})
 		waitFor(t, "the reason", func() bool {
@@ -181,24 +180,24 @@ func TestTLSComesNodeByNode(t *testing.T) {
 	})
 }
 
-// With TLS the certificate shows that another node has the address of a peer. One that proves nothing does not.
+// A trusted certificate proves that another node has taken over a peer's address. An untrusted one does not.
 func TestFallbackWhenAnotherNodeHasTheAddress(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		a, b := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2))
-		stranger := startNode(t, 3, newAuthority(t).asNode(t, 3))
-		a.SetPeer(2, stranger.address)
+		untrusted := startNode(t, 3, newAuthority(t).asNode(t, 3))
+		a.SetPeer(2, untrusted.address)
 		private.Of(a.Transport).SetFallback(2, b.address)
 		time.Sleep(10 * time.Second) // many dials, on the virtual clock
-		if s := statsOf(a, 2); s.Connected || s.Address != stranger.address {
-			t.Errorf("a stranger's certificate sends the node to the fallback: %+v", s)
+		if s := statsOf(a, 2); s.Connected || s.Address != untrusted.address {
+			t.Errorf("an untrusted certificate triggered the fallback: %+v", s)
 		}
 		a.SetPeer(2, startNode(t, 3, ca.asNode(t, 3)).address)
 		waitConnected(t, a, 2)
 	})
 }
 
-// Two peers have swapped their addresses, and know nothing of this node. Their certificates tell where each one is.
+// Two peers have swapped addresses, and do not dial this node. Their certificates identify them.
 func TestPeersThatSwappedAreFoundByTheirCertificates(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)

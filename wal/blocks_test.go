@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
-// TestWritesCoverNewBlocks: a file system reads a block that is written in part, unless the block is in memory. So the first
-// write to a block covers all of it, up to where the log has been.
+// A partial write to an uncached block makes the file system read that block. The log's first write to a block must therefore
+// cover all of it.
 func TestWritesCoverNewBlocks(t *testing.T) {
 	const block = 4 << 10
 	fs := crashfs.NewMem()

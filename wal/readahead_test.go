@@ -13,8 +13,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A reader takes old entries part after part, and meanwhile the log overwrites those that it is about to ask for: what was
-// read ahead may not be handed out then.
+// A reader fetches old entries in batches, while the log overwrites the next batch. The stale prefetched entries must not be returned.
 func TestReadAhead(t *testing.T) {
 	o := testOptions(crashfs.NewMem())
 	o.Inline, o.SegmentBytes, o.CacheBytes = false, 256<<10, 1
@@ -44,35 +43,34 @@ func TestReadAhead(t *testing.T) {
 	}
 }
 
-// hiccupFS is a disk that refuses one read: the first one after so many others.
-type hiccupFS struct {
+// flakyFS fails exactly one read.
+type flakyFS struct {
 	vfs.FS
-	left *atomic.Int64 // reads before that one
+	left *atomic.Int64 // the number of reads before the failure
 }
 
-type hiccupFile struct {
+type flakyFile struct {
 	vfs.File
 	left *atomic.Int64
 }
 
-func (h hiccupFS) OpenFile(name string, flag int) (vfs.File, error) {
+func (h flakyFS) OpenFile(name string, flag int) (vfs.File, error) {
 	f, err := h.FS.OpenFile(name, flag)
-	return hiccupFile{f, h.left}, err
+	return flakyFile{f, h.left}, err
 }
 
-func (h hiccupFile) ReadAt(p []byte, off int64) (int, error) {
+func (h flakyFile) ReadAt(p []byte, off int64) (int, error) {
 	if h.left.Add(-1) == -1 {
 		return 0, crashfs.ErrIO
 	}
 	return h.File.ReadAt(p, off)
 }
 
-// What could not be read ahead is read when it is asked for: the disk may be well again. And nothing is read ahead from a
-// log that is closed.
-func TestReadAheadOfAHiccup(t *testing.T) {
+// A failed read-ahead is retried on demand, because the error may be transient. A closed log returns no prefetched entries.
+func TestReadAheadAfterTransientError(t *testing.T) {
 	left := new(atomic.Int64)
 	left.Store(math.MaxInt64)
-	o := testOptions(hiccupFS{crashfs.NewMem(), left})
+	o := testOptions(flakyFS{crashfs.NewMem(), left})
 	o.Inline, o.SegmentBytes, o.CacheBytes = false, 256<<10, 1
 	l := open(t, o)
 	mustAppend(t, l, wal.Update{Group: 1, Entries: entries(1, 1, 400, 1, 100)})
@@ -87,10 +85,10 @@ func TestReadAheadOfAHiccup(t *testing.T) {
 		next += uint64(len(got))
 	}
 	if left.Load() >= -1 {
-		t.Error("no read was refused")
+		t.Error("the read error was not injected")
 	}
 	closeLog(t, l)
 	if got, err := g.Entries(next, 401, 2000); !errors.Is(err, wal.ErrClosed) {
-		t.Errorf("the closed log has %d entries, %v", len(got), err)
+		t.Errorf("Entries after Close returned %d entries, %v; want ErrClosed", len(got), err)
 	}
 }

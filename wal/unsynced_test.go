@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A synced append acknowledges the unsynced one before it. The power cut loses the unsynced superblocks of both, and the sector of the
-// earlier one reads as zeros: that must not pass for a torn write.
-func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
+// A synced append also acknowledges the preceding unsynced one. A power failure loses the unsynced superblocks of both, and the
+// earlier append's sector reads as zeros. That must not be mistaken for a torn write.
+func TestCorruptionBeforeSyncedAppend(t *testing.T) {
 	for name, earlier := range map[string]wal.Update{
 		"entries": {Group: 1, Entries: entries(1, 2, 2, 1, 20)},
 		"term":    {Group: 1, State: &wal.State{Term: 2, Vote: 1}},
@@ -34,7 +34,7 @@ func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 
 			_, err := wal.Open(o)
 			if d := expectDamage(t, err); d.Group != 1 {
-				t.Errorf("damage is %v, want it in group 1", d)
+				t.Errorf("corruption = %v, want it in group 1", d)
 			}
 			o.Repair = true
 			l = open(t, o)
@@ -46,7 +46,7 @@ func TestDamageBeforeTheAppendThatSynced(t *testing.T) {
 	}
 }
 
-// What a node leaves unsynced costs the next append nothing, and neither does a sync without updates.
+// The writes that a node leaves unsynced add no fsync to the next append. Neither does an append without updates.
 func TestOneSyncAfterUnsyncedWrites(t *testing.T) {
 	l := open(t, testOptions(crashfs.NewMem()))
 	appendEach(t, l, 1, 1, 2, 1, 20)
@@ -55,7 +55,7 @@ func TestOneSyncAfterUnsyncedWrites(t *testing.T) {
 		before := l.Stats().Syncs
 		mustAppend(t, l, updates...)
 		if n := l.Stats().Syncs - before; n != 1 {
-			t.Errorf("%s: %d syncs, want 1", what, n)
+			t.Errorf("%s: %d fsyncs, want 1", what, n)
 		}
 	}
 	appendUnsynced(t, l, wal.Update{Group: 1, State: &wal.State{Term: 1, Vote: 1, Commit: 2}})

@@ -10,16 +10,16 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// unreadFS is a disk that reads no byte of some files from an offset on.
+// unreadFS fails reads beyond a given offset in some files.
 type unreadFS struct {
 	vfs.FS
-	from map[string]int64 // by the name of the file
+	from map[string]int64 // the first unreadable offset, by file name
 }
 
 func (u unreadFS) OpenFile(name string, flag int) (vfs.File, error) {
 	f, err := u.FS.OpenFile(name, flag)
-	from, refused := u.from[filepath.Base(name)]
-	if err != nil || !refused {
+	from, isFaulty := u.from[filepath.Base(name)]
+	if err != nil || !isFaulty {
 		return f, err
 	}
 	return unreadFile{f, from}, nil
@@ -37,8 +37,8 @@ func (u unreadFile) ReadAt(p []byte, off int64) (int, error) {
 	return u.File.ReadAt(p, off)
 }
 
-// votes leaves a log of many groups that have voted. It has one segment in use, whose checkpoints take several blocks.
-func votes(t *testing.T) (o wal.Options, segment string) {
+// logWithVotes creates a log in which many groups have voted. It has one active segment, whose checkpoints span several blocks.
+func logWithVotes(t *testing.T) (o wal.Options, segment string) {
 	t.Helper()
 	fs := crashfs.NewMem()
 	o = testOptions(fs)
@@ -52,15 +52,15 @@ func votes(t *testing.T) (o wal.Options, segment string) {
 	return o, segmentNames(t, o)[0]
 }
 
-// Without a superblock only the checkpoints in front of a segment name the groups. If they are lost too, a log that
-// opened would have forgotten groups, and could not fence them.
-func TestLogThatMayHaveForgottenGroupsIsRefused(t *testing.T) {
+// Without a superblock, only the checkpoints at the start of a segment list the groups. If those are lost too, Open must fail,
+// because it could not fence the missing groups.
+func TestOpenFailsIfGroupsMayBeLost(t *testing.T) {
 	superblocks := []string{"superblock.a", "superblock.b"}
-	for name, spoil := range map[string]func(o *wal.Options, segment string){
-		"the disk reads a header and no more": func(o *wal.Options, segment string) {
+	for name, corrupt := range map[string]func(o *wal.Options, segment string){
+		"only the segment header is readable": func(o *wal.Options, segment string) {
 			o.FS = unreadFS{o.FS, map[string]int64{superblocks[0]: 0, superblocks[1]: 0, segment: 4 << 10}}
 		},
-		"a checkpoint is damaged": func(o *wal.Options, segment string) {
+		"a checkpoint is corrupt": func(o *wal.Options, segment string) {
 			for _, name := range superblocks {
 				writeFile(t, *o, name, make([]byte, 512), 0)
 			}
@@ -68,19 +68,19 @@ func TestLogThatMayHaveForgottenGroupsIsRefused(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o, segment := votes(t)
+			o, segment := logWithVotes(t)
 			before := segmentNames(t, o)
-			spoil(&o, segment)
+			corrupt(&o, segment)
 			report, err := wal.Inspect(wal.InspectOptions{FS: o.FS, Dir: o.Dir})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if report.Intact() {
-				t.Error("an inspection finds nothing")
+				t.Error("Inspect reported the log as intact")
 			}
 			l, err := wal.Open(o)
 			if err == nil {
-				t.Errorf("the log opens with %d groups of 60", len(l.Groups()))
+				t.Errorf("Open succeeded with %d of 60 groups, want an error", len(l.Groups()))
 				closeLog(t, l)
 			} else {
 				expectDamage(t, err)

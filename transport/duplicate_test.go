@@ -11,8 +11,8 @@ import (
 
 func sameDirectory(o *transport.Options) { o.Incarnation = 7 }
 
-// A second node with the identity of a peer is refused while the peer is connected. If that lasts, it gives up.
-func TestSecondNodeWithOneIdentity(t *testing.T) {
+// A second node with a connected peer's identity is rejected. If the conflict persists, it stops retrying.
+func TestDuplicateIdentity(t *testing.T) {
 	for name, test := range map[string]struct {
 		overlap    time.Duration
 		isAdmitted bool
@@ -36,8 +36,8 @@ func TestSecondNodeWithOneIdentity(t *testing.T) {
 	}
 }
 
-// An operator tries a move with a copy, and then moves the member to the same address.
-func TestPeerMovesToWhereItsCopyWas(t *testing.T) {
+// An operator rehearses a move with a copy of a member, and then moves the member to the same address.
+func TestPeerMovesToAddressOfItsDuplicate(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		a, original := startPair(t, sameDirectory)
 		startThere := func() *testNode {
@@ -56,8 +56,8 @@ func TestPeerMovesToWhereItsCopyWas(t *testing.T) {
 	})
 }
 
-// The machine of a peer has lost power, and its connection stays open. A stalled handler keeps that unnoticed for longer.
-func TestSilentConnectionProvesNoCopy(t *testing.T) {
+// A peer's machine has lost power, and its connection stays open. A stalled handler delays the detection.
+func TestStaleConnectionIsNotADuplicate(t *testing.T) {
 	for _, stall := range []time.Duration{0, 20 * time.Second} {
 		t.Run(stall.String(), func(t *testing.T) {
 			virtual(t, func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A log that is kept finds the same loss at every open, and is whole when its files are back.
-func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
+// With KeepIfEndLost, every Open reports the same loss without modifying the files. The log is intact again once its files are restored.
+func TestKeepIfEndLostLeavesFilesUnchanged(t *testing.T) {
 	o := wal.Options{FS: vfs.OS{}, Dir: t.TempDir(), Identity: wal.Identity{ClusterID: "c", NodeID: 1}, SegmentBytes: 4 << 10,
 		Repair: true, KeepIfEndLost: true}
 	check := func(err error) {
@@ -42,7 +42,7 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	segment := filepath.Join(o.Dir, "0000000000000001.wal")
 	check(errors.Join(os.Rename(segment, segment+".1"), os.WriteFile(segment, nil, 0o600)))
 	if text := private.Static[wal.Log]().DescribeStrayFiles(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
-		t.Errorf("the lookalikes are %q", text)
+		t.Errorf("DescribeStrayFiles = %q, want the renamed segment", text)
 	}
 
 	before := files()
@@ -50,7 +50,7 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 		log, err = wal.Open(o)
 		check(err)
 		if err := log.Append(vote, true); log.Group(1).Corruption() == nil || !errors.Is(err, wal.ErrInvalid) {
-			t.Errorf("the damage is %v, and an append ends with %v", log.Group(1).Corruption(), err)
+			t.Errorf("Corruption() = %v, Append = %v; want corruption and ErrInvalid", log.Group(1).Corruption(), err)
 		}
 		if check(log.Close()); !maps.Equal(files(), before) {
 			t.Fatal("the files have changed")
@@ -62,13 +62,13 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	check(err)
 	if g := log.Group(1); g.Corruption() != nil || g.State() != *vote[0].State ||
 		private.Static[wal.Log]().DescribeStrayFiles(o.FS, o.Dir) != "" {
-		t.Errorf("with its segment back, the log has %+v and the damage %v", g.State(), g.Corruption())
+		t.Errorf("after restoring the segment: State() = %+v, Corruption() = %v; want the vote and nil", g.State(), g.Corruption())
 	}
 	check(log.Close())
 }
 
-// Only a superblock that is not synced shows that the last frame was durable. A power cut must not take that evidence away.
-func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
+// Only an unsynced superblock proves that the last frame was durable. A power failure must not destroy that evidence.
+func TestDetectedTailLossSurvivesPowerFailure(t *testing.T) {
 	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	o.Repair, o.KeepIfEndLost = true, true
@@ -78,11 +78,11 @@ func TestLostEndThatWasFoundOutlastsAPowerCut(t *testing.T) {
 	file, at := findFrame(t, o, payload(1, 5, 1, 20))
 	writeFile(t, o, file, make([]byte, 512), at)
 	if l = open(t, o); l.Group(1).Corruption() == nil {
-		t.Fatal("the loss is not found")
+		t.Fatal("the loss was not detected")
 	}
 	for image := range fs.CrashImages(crashfs.ImagePolicy{}) {
 		if o.FS = image.FS; open(t, o).Group(1).Corruption() == nil {
-			t.Fatalf("%v: the log passes for whole", image)
+			t.Fatalf("%v: the log is reported as intact", image)
 		}
 	}
 }
