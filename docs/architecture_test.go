@@ -66,7 +66,7 @@ func TestArchitectureListsEveryPackage(t *testing.T) {
 	}
 }
 
-// Unlike TestLinksLeadSomewhere, this also covers code blocks, and file names without a directory.
+// Unlike TestLinksResolve, this also covers code blocks, and file names without a directory.
 func TestGoFilesNamedInInternalsExist(t *testing.T) {
 	files := goPaths(t)
 	for _, page := range pages(t) {

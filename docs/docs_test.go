@@ -1,5 +1,5 @@
-// Package docs_test holds the pages of this directory, and the README, against the code: every Go program in them is part of a
-// file that is built, links lead somewhere, and the tutorial is carried out.
+// Package docs_test checks the manual and the README against the code: every Go snippet comes from a compiled file, links
+// resolve, and the tutorial works.
 package docs_test
 
 import (
@@ -26,7 +26,7 @@ func pages(t *testing.T) []string {
 	return all
 }
 
-// blocks returns the code of a page in one language.
+// blocks returns a page's code blocks in the given language.
 func blocks(t *testing.T, page, language string) (found []string) {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -41,7 +41,7 @@ func blocks(t *testing.T, page, language string) (found []string) {
 		}
 		code, next, ok := strings.Cut(after, "```")
 		if !ok {
-			t.Fatalf("%s: a block does not end", page)
+			t.Fatalf("%s: unterminated code block", page)
 		}
 		found, rest = append(found, code), next
 	}
@@ -77,7 +77,7 @@ func goFiles(t *testing.T, dir string, wanted func(path string) bool) (all []str
 	return all
 }
 
-// TestGoCodeIsFromTheRepository finds each piece of Go in the pages in a file that is built and tested.
+// Every Go snippet in the manual must appear in a file that is built and tested.
 func TestGoCodeIsFromTheRepository(t *testing.T) {
 	template, err := os.ReadFile("../cmd/connect/template/service.go.tmpl") // TestTutorial builds it.
 	if err != nil {
@@ -101,7 +101,7 @@ var (
 	source  = regexp.MustCompile("`([a-z]+(?:/[a-z0-9]+)*/[a-z0-9_]+\\.go)`")
 )
 
-// anchors returns those that GitHub gives to the headings of a page.
+// anchors returns the anchors that GitHub generates for a page's headings.
 func anchors(text string) (all []string) {
 	for _, h := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		all = append(all, anchorOf(h[1]))
@@ -113,9 +113,8 @@ func anchorOf(heading string) string {
 	return strings.ReplaceAll(noSlug.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
 
-// TestLinksLeadSomewhere follows each link from a page to a file of the repository, and to a heading there. Source files that
-// a page names have to exist too.
-func TestLinksLeadSomewhere(t *testing.T) {
+// Every link must point to an existing file and heading. Source files that a page mentions must exist too.
+func TestLinksResolve(t *testing.T) {
 	for _, page := range pages(t) {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -132,7 +131,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 			target, err := os.ReadFile(to)
 			if err != nil || anchor != "" && !slices.Contains(anchors(string(target)), anchor) {
-				t.Errorf("%s: %s leads nowhere", page, m[1])
+				t.Errorf("%s: broken link %s", page, m[1])
 			}
 		}
 		for _, m := range source.FindAllStringSubmatch(string(text), -1) {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// captured returns what the first group of a pattern matches in the texts, sorted and without repetitions.
+// captured returns the matches of the pattern's first group in the texts, sorted and deduplicated.
 func captured(pattern string, texts ...string) (found []string) {
 	re := regexp.MustCompile(pattern)
 	for _, text := range texts {
@@ -21,14 +21,14 @@ func captured(pattern string, texts ...string) (found []string) {
 	return slices.Compact(found)
 }
 
-func TestThePageHasEveryClientError(t *testing.T) {
+func TestEveryClientErrorIsDocumented(t *testing.T) {
 	text, err := os.ReadFile("errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	page := string(text)
 
-	// The server writes an error as a string that begins with its code. Routes of HTTP look the same.
+	// The server writes an error as a string that starts with its code. HTTP routes match the same pattern.
 	code := slices.Concat(productSources(t, "../server"), productSources(t, "../internal/shard"), productSources(t, "../internal/typed"))
 	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, code...)
 	// The HTTP port also passes a code as a separate argument, after the status.

@@ -22,7 +22,7 @@ func mustExist(t *testing.T, page, section string) {
 }
 
 // Released binaries print the paths of pages, so those pages must remain.
-func TestWhatEarlierReleasesNameExists(t *testing.T) {
+func TestPagesReferencedByReleasesExist(t *testing.T) {
 	for _, page := range []string{
 		"backup", "benchmarks", "clients", "configuration", "deploy", "embedding", "glossary", "kv",
 		"monitoring", "operations", "redis", "security", "services", "testing-a-service", "tutorial",
@@ -61,7 +61,7 @@ var (
 )
 
 // Messages and comments name a page by its path, and a section by its quoted heading followed by "in" and the path.
-func TestWhatTheCodeNamesExists(t *testing.T) {
+func TestPagesReferencedByCodeExist(t *testing.T) {
 	t.Parallel()
 	sections := 0
 	for _, text := range sources(t) {

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
+var tutorial = flag.Bool("docs.tutorial", false, "run the tutorial")
 
 // relaxedTimeouts is added to the cluster file of the tutorial. Its commands are sent without a session, so an election or a
 // late response on a starved machine would make their outcome unknown.
@@ -51,7 +51,7 @@ var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
 // the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
 func TestTutorial(t *testing.T) {
 	if !*tutorial {
-		t.Skip("only with -docs.tutorial: it takes a minute, and the ports of the tutorial")
+		t.Skip("needs -docs.tutorial: it takes a minute and uses the tutorial's ports")
 	}
 	page, err := os.ReadFile("tutorial.md")
 	if err != nil {

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestJoinLeavesAFileThatHasTheMember checks that join does not add a member twice. No node and no command would accept the
-// cluster file then.
-func TestJoinLeavesAFileThatHasTheMember(t *testing.T) {
+// The join command must not add a member twice, which would make the cluster file invalid.
+func TestJoinRejectsExistingMember(t *testing.T) {
 	t.Parallel()
 	bash, err := exec.LookPath("bash")
 	if err != nil {
@@ -28,10 +27,10 @@ func TestJoinLeavesAFileThatHasTheMember(t *testing.T) {
 	join.Env = append(os.Environ(), "CLUSTER_DIR="+dir, "CLUSTER_NODES=", "CLUSTER_APP=", "CLUSTER_BASE=")
 	out, err := join.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "has a member 2 already") {
-		t.Errorf("join ends with %v and says %q", err, out)
+		t.Errorf("join returned %v with output %q, want a duplicate member error", err, out)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "cluster.toml")); err != nil || string(got) != file {
-		t.Errorf("the file is now %q, %v", got, err)
+		t.Errorf("cluster.toml = %q, %v; want it unchanged", got, err)
 	}
 }
 
@@ -43,7 +42,7 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 	}
 	const words = "waiting until the member's previous replica"
 	if source, err := os.ReadFile("../internal/cluster/rejoin/group.go"); !strings.Contains(string(source), words) {
-		t.Errorf("cluster.sh looks for %q, which a node no longer says (%v)", words, err)
+		t.Errorf("cluster.sh looks for %q, which a node no longer reports (%v)", words, err)
 	}
 	const script = `source cluster.sh help >/dev/null
 		unset SECONDS; SECONDS=0
@@ -59,7 +58,7 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		restart := exec.CommandContext(t.Context(), "bash", "-c", script)
 		restart.Env = append(os.Environ(), "READYZ="+readyz)
 		if out, err := restart.CombinedOutput(); (err == nil) != waits || strings.Count(string(out), readyz) != 1 {
-			t.Errorf("/readyz says %q: restart ends with %v and says %q", readyz, err, out)
+			t.Errorf("/readyz response %q: restart returned %v with output %q", readyz, err, out)
 		}
 	}
 }
