@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"fmt"
+	"net/netip"
 	"reflect"
 	"time"
 )
@@ -20,6 +21,8 @@ type Key string
 
 // Each encoded part starts with a tag, and is never a prefix of another part. These values are stored in snapshots.
 const (
+	tagAddress  = 'a' // followed by the bit length in 2 hex digits, and the bytes and the zone as a string part
+	tagBool     = 'b' // followed by 0 or 1
 	tagNegative = 'n' // followed by the two's complement in 16 hex digits
 	tagUnsigned = 'p' // followed by 16 hex digits
 	tagString   = 's' // followed by the escaped bytes and stringEnd
@@ -33,7 +36,8 @@ const (
 	escapeHigh = '~'
 )
 
-// NewKey builds a key from strings, integers and [time.Time] values. Named string and integer types are accepted too.
+// NewKey builds a key from strings, integers, bools, and byte arrays or slices, including named types such as a UUID,
+// and from [time.Time] and [netip.Addr] values. Bytes are encoded like a string, and false sorts before true.
 // Integers sort by value regardless of their type, and times regardless of their location. A part that is itself a Key
 // contributes all its parts. NewKey panics if a part has any other type.
 func NewKey(parts ...any) Key {
@@ -55,6 +59,9 @@ func appendKeyPart(key []byte, part any) []byte {
 	case time.Time:
 		key = appendKeyInt(append(key, tagTime), part.Unix())
 		return appendHex(key, uint64(part.Nanosecond()), 8)
+	case netip.Addr:
+		key = appendHex(append(key, tagAddress), uint64(part.BitLen()), 2)
+		return appendKeyString(key, string(part.AsSlice())+part.Zone())
 	}
 	switch v := reflect.ValueOf(part); {
 	case v.Kind() == reflect.String:
@@ -63,8 +70,19 @@ func appendKeyPart(key []byte, part any) []byte {
 		return appendKeyInt(key, v.Int())
 	case v.CanUint():
 		return appendHex(append(key, tagUnsigned), v.Uint(), 16)
+	case v.Kind() == reflect.Bool && v.Bool():
+		return append(key, tagBool, '1')
+	case v.Kind() == reflect.Bool:
+		return append(key, tagBool, '0')
+	case (v.Kind() == reflect.Array || v.Kind() == reflect.Slice) && v.Type().Elem().Kind() == reflect.Uint8:
+		data := make([]byte, v.Len())
+		for i := range data { // v.Bytes requires an addressable array
+			data[i] = byte(v.Index(i).Uint())
+		}
+		return appendKeyString(key, string(data))
 	}
-	panic(fmt.Sprintf("statemachine: NewKey: unsupported part of type %v: want a string, an integer or a time.Time", reflect.TypeOf(part)))
+	panic(fmt.Sprintf("statemachine: NewKey: unsupported part of type %v: want a string, integer, bool, bytes, time.Time or netip.Addr",
+		reflect.TypeOf(part)))
 }
 
 func appendKeyInt(key []byte, n int64) []byte {

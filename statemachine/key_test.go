@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -15,8 +16,11 @@ import (
 
 // sortedParts lists key parts in ascending order.
 var sortedParts = []any{
+	netip.Addr{}, netip.MustParseAddr("9.0.0.1"), netip.MustParseAddr("200.0.0.0"), netip.MustParseAddr("::1"),
+	netip.MustParseAddr("::1%eth0"), netip.MustParseAddr("::ffff:9.0.0.1"), false, true,
 	int64(math.MinInt64), -256, int8(-1), 0, uint8(9), 10, 16, time.Second, int64(math.MaxInt64), uint64(math.MaxUint64),
 	"", "\x00", "\x00\x00", " ", "!", "$", "$00", "%", "a", "a\x00", "a!", "a!sa", "aa", "a~", "}", "~", "~7f", "\x7f", "é", "\xff",
+	[2]byte{255, 0}, []byte{255, 1}, [16]byte{255, 200},
 	time.Time{}, time.Unix(-1, 5), time.Unix(0, 0), time.Unix(0, 999_999_999), time.Unix(1, 0), time.Unix(1<<40, 0),
 }
 
@@ -54,6 +58,11 @@ func TestKeyEncoding(t *testing.T) {
 	got := statemachine.NewKey(statemachine.NewKey(room("a é"), -2), uint8(26), time.Unix(1, 2).In(time.FixedZone("", 3600)))
 	const want = "sa$20~c3~a9!" + "nfffffffffffffffe" + "p000000000000001a" + "tp000000000000000100000002"
 	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	type uuid [3]byte
+	got = statemachine.NewKey(false, true, uuid{0, 'a', 255}, netip.MustParseAddr("10.0.0.65"))
+	if want := statemachine.Key("b0" + "b1" + "s$00a~ff!" + "a20s$0a$00$00A!"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	defer func() {
