@@ -40,7 +40,7 @@ func logReferences(log *slog.Logger, f *value.Freezer) {
 func (s *Server) warnOfLargeUndoLog(group uint64, machine statemachine.Machine) {
 	if m, ok := machine.(typed.Machine); ok {
 		m.OnLargeUndoLog(func(command string, bytes int) {
-			s.backend.Logger.Warn("an atomic write is slow, because it copies large slices or maps; store their contents in a Map",
+			s.backend.Logger.Warn("an atomic write is slow, because it copies large slices or maps; loop with Scan, or store their contents in a Map",
 				"group", group, "command", command, "bytes", bytes)
 		})
 	}

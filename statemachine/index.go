@@ -119,6 +119,11 @@ func (x *IndexOf[S, K, V]) RangeBackward(state S, from, to Key) (iter.Seq2[K, V]
 	return x.iterate(state, indexRange{from: from, to: to, isBackward: true})
 }
 
+// Scan is like Range, but read-only; see [Map.Scan].
+func (x *IndexOf[S, K, V]) Scan(state S, from, to Key) (iter.Seq2[K, V], error) {
+	return x.iterate(state, indexRange{from: from, to: to, isReadOnly: true})
+}
+
 // Page returns one page of the rows that List returns. It can also fail with [ErrPageCursor].
 func (x *IndexOf[S, K, V]) Page(state S, prefix Key, paging Paging) (Page[V], error) {
 	return x.PageRange(state, prefix, prefix.End(), paging)
@@ -159,6 +164,11 @@ func (x *IndexOf[S, K, V]) scan(state S, r indexRange, visit func(position strin
 	}
 	var key K
 	index.scan(r, &key, func(position string) bool {
+		if r.isReadOnly {
+			for found, row := range table.rows.Scan(key) { // visits at most one row
+				return found != key || visit(position, key, row)
+			}
+		}
 		row, ok := table.rows.Get(key)
 		return !ok || visit(position, key, row) // the loop body may have replaced the table
 	})
@@ -172,8 +182,9 @@ func (t *tableIndexes) complete(r *rule) (*boundIndex, error) {
 		if x.rule != r {
 			continue
 		}
-		if !x.isActive() || x.isIncomplete() {
-			return nil, fmt.Errorf("%s: %w; connect status shows whether it is being built or has duplicates", r.declaration.Name, ErrIndexing)
+		if !x.isActive() || x.isIncomplete() || x.isHeldOpen() {
+			return nil, x.set.commands.audit.Record(
+				fmt.Errorf("%s: %w; connect status shows whether it is being built or has duplicates", r.declaration.Name, ErrIndexing))
 		}
 		return x, nil
 	}

@@ -96,7 +96,7 @@ func (t *tableIndexes) put(key, row any) error {
 			// A row that the backfill has not reached may already have been a duplicate, and must remain writable.
 			mayBeOld := from == "" && x.work() != "" && t.table.has(key)
 			if !mayBeOld {
-				return fmt.Errorf("%s: %w", x.declaration.Name, ErrDuplicate)
+				return x.set.commands.audit.Record(fmt.Errorf("%s: %w", x.declaration.Name, ErrDuplicate))
 			}
 		}
 		moves = append(moves, move{x, from, to})
@@ -172,6 +172,7 @@ func (x *boundIndex) firstRows(key string) (rows []string) {
 type indexRange struct {
 	from, to   Key
 	isBackward bool
+	isReadOnly bool
 }
 
 func exactRange(key Key) indexRange { return indexRange{from: key + " ", to: key + "!"} }

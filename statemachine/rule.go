@@ -47,8 +47,9 @@ func newRule[S any](description string, r *rule) *Rule[S] {
 // such as a wrong password, return a result instead. Handlers of timers and effects return no error, and a panic or a [Fatal] error
 // still stops the replica.
 //
-// Each write copies the fields outside Maps, and whatever the elements that it accesses refer to, so keep collections in Maps. The
-// service does not start if its state has a Go map outside Map elements, a nested Map, or its own Snapshot or Freeze method.
+// Each write copies the fields outside Maps, and whatever the elements that it accesses refer to, so keep collections in Maps, and
+// search them with [Map.Scan]. The service does not start if its state has a Go map outside Map elements, a nested Map, or its own
+// Snapshot or Freeze method.
 func Atomic[S any]() *Rule[S] { return newRule[S]("atomic writes", &rule{isAtomic: true}) }
 
 // Temporary declares that an idempotency key does not store the errors with the code of err. A retry with the same key runs the write

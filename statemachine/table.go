@@ -74,6 +74,9 @@ func (t *Table[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
 	return t.rows.RangeBackward(from, to)
 }
 
+// Scan is like [Map.Scan].
+func (t *Table[K, V]) Scan(bounds ...K) iter.Seq2[K, V] { return t.rows.Scan(bounds...) }
+
 // MarshalJSON is like [Map.MarshalJSON].
 func (t Table[K, V]) MarshalJSON() ([]byte, error) { return t.rows.MarshalJSON() }
 

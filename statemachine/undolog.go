@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/typed/undo"
 	"github.com/connectraft/connect/internal/value"
@@ -25,6 +26,7 @@ type undoLog struct {
 	warn func(command string, bytes int)
 
 	isActive bool
+	audit    *typed.Audit
 	// disk is nil unless the Maps are on disk.
 	disk *backing.Scope
 	// mu guards memory, because a write may read from several goroutines.
@@ -68,7 +70,8 @@ func (m *machine) OnLargeUndoLog(warn func(command string, bytes int)) {
 	}
 }
 
-func (u *undoLog) begin() {
+func (u *undoLog) begin(audit *typed.Audit) {
+	u.audit = audit
 	for _, m := range u.maps {
 		m.begin()
 		if m.state.disk != nil {
@@ -86,6 +89,9 @@ func (u *undoLog) begin() {
 // end keeps the changes since begin, or rolls them back.
 func (u *undoLog) end(command string, rollsBack bool) {
 	u.isActive = false
+	if u.audit != nil {
+		u.auditCopies()
+	}
 	if rollsBack {
 		u.memory.Restore()
 		u.state.Set(u.saved) // also returns moved and replaced Maps to their fields

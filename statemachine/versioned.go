@@ -55,7 +55,7 @@ func (c *commandTable) applyVersioned(b *bound, state any, meta Meta, args []byt
 	if !b.isAtomic {
 		return b.apply(state, meta, args)
 	}
-	c.undo.begin()
+	c.undo.begin(c.audit)
 	if response, err = b.apply(state, meta, args); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ const (
 	getters = `statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From statemachine.Map.Range*
 		statemachine.Map.Backward statemachine.Feed.Get statemachine.Feed.From go.etcd.io/bbolt.Tx.Bucket
 		statemachine.Table.At statemachine.Table.Get statemachine.Table.All statemachine.Table.From statemachine.Table.Range*
-		statemachine.Table.Backward`
+		statemachine.Table.Backward statemachine.Map.Scan statemachine.Table.Scan`
 )
 
 // operand returns the x of x.f, x[i], x[i:j], *x, &x and (x), or nil.

@@ -18,6 +18,8 @@ type Source struct {
 	named map[symbol][]ast.Node
 	// mapNames has the names of the fields and variables that are Go maps.
 	mapNames map[string]bool
+	// discarding has the calls whose last result, if any, is discarded.
+	discarding []*ast.CallExpr
 }
 
 // symbol is a name that is declared in a directory.
@@ -100,7 +102,7 @@ func (s *Source) checkWithoutImports(name string, files []*ast.File) {
 	}
 }
 
-// noteNames records what a node declares or initializes in named.
+// noteNames records what a node declares or initializes in named, and adds calls to discarding.
 func (s *Source) noteNames(n ast.Node) {
 	add := func(name string, code ast.Node) {
 		key := s.symbolAt(n, name)
@@ -112,6 +114,11 @@ func (s *Source) noteNames(n ast.Node) {
 			add(n.Name.Name, n)
 		} else {
 			add("."+n.Name.Name, n)
+		}
+	case *ast.CallExpr:
+		a, isAssigned := s.parent[n].(*ast.AssignStmt)
+		if is[*ast.ExprStmt](s.parent[n]) || (isAssigned && lastName(a.Lhs[len(a.Lhs)-1]) == "_") {
+			s.discarding = append(s.discarding, n)
 		}
 	case *ast.ValueSpec:
 		for _, name := range n.Names {

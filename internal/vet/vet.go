@@ -71,6 +71,7 @@ func check(ctx context.Context, dir string, patterns []string, isStrict bool) (f
 	p.checkChanges()
 	p.checkDeclarations()
 	p.checkNestedMaps()
+	p.checkIndexes()
 	p.checkCallers()
 	p.checkEffectErrors()
 	if isStrict {

@@ -101,34 +101,40 @@ func (s *subject) judgeWrite(n *count) error {
 	return nil
 }
 
-// judgeKeys warns of writes that take Meta.Index or Meta.Time for unique. It applies a write twice, with the same Meta and with
-// different ones, and counts the values in the state.
-func (c *check) judgeKeys() {
-	isTried := map[string]bool{}
+// judgeKeys finds writes that assume that Meta.Index or Meta.Time is unique. It batches a successful write with itself and, because
+// the service may reject a repetition, with later successful ones of the same command.
+func (c *check) judgeKeys() error {
+	tried := map[string][]int{}
 	for i, request := range c.requests {
 		d := private.Of(request).Declaration()
-		if d == nil || d.IsRead || isTried[d.Name] || c.exempts(d.Name) {
+		if d == nil || d.IsRead || len(tried[d.Name]) == probesPerCommand || c.exempts(d.Name) || refusalOf(request, c.counted.Answers[i]) != nil {
 			continue
 		}
-		isTried[d.Name] = true
-		var values [2]int
-		for step := range values {
-			r, err := c.copyOf(firstCopy.name)
-			if err != nil || r.apply(i+1, nil) != nil {
-				return
-			}
-			meta := c.meta(i)
-			meta.Index, meta.Time = meta.Index+uint64(step), meta.Time.Add(time.Duration(step))
-			if _, err := r.execute(request, meta); err != nil {
-				return
-			}
-			values[step] = len(fieldsOf(r.state()))
-		}
-		if values[0] < values[1] {
-			c.warn("%s overwrites the data of the previous command if both have the same meta.Index and meta.Time.\n"+
+		tried[d.Name] = append(tried[d.Name], i)
+		if first := tried[d.Name][0]; c.losesDataInBatch(first, request) {
+			return fmt.Errorf("%s overwrites the data of the previous command if both have the same meta.Index and meta.Time.\n"+
 				"Commands in one batch share these values. Generate IDs from a counter in the state", c.command(i))
 		}
 	}
+	return nil
+}
+
+// losesDataInBatch applies next after request i, with the same Meta and with a later one, and counts the values in the state.
+func (c *check) losesDataInBatch(i int, next statemachine.Request) bool {
+	var values [2]int
+	for step := range values {
+		r, err := c.copyOf(firstCopy.name)
+		if err != nil || r.apply(i+1, nil) != nil {
+			return false
+		}
+		meta := c.meta(i)
+		meta.Index, meta.Time = meta.Index+uint64(step), meta.Time.Add(time.Duration(step))
+		if _, err := r.execute(next, meta); err != nil {
+			return false
+		}
+		values[step] = len(fieldsOf(r.state()))
+	}
+	return values[0] < values[1]
 }
 
 // judgeValues looks for the host's name and for NaN in what a copy has answered and stored.

@@ -32,7 +32,8 @@ func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess 
 func Thorough(t testing.TB) { configure(t, func(o *options) { o.isThorough = true }) }
 
 // Pedantic enables [Strict] and [Thorough] in this test and its subtests. It also makes [Check] fail, instead of warn, if a zero, large
-// or unusual value stops a state that has its own Snapshot method, or does not survive Restore. Later releases may add findings.
+// or unusual value stops a state that has its own Snapshot method, or does not survive Restore. The same applies to misused
+// tables, to IDs taken from Meta, and to the advice of [Vet]. Later releases may add findings.
 func Pedantic(t testing.TB) {
 	configure(t, func(o *options) { o.isStrict, o.isThorough, o.isPedantic = true, true, true })
 }

@@ -22,6 +22,9 @@ type replica struct {
 	reusesMemory bool     // each command is overwritten after Apply, as in a node
 	// lacksVersion is set for a new or restored state until the next request, which tells the machine its service version.
 	lacksVersion bool
+	// queries lists the audited writes that have queried an added index. holdsBuilds makes such queries fail.
+	queries     []int
+	holdsBuilds bool
 }
 
 func (c *check) copyOf(name string) (*replica, error) {

@@ -137,7 +137,7 @@ func (c *check) count(withCopy copies) error {
 		}
 		for i, request := range c.requests {
 			before := r.watch(i)
-			if err := r.apply(i+1, nil); err != nil {
+			if err := r.applyAudited(i); err != nil {
 				return err
 			}
 			if err := r.checkInvariants(); err != nil {
@@ -160,7 +160,7 @@ func (c *check) count(withCopy copies) error {
 			}
 			c.counted.Inputs, c.counted.Answers = append(c.counted.Inputs, c.input(i)), append(c.counted.Answers, bytes.Clone(r.answers[i]))
 		}
-		return nil
+		return c.checkOpenBuilds(r.queries)
 	})
 }
 

@@ -19,7 +19,7 @@ import (
 // Vet statically analyzes the package under test and the packages that it imports from the same module. It fails the
 // test for each finding: a command that uses a clock, a random source, a file or other input outside its state; a lost
 // or partial update; an unsafe use of bbolt; or an incorrect call in client code. To suppress a finding, end its line
-// with the comment //connect:allow REASON. Advice is only a warning, unless the environment has CONNECT_ADVICE=fail.
+// with the comment //connect:allow REASON. Advice is only a warning, except with [Pedantic] or CONNECT_ADVICE=fail.
 //
 // It skips the test if there is no go command or no source. After [Strict] it analyzes the whole module, as the
 // command connect vet --strict does.
@@ -40,7 +40,7 @@ func Vet(t testing.TB) {
 		t.Fatalf("smtest.Vet: %v", err)
 	}
 	for _, f := range findings {
-		if f.IsWarning() {
+		if f.IsWarning() && !optionsOf(t).isPedantic {
 			logWarning(t, "warning: "+f.String())
 		} else {
 			t.Errorf("\n%s", f)

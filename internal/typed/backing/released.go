@@ -10,7 +10,7 @@ import (
 )
 
 // ErrLostChange is the failure that [Scope.DetectsLostChanges] enables.
-var ErrLostChange = errors.New("an element was modified after the callback of DeleteFunc had returned, so the change is lost on disk")
+var ErrLostChange = errors.New("an element was modified after the callback of DeleteFunc had returned or Scan had yielded it, so the change can be lost")
 
 // releasedElement is an element with its checksum at the time of [Map.Release].
 type releasedElement struct {

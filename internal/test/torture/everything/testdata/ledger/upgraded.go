@@ -45,9 +45,18 @@ func (s *State) publish(m statemachine.Meta, a AppendArgs) (position int, _ erro
 // ErrRevoked is the error of Revoke.
 var ErrRevoked = statemachine.NewError("REVOKED", "the entry was revoked")
 
-// revoke fails after it has published an entry, so the rollback must remove all its traces.
+// revoke fails after it has published an entry and deleted rows during scans, so the rollback must undo all of that.
 func (s *State) revoke(m statemachine.Meta, a AppendArgs) (int, error) {
 	_, _ = s.publish(m, a)
+	for key := range s.Ballast.Scan() {
+		s.Ballast.Delete(key)
+	}
+	account := statemachine.NewKey(a.Account)
+	if rows, err := byAccount.Scan(s, account, account.End()); err == nil { // the index may still be incomplete
+		for id := range rows {
+			s.Dispatches.Delete(id)
+		}
+	}
 	return 0, ErrRevoked
 }
 
@@ -71,7 +80,7 @@ func (s *State) dispatched(_ statemachine.Meta, a AppendArgs, receipt string, _ 
 }
 
 func (s *State) dispatches(struct{}) (map[string]Dispatch, error) {
-	return maps.Collect(s.Dispatches.All()), nil
+	return maps.Collect(s.Dispatches.Scan()), nil
 }
 
 func (s *State) queued(struct{}) (int, error) { return s.Queue.Len(), nil }
