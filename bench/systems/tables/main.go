@@ -18,9 +18,10 @@ import (
 )
 
 var (
-	rowCount = flag.Uint64("rows", 1_000_000, "rows of the backfill; the comparison with go-memdb uses a fifth")
-	pairs    = flag.Int("pairs", 15, "pairs of runs for atomic writes; the comparison with go-memdb uses a fifth")
-	duration = flag.Duration("duration", time.Second, "length of one run")
+	rowCount   = flag.Uint64("rows", 1_000_000, "rows of the backfill; the comparison with go-memdb uses a fifth")
+	pairs      = flag.Int("pairs", 15, "pairs of runs for atomic writes; the comparison with go-memdb uses a fifth")
+	onlySubmit = flag.Bool("submit", false, "measure only the scan in the submit command of example/fleet")
+	duration   = flag.Duration("duration", time.Second, "length of one run")
 )
 
 func main() {
@@ -34,7 +35,11 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	fmt.Println("| case | result |\n|---|---|")
-	if err := errors.Join(compareAtomic(ctx), compareMemDB(), measureBackfill(ctx)); err != nil {
+	err := compareSubmit()
+	if !*onlySubmit {
+		err = errors.Join(err, compareAtomic(ctx), compareMemDB(), measureBackfill(ctx))
+	}
+	if err != nil {
 		log.Fatal(err)
 	}
 }

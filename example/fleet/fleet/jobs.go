@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -38,12 +39,14 @@ func (s *State) update(j Job) { _ = s.Jobs.Put(j.ID, j) }
 // GangArgs are the arguments of Gang.
 type GangArgs struct{ Jobs []Spec }
 
-// Validate checks each job.
-func (a GangArgs) Validate() (err error) {
-	for _, j := range a.Jobs {
-		err = errors.Join(err, j.Validate())
+// Validate reports the first invalid job.
+func (a GangArgs) Validate() error {
+	for i, j := range a.Jobs {
+		if err := j.Validate(); err != nil {
+			return fmt.Errorf("job %d: %w", i+1, err)
+		}
 	}
-	return err
+	return nil
 }
 
 // gang starts all jobs or none: an error rolls back the earlier ones.

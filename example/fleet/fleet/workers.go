@@ -80,7 +80,7 @@ func (s *State) schedule(m statemachine.Meta) {
 // start assigns a job to the worker with the most free capacity, if the job fits.
 func (s *State) start(m statemachine.Meta, j Job) {
 	var best Worker
-	for _, w := range s.Workers.All() {
+	for _, w := range s.Workers.Scan() { // All would copy each worker's labels for a rollback
 		if isInPool := j.Pool == "" || w.Labels["pool"] == j.Pool; isInPool && w.free() > best.free() {
 			best = w
 		}
