@@ -25,6 +25,10 @@ type packedKey struct {
 }
 
 // keyIn returns the part of p that holds a K. Every ordered type is a string, or a number of at most 64 bits.
+//
+// The cast is safe because K has the layout of text, or else has no pointers and at most the size and alignment of number. A
+// smaller K occupies the first bytes of number, whose value then depends on the byte order. So number may be copied, but must be
+// interpreted only as the K that was packed. The result aliases p.
 func keyIn[K cmp.Ordered](p *packedKey) *K {
 	if reflect.TypeFor[K]().Kind() == reflect.String {
 		return (*K)(unsafe.Pointer(&p.text))

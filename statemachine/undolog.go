@@ -82,6 +82,7 @@ func (u *undoLog) begin(audit *typed.Audit) {
 		u.disk.Begin()
 	}
 	u.saved.Set(u.state)
+	// layout was built from the type of state, and omits its Maps. Save copies only what the struct refers to; saved has the struct.
 	u.memory.Save(u.layout, u.state.Addr().UnsafePointer())
 	u.isActive = true
 }

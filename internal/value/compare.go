@@ -66,6 +66,8 @@ func differ(a Layout, i int, b Layout, j int) bool {
 	return misreads(a, i, b, j) || misreads(b, j, a, i)
 }
 
+// comparer builds the graph of pairs that Find and Merged traverse. Each pair of structs is compared once, so all paths to it share
+// its Differences, and the graph of a recursive type is cyclic. Neither layout is modified.
 type comparer struct {
 	*Comparison
 	pairs    map[[2]int]*pair // all structs seen, and other types on the stack; terminates recursion
@@ -192,6 +194,8 @@ func (c *Comparison) Merged() Layout {
 	return m.merged
 }
 
+// merger builds the result of Merged. It reserves the index of a part before it adds the components, which keeps the root at index 0
+// and lets a recursive type refer to itself.
 type merger struct {
 	*Comparison
 	merged Layout

@@ -10,6 +10,18 @@ import (
 // sharedBytes is the maximum input size for which decoded strings share one allocation.
 const sharedBytes = 256
 
+// decoder holds the state of one decoding, and belongs to one goroutine.
+//
+// Invariants:
+//
+//   - buffer[at:] is the input that was read but not consumed. A decoder that is created with r owns buffer, and fill moves its
+//     contents. Any other borrows the caller's bytes, and never modifies them.
+//   - Decoded byte slices are copies. Decoded strings are copies or parts of text, which aliases the input only in ParseKnown.
+//     UnmarshalBinary receives a part of buffer, and must copy what it keeps.
+//   - Lengths in the input are untrusted. Collections are charged to budget first, and beyond preallocMax items they grow only as
+//     their data arrives.
+//   - err is the first error. Later calls may consume nothing, so every loop over a decoded count must check it. The target is
+//     then left partly decoded.
 type decoder struct {
 	buffer      []byte
 	at          int       // read position in buffer

@@ -21,6 +21,9 @@ const (
 )
 
 // Digest is a checksum of a state. Two digests can be compared if their types have the same [Form].
+//
+// Equal states have equal sums, whatever their history: the sampled values must not depend on addresses, capacities or the shape
+// of a tree. Equal sums do not imply equal states, especially if Partial is set.
 type Digest struct {
 	Sums    []uint64 // one per struct field, or a single sum for other types
 	Fields  []string // field names; structs only

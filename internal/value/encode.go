@@ -51,6 +51,15 @@ func (t *Type) Write(w io.Writer, v reflect.Value) error {
 	return e.err
 }
 
+// encoder holds the state of one encoding, and belongs to one goroutine.
+//
+// Invariants:
+//
+//   - Encoding may continue after an error, but the output is then invalid, and nothing more is written to w.
+//   - If w is set, any call of Type.encode may flush and reuse out. Code that keeps offsets into out, as cowState does, needs an
+//     encoder without w.
+//   - Type.encode restores depth and omitsZeros before it returns. An encoder that starts in the middle of a state needs the
+//     values that Type.Write has there, to produce the same bytes and enforce the same depth limit.
 type encoder struct {
 	out        []byte
 	w          io.Writer // destination of flushes; if nil, the output accumulates in out

@@ -31,6 +31,15 @@ const (
 
 // Freezer creates point-in-time views of one state machine's state. Its methods must be called on the state machine's goroutine.
 // Several views may be open at once.
+//
+// Invariants:
+//
+//   - Only Freeze increases guards, on the state machine's goroutine. A command or read that has found it to be 0 can therefore
+//     finish without the lock. Any goroutine may decrease it, while holding mu.
+//   - Otherwise a command or read holds mu from start to end, also on behalf of the goroutines that it starts. Those synchronize
+//     with each other through the locks of the Guarded map and of preimages.
+//   - A snapshot writer never writes its output while it holds mu.
+//   - Disabling affects only later calls of Freeze. Open views remain valid.
 type Freezer struct {
 	// OnDisable, if set, is called once when the Freezer disables itself. It may run on any goroutine and must not block.
 	OnDisable func(field, reason, remedy string)

@@ -10,6 +10,14 @@ import (
 )
 
 // Frozen is a point-in-time view of a state. It can be written once, concurrently with commands.
+//
+// Invariants:
+//
+//   - parts is in encoding order. A part reads a private copy, a cloned tree or a Guard. Only a Guard can reach memory that
+//     commands modify, so only it takes the Freezer's lock.
+//   - All guards stay open until the last one is written, because an element of a later map may share memory with an earlier one.
+//   - preimages and outside are nil once Freeze has returned. The guards then own the preimages, so closing them frees that
+//     memory.
 type Frozen struct {
 	freezer   *Freezer
 	parts     []func(*encoder) // each appends the next piece of the encoding
@@ -54,6 +62,8 @@ func (z *Frozen) Write(w io.Writer) error {
 }
 
 // Close releases the view, so that commands stop preserving elements for it.
+//
+// It may be repeated. The caller must not hold the Freezer's lock, and Write must not run concurrently or afterwards.
 func (z *Frozen) Close() {
 	z.cleanup.Stop()
 	closeGuards(z.guards)

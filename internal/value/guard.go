@@ -19,6 +19,13 @@ type Guarded interface {
 type Preserved func(*encoder)
 
 // Guard writes a Guarded map, and preserves the elements that commands access in the meantime. See freezer.go.
+//
+// Invariants:
+//
+//   - Each element of entries is preserved before a command first obtains it. The writer uses that encoding if there is one.
+//     Otherwise it encodes the element itself, with the preimages of the references that commands have reached by other paths.
+//   - The Freezer's lock guards entries and preimages. The other fields are constant, and describe the map at the freeze.
+//   - The live map keeps pointing to a closed Guard, so IsCommand must work after close. Preserve must not be called then.
 type Guard struct {
 	freezer   *Freezer
 	of        *Type // the map's type

@@ -93,6 +93,8 @@ type skipping struct {
 }
 
 // skipper skips unknown state fields and verifies that they have their initial values.
+//
+// The elements of an array add to one digest per position, so the verification is possible only after the whole state is decoded.
 type skipper struct {
 	dropped  Initial
 	skipped  digests

@@ -8,6 +8,9 @@ import (
 
 // Layout describes a type's stored encoding, for comparison with other versions of the type. It lists the type itself, followed
 // by its component types. Unlike [Type.Shape], it includes field names and value kinds.
+//
+// Parts refer to each other by index, and a recursive type makes those references cyclic. The methods index without checks, so a
+// stored or received Layout must pass Validate first.
 type Layout []Part
 
 // Part is one type of a Layout.

@@ -9,6 +9,12 @@ import (
 
 // Outline divides a state into its Sorted maps and the remaining fields, so that the two can be stored separately. It refers to the
 // memory of one state.
+//
+// Invariants:
+//
+//   - It holds the addresses of fields, not their values. It stays valid when a command assigns a field, but must be created
+//     again when the state is replaced. Its methods must not run concurrently with a command.
+//   - The number and order of Maps depend only on the type, and len(pieces) == len(Maps)+1.
 type Outline struct {
 	// Maps lists the maps that the state contains directly or through structs and arrays, in the order of their encoding.
 	Maps []*MapField
@@ -27,6 +33,9 @@ type piece struct {
 }
 
 // MapField is a Sorted map at a fixed position of a state.
+//
+// State files store Position to match their tables with fields, so its syntax must not change. AppendEntry and ParseEntry access
+// only their arguments, never Map.
 type MapField struct {
 	// Name identifies the field in messages, for example "main.State.Shelves[2]".
 	Name string

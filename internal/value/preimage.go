@@ -16,6 +16,8 @@ type preimages struct {
 }
 
 // reference identifies the memory that a variable points to.
+//
+// It is a key of preimages.known, where at keeps its target alive, so that a new allocation cannot take the same address.
 type reference struct {
 	of     *Type
 	at     unsafe.Pointer // target of a pointer, slice or Go map
@@ -23,6 +25,8 @@ type reference struct {
 	memory string         // raw bytes of a Sorted or a custom-marshaled value, whose pointers are opaque
 }
 
+// preimage is the encoding of a reference at the time of the freeze. encoded aliases the output of the encoder that was passed to
+// keep, so that buffer must not be reused. height lets an element that has the reference at another depth enforce stateDepthMax.
 type preimage struct {
 	encoded []byte
 	height  int32 // nesting depth below the reference

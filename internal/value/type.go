@@ -17,6 +17,8 @@ import (
 	"time"
 )
 
+// kind selects the encoding of a Type. The order matters: the text formats and schemas test ranges of kinds, such as the
+// numbers from kindInt to kindFloat64, and the composite kinds from kindStruct on.
 type kind uint8
 
 const (
@@ -40,6 +42,14 @@ const (
 )
 
 // Type is the codec for one Go type. It is immutable and safe for concurrent use.
+//
+// Invariants:
+//
+//   - Types form a graph, which has cycles if the Go type is recursive. A function that follows pointers, slices or maps without
+//     a value to guide it must remember the Types that it has visited.
+//   - Every unsafe.Pointer that is passed with a Type points to a variable of goType. Nothing checks this; see memory.go.
+//   - The encoding contains no names and no types. Logs, snapshots and state files store it, so the kind chosen for a Go type and
+//     the order of fields are part of their formats.
 type Type struct {
 	goType reflect.Type
 	size   uintptr // goType.Size()
@@ -60,6 +70,8 @@ type Type struct {
 	unpadded    func() []extent // see referenceAt
 }
 
+// field is an encoded field of a struct. Its position in Type.fields identifies it in the encoding. That can differ from index,
+// its position in the Go struct, because blank fields are skipped.
 type field struct {
 	*Type
 	index  int

@@ -11,6 +11,9 @@ import (
 )
 
 // cursor iterates over the committed entries of a table in the order of their sort keys.
+//
+// It is valid as long as the transaction of raw, and nothing else may move raw meanwhile. A table has only one such raw cursor,
+// so the callback of table.merge must not look up a committed entry. Marked entries are included; table.visible interprets them.
 type cursor struct {
 	// entry is the current entry, or zero at the end. Its encoding aliases the mapped file.
 	entry storedEntry

@@ -86,6 +86,9 @@ func boundsSum(tx *bbolt.Tx) (sum uint32) {
 }
 
 // view is the state at the start of a transaction.
+//
+// Its cursors return bytes of the mapped file, which are valid only while the transaction is open. In a write transaction they do
+// not show that transaction's writes. digests is a copy, and remains valid after end.
 type view struct {
 	*boltfile.Pages
 	tx *bbolt.Tx

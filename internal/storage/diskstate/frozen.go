@@ -18,6 +18,10 @@ const frozenStepBytes = 1 << 20
 // so the file would grow with every write. Instead, commits save the entries that they replace in an undo file.
 //
 // Invariant: in the unread ranges, the frozen state is the buckets, overlaid with the undo file.
+//
+// To maintain it, freeze registers the snapshot under integrity.mu, between two write transactions, and each later one calls
+// beforeEdits or beforeDrop before it commits. store.close waits for the function that freeze returns, so it blocks forever if
+// that is never called.
 type frozen struct {
 	store *store
 

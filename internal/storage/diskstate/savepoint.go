@@ -8,6 +8,13 @@ import (
 
 // savepoint implements backing.Savepoint. A rollback restores the uncommitted changes of the tables, so it copies no entry of the
 // file, and needs no disk space.
+//
+// Invariants:
+//
+//   - No commit starts while isActive is set. An earlier background commit may finish, so earlier holds encodings, not pointers
+//     to changes that may have left their table.
+//   - The write's own changes reach the file only as the marks of a large delete. A rollback leaves those in place, and removes
+//     atomicMark from table.deleted, which makes their entries visible again.
 type savepoint struct {
 	// id increases at the start and at the end of each atomic write.
 	id       uint64

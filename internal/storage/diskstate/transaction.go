@@ -12,6 +12,10 @@ import (
 )
 
 // integrity is what a store expects of its file.
+//
+// A write transaction updates copies of digests and scrub, which replace these only after it has committed. So whenever mu is
+// free, they describe the last successful transaction. lastTx and isStored are also set after the commit: a reader that loads
+// them before it begins its transaction never expects more than that transaction can see.
 type integrity struct {
 	// lastTx is the ID of the last write. If its meta page is corrupt or lost, bbolt silently uses the previous one.
 	lastTx atomic.Int64

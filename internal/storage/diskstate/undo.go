@@ -13,6 +13,9 @@ const undoReserveBytes = 64 << 20
 
 // undoFile is a temporary file with the first version of each entry that was saved in it. Its buckets have the format of tables. An
 // entry with an empty encoding means that the key was absent.
+//
+// It serves one snapshot, whose frozen.mu guards it, and is never fsynced or read after a restart. Atomic writes do not use it;
+// see savepoint.
 type undoFile struct {
 	// db is nil until an entry is saved.
 	db *bbolt.DB
