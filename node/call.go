@@ -72,10 +72,10 @@ func (n *privateNode) ClientGroup(id uint64) *Group {
 // change fails with a [NotLeaderError], whereas Propose would retry it.
 func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).asCall() }
 
-// GoTraced is like [Group.Go], for a command with a span, which must be nil if tracing is off.
-func (g *privateGroup) GoTraced(span trace.Span, command []byte) Call {
+// GoTraced is like [Group.Go], for a command with a span, which must be nil if tracing is off. term is 0, or as in WithTerm.
+func (g *privateGroup) GoTraced(span trace.Span, term uint64, command []byte) Call {
 	c := newCall(g.public(), command)
-	c.span = span
+	c.span, c.Term = span, term
 	return g.public().submit(c).asCall()
 }
 
@@ -244,7 +244,7 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 		}
 	}
 	c := newCall(g, command)
-	c.Retry = true
+	c.Retry, c.Term = true, (*privateGroup)(g).TermOf(ctx)
 	if key != nil {
 		c.Key, c.User = key, key.User
 	}

@@ -143,3 +143,32 @@ func (g *privateGroup) IsCutOff() bool {
 	n := g.node.drive
 	return !drive.IsQuorum(g.drive.Applier.Membership().ConfState, func(id uint64) bool { return id == n.ID() || !n.MissedHeartbeats(id) })
 }
+
+// ReachesQuorum reports whether this node exchanges messages with enough voters to lead.
+func (g *privateGroup) ReachesQuorum() bool {
+	n := g.node.drive
+	return drive.IsQuorum(g.drive.Applier.Membership().ConfState, func(id uint64) bool {
+		isReachable := !n.MissedHeartbeats(id) && !n.IsBlocked(id)
+		return id == n.ID() || isReachable
+	})
+}
+
+// IsActingLeader reports whether this node leads the group, the group is running, and its quorum is not silent.
+func (g *privateGroup) IsActingLeader() bool {
+	d := g.drive
+	return d.Leader.Load() == d.Node.ID() && !d.Stopped() && !d.Node.Failed.Load() && !d.CutOff.Load()
+}
+
+type termKey struct{ group *privateGroup }
+
+// WithTerm returns a context whose writes to g are proposed only by this node, as the leader of term. Otherwise they fail with a
+// [NotLeaderError].
+func (g *privateGroup) WithTerm(ctx context.Context, term uint64) context.Context {
+	return context.WithValue(ctx, termKey{g}, term)
+}
+
+// TermOf returns the term that WithTerm has set, or 0.
+func (g *privateGroup) TermOf(ctx context.Context) uint64 {
+	term, _ := ctx.Value(termKey{g}).(uint64)
+	return term
+}

@@ -110,5 +110,7 @@ func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error)
 	if err != nil {
 		return nil, capacityError(ctx, fmt.Sprintf("the session has %d commands in flight", sequences.WindowSize))
 	}
-	return newSessionCall(s.group, command, drive.SessionCall{ID: s.id, Sequence: sequence, Acked: acked, Owner: s.window}), nil
+	c := newSessionCall(s.group, command, drive.SessionCall{ID: s.id, Sequence: sequence, Acked: acked, Owner: s.window})
+	c.Term = (*privateGroup)(s.group).TermOf(ctx)
+	return c, nil
 }

@@ -83,7 +83,7 @@ func (w *slowWatch) run() {
 			n.log.Warn("this node is slow: transferring leadership", "groups", len(began))
 		}
 		v := w.judge.Step(slow.Input{Self: n.id(), Sample: sample, Peers: n.drive.Peers.Reports(), Groups: w.groups,
-			Began: began, Full: n.DiskFull()})
+			Began: began, Full: n.DiskFull(), SteppedDown: n.drive.SteppedDown.Swap(false)})
 		n.drive.Report.Store(v.Report)
 		w.publish(&v)
 		for _, id := range v.Moves {
@@ -135,15 +135,16 @@ func (w *slowWatch) checkSync() {
 	n.groups.each(func(g *Group) {
 		isBlocking = isBlocking || g.drive.IsLeader() && g.drive.Commit.Load() > g.drive.Applier.Applied()
 	})
+	reports := peers.Reports()
 	targets := slices.DeleteFunc(slices.Clone(n.drive.Network.Peers()), func(id uint64) bool {
-		return !peers.SyncsWithin(id, slow.FastSync(took)) || peers.AvoidsLeading(id)
+		return !peers.SyncsWithin(id, slow.FastSync(took)) || !reports[id].MaySucceed()
 	})
 	moves := w.judge.RecordLongSync(n.id(), w.groups(), targets, isBlocking)
 	if len(moves) == 0 {
 		return
 	}
 	report := *cmp.Or(n.drive.Report.Load(), &slow.Report{})
-	report.Avoids = true // before the next period, or a preferred leader would get its groups back
+	report.Avoids, report.Fallback = true, false // before the next period, or a preferred leader would get its groups back
 	n.drive.Report.Store(&report)
 	n.log.Warn("WAL fsync is much slower than on other members: transferring leadership", "for", took, "groups", len(moves))
 	for _, id := range moves {
@@ -203,10 +204,13 @@ func (w *slowWatch) handOver(group uint64, heirs []uint64, onStart func()) {
 		return
 	}
 	rank := func(id uint64) uint64 {
-		if slices.Contains(heirs, id) {
+		switch {
+		case !slices.Contains(heirs, id):
+			return 0
+		case w.node.drive.Peers.AvoidsLeading(id):
 			return 1
 		}
-		return 0
+		return 2
 	}
 	g.drive.Do(func(r *replica.Replica) {
 		if r.HandOverTo(rank) != 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -90,7 +91,7 @@ func open(o Options) (*Node, error) {
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())
 	}
-	n.drive.Network = n.transport
+	n.drive.Network, n.drive.IsBlocked = n.transport, private.Of(n.transport).IsBlocked
 	if o.tracer != nil {
 		n.drive.Network = tracingNetwork{n.transport, n}
 	}

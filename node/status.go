@@ -44,6 +44,8 @@ type Status struct {
 	Differs string `json:"differs,omitempty"`
 	// SnapshotError is set while the state machine repeatedly fails to write a snapshot.
 	SnapshotError string `json:"snapshot_error,omitempty"`
+	// CommitStall is for how many seconds this leader has had uncommitted entries and committed none.
+	CommitStall float64 `json:"commit_stall_seconds,omitempty"`
 	// Absent, if not empty, explains why this node is not a member of the group: it was removed, is rejected by its
 	// peers, or has not been added yet. [Group.Ready] returns the same explanation as an error.
 	Absent string `json:"absent,omitempty"`
@@ -82,6 +84,8 @@ func (g *Group) Status() Status {
 		s.SnapshotIndex, s.SnapshotBytes = m.Index, m.Size
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
+	stall, _ := d.CommitStall()
+	s.CommitStall = stall.Seconds()
 	s.ServiceVersion, _ = d.Applier.ServiceVersion()
 	s.Differs = cmp.Or(private.Of(g).PartialRestore(), g.describeDivergences())
 	s.SnapshotError = g.snapshotHealth.describeFailures()
@@ -99,6 +103,14 @@ var (
 	errBlockedBySnapshot = errors.New("the state machine is blocked while it writes a snapshot")
 	errCatchingUp        = errors.New("catching up")
 )
+
+// CommitError describes an unhealthy commit stall, or returns "". The node stays ready, because no other node would serve better.
+func (g *privateGroup) CommitError() string {
+	if stall, isUnhealthy := g.drive.CommitStall(); isUnhealthy {
+		return fmt.Sprintf("group %d: no entry has committed for %v; check the members' disks and network", g.id, stall)
+	}
+	return ""
+}
 
 // HasCaughtUp reports whether the replica has applied everything that was committed before it started.
 func (g *privateGroup) HasCaughtUp() bool { return g.drive.CaughtUp.Load() }

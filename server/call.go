@@ -126,6 +126,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 		return &pending{err: err}
 	}
 	request.Started = time.Now()
+	request.Term = private.Of(request.Group).TermOf(ctx)
 	p := &pending{server: s, request: request}
 	s.backend.StartSpan(ctx, &p.request)
 	p.call = p.request.Start(node.Linearizable)
@@ -152,6 +153,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, isNotLeader := errors.AsType[*node.NotLeaderError](err); isNotLeader || errors.Is(err, node.ErrOverloaded) {
 		// The command was not applied. Retry it and wait for capacity, as Call does.
+		ctx := private.Of(p.request.Group).WithTerm(ctx, p.request.Term)
 		result, err = p.request.Do(trace.ContextWithSpan(ctx, p.request.Span))
 	}
 	p.server.backend.Finish(&p.request, result.Answer, err)
@@ -171,9 +173,9 @@ func (s *Server) Snapshot(ctx context.Context) error {
 	return err
 }
 
-// IsLeader reports whether this node is the leader of group 1. Leadership can change at any time, so use the result as a
-// hint for where to run work, not for mutual exclusion. Implement locks as commands of the service.
-func (s *Server) IsLeader() bool { return s.backend.DefaultGroup.Leader() == s.backend.Config.Node.ID }
+// IsLeader reports whether this node is the leader of group 1, runs that group and hears its quorum. That can change at any time, so
+// use the result as a hint for where to run work, not for mutual exclusion. Implement locks as commands of the service.
+func (s *Server) IsLeader() bool { return private.Of(s.backend.DefaultGroup).IsActingLeader() }
 
 // WaitReady waits until the node is ready to serve clients, as reported by /readyz. If ctx is done first, the error
 // includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine

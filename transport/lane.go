@@ -21,6 +21,8 @@ const (
 	// steadyAfter is how long a connection has to last to reset the backoff. So a peer that accepts and closes
 	// at once is not dialled in a tight loop.
 	steadyAfter = time.Second
+	// blockedAfter exceeds the time between the acceptor's pings on a working lane, even an idle one.
+	blockedAfter = 2*pingInterval + refreshInterval
 	// spareItems is the largest list of items that is kept for reuse.
 	spareItems = 4096
 )
@@ -34,6 +36,7 @@ type lane struct {
 	queue     *queue
 	unsent    atomic.Bool                // the queue has something for the next flush
 	writer    atomic.Pointer[laneWriter] // nil while there is no connection
+	pingedAt  atomic.Pointer[time.Time]  // when the acceptor's last ping arrived; nil before the first
 	dialNow   chan struct{}              // ends a backoff early
 	dialled   string                     // address of the newest attempt; only run's goroutine uses it
 
@@ -194,7 +197,7 @@ func (l *lane) serve(ctx context.Context, conn net.Conn, incarnation uint64) err
 	t := l.transport
 	ended := make(chan error, 1)
 	go func() {
-		err := readPings(conn)
+		err := l.readPings(conn)
 		conn.Close() // ends a write that the peer does not read
 		ended <- err
 	}()
@@ -235,7 +238,7 @@ func (l *lane) logDrop(group uint64, err error) {
 }
 
 // readPings reads the acceptor's pings, and fails when none arrives for hungTimeout.
-func readPings(conn net.Conn) error {
+func (l *lane) readPings(conn net.Conn) error {
 	r := newFrameReader(conn, 0, 16*frameHeaderBytes)
 	for {
 		h, _, err := r.next()
@@ -245,5 +248,17 @@ func readPings(conn net.Conn) error {
 		if h.frameType != framePing {
 			return fmt.Errorf("%w: unexpected frame type %d on an outbound connection", errCorruptFrame, h.frameType)
 		}
+		l.pingedAt.Store(new(time.Now()))
 	}
+}
+
+// IsBlocked reports whether a peer has read nothing from the lane that carries entries for several seconds. An acceptor of any
+// release sends pings while bytes arrive, even within a frame, so a slow link is not blocked.
+func (t *privateTransport) IsBlocked(id uint64) bool {
+	p := (*t.peers.Load())[id]
+	if p == nil {
+		return true
+	}
+	at := p.lanes[laneBulk].pingedAt.Load()
+	return at == nil || time.Since(*at) > blockedAfter
 }

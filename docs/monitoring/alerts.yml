@@ -42,6 +42,13 @@ groups:
           summary: "{{ $value }} groups of {{ $labels.job }} have no leader"
           description: "These groups cannot accept writes. Run connect status for the cause and the next steps."
 
+      - alert: ConnectCommitsStalled
+        expr: connect_raft_commit_stall_seconds > 10
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} commits nothing on its leader {{ $labels.instance }}"
+          description: "Writes do not complete. Run connect status, and check the members' disks and network."
+
       - alert: ConnectGroupFailed
         expr: connect_raft_failed > 0
         labels: {severity: critical}

@@ -57,6 +57,7 @@ tests:
       - {series: 'connect_raft_ready{job="connect", instance="a", group="2"}', values: "0x150"}
       - {series: 'connect_raft_failed{job="connect", instance="a", group="2"}', values: "1x150"}
       - {series: 'connect_raft_differs{job="connect", instance="a", group="1"}', values: "1x150"}
+      - {series: 'connect_raft_commit_stall_seconds{job="connect", instance="a", group="1"}', values: "60x150"}
       - {series: 'connect_raft_snapshot_failing{job="connect", instance="a", group="1"}', values: "1x150"}
       - {series: 'connect_raft_commit_index{job="connect", instance="a", group="1"}', values: "100000x150"}
       - {series: 'connect_raft_applied_index{job="connect", instance="a", group="1"}', values: "500x150"}
@@ -99,6 +100,7 @@ tests:
           - {labels: '{alertname="ConnectClientsRefused"}', value: 1}
           - {labels: '{alertname="ConnectClockWrong"}', value: 1}
           - {labels: '{alertname="ConnectClusterDown"}', value: 1}
+          - {labels: '{alertname="ConnectCommitsStalled"}', value: 1}
           - {labels: '{alertname="ConnectDamageFound"}', value: 1}
           - {labels: '{alertname="ConnectDiskFillsUp"}', value: 1}
           - {labels: '{alertname="ConnectDiskFull"}', value: 1}

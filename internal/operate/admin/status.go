@@ -82,6 +82,8 @@ type Status struct {
 	Files   Files   `json:"files,omitzero"`
 	// Differing has the first groups in which this node differs from another member, at most 16.
 	Differing []uint64 `json:"differing,omitempty"`
+	// CommitError describes the first group that this node leads and whose commits have stalled.
+	CommitError string `json:"commit_error,omitempty"`
 	// SnapshotError and PartialRestore describe the first group whose Snapshot fails repeatedly, or whose Restore has left data unread.
 	SnapshotError  string `json:"snapshot_error,omitempty"`
 	PartialRestore string `json:"partial_restore,omitempty"`
@@ -182,6 +184,8 @@ type Group struct {
 	// ServiceVersion is the active version of the service. Releases up to 0.3 leave it out.
 	ServiceVersion int      `json:"service_version,omitempty"`
 	Effects        []Effect `json:"effects,omitempty"`
+	// CommitStall is as in node.Status.
+	CommitStall float64 `json:"commit_stall_seconds,omitempty"`
 	// StateBytes is the size of the on-disk state, or 0 if the state is in memory. Releases up to 0.4 leave it out.
 	StateBytes int64 `json:"state_bytes,omitempty"`
 }

@@ -271,14 +271,15 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 		if r.full = DiskProblem(s) != ""; r.Error == "" {
 			r.Error = DiskProblem(s)
 		}
-		r.serves = r.Role == "leader" && r.Error == ""
+		isStalled := s.CommitError != "" && g.CommitStall > 0
+		r.serves = r.Role == "leader" && r.Error == "" && !isStalled
 	} else if s.State == admin.StateServing {
 		r.Role, r.Error = RoleNone, fmt.Sprintf("group %d is not running on this node", group)
 	}
 	if n := s.Summary.NotReady; n > 0 && r.Error == "" && s.Sharding == nil { // shardVerdict covers leaderless shards
 		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
-	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
+	r.files, r.Error = s.Files, cmp.Or(r.Error, s.CommitError, s.Files.SnapshotsDenied)
 	r.memory, r.Formats = s.Memory, s.Formats
 	if r.memory.Full && r.Error == "" {
 		r.Error, r.onlyMemoryFull = "memory is nearly full: writes that may grow the state are rejected", true

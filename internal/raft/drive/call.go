@@ -51,6 +51,8 @@ type Call struct {
 	Level Level
 	// Retry enables retries of a command that was definitely not applied because the leader changed.
 	Retry bool
+	// Term, if not 0, allows only this node to propose the command, as the leader of that term.
+	Term uint64
 	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
 	System  bool
 	Session *SessionCall
@@ -232,7 +234,19 @@ func (c *Call) Withdrawn() bool {
 
 // MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again, and a dispatched
 // call is forwarded only by its dispatcher.
-func (c *Call) MustNotForward() bool { return c.batch != nil || c.replica != nil }
+func (c *Call) MustNotForward() bool { return c.batch != nil || c.replica != nil || c.Term != 0 }
+
+// hasStaleTerm reports whether the call is bound to a term that has ended. On a leader, View.Term is current: it is published before
+// any vote for that term is requested or counted.
+func (c *Call) hasStaleTerm() bool { return c.Term != 0 && c.Term != c.Group.Term.Load() }
+
+// checkProposal is replica.Config.ReserveMemory, the last check before the leader appends a command.
+func (n *Node) checkProposal(p replica.Proposal) (mustWait bool, err error) {
+	if p.(*Call).hasStaleTerm() {
+		return false, replica.ErrNotLeader
+	}
+	return n.reserveMemory(p)
+}
 
 // Freshness implements [replica.Read].
 func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }
@@ -331,7 +345,7 @@ func (s *SessionCall) finalError(err error) error {
 // resubmit proposes a command of a session again after it has failed with err, and reports whether it did. The session
 // table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
-	if c.batch != nil || c.Group.Stopped() || c.Group.Rebuilder.IsActive() {
+	if c.batch != nil || c.Group.Stopped() || c.Group.Rebuilder.IsActive() || c.hasStaleTerm() {
 		return false // a forwarded command is resubmitted by the node that forwarded it
 	}
 	s := c.Session

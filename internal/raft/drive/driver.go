@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -55,6 +56,11 @@ type Driver struct {
 	termSince int64
 	// lastLeaderTerm is the latest term in which this replica had a leader.
 	lastLeaderTerm uint64
+
+	// commitAtTick is the commit index at the last tick.
+	commitAtTick uint64
+	// abstainUntil is the tick until which the replica does not campaign; see stepDown.
+	abstainUntil int64
 
 	backoffs transferBackoffs
 	// transfers lists the callers that are waiting for a leadership transfer.
@@ -112,6 +118,7 @@ func (d *Driver) Step(in *Input) {
 	d.wakeOnActivity(in)
 	d.handleAcks(in)
 	for _, r := range in.messages {
+		d.recordCandidate(r.m)
 		if d.declinesTransfer(r.m) {
 			continue
 		}
@@ -212,6 +219,9 @@ func (d *Driver) processReady() {
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	d.publishStatus(rd.StatusChanged) // first, so that the published term is never older than a message already sent
 	d.publishMembers(d.core)
+	if d.CutOff.Load() {
+		rd.Messages = slices.DeleteFunc(rd.Messages, assertsLeadership)
+	}
 	d.sendByPeer(rd.Messages, d.sendSnapshot)
 	d.failChanges(rd.FailedConfChanges)
 	if rd.Transferred != nil {
@@ -291,6 +301,7 @@ func (d *Driver) tick(diskStalled bool) {
 		return
 	}
 	defer d.recover()
+	d.measureCommitStall()
 	isLeader := d.IsLeader()
 	if isLeader {
 		d.transferIfUnhealthy(diskStalled)
@@ -298,7 +309,7 @@ func (d *Driver) tick(diskStalled bool) {
 	switch {
 	case d.Removal.NodeRemoved() && !d.Removal.isOnlySuspected():
 		d.core.TickRemoved()
-	case diskStalled && !isLeader, d.skipsElection(), d.awaitsVotes():
+	case diskStalled && !isLeader, d.skipsElection(), d.abstains(), d.awaitsVotes():
 		d.core.TickStalled()
 	default:
 		d.core.Tick()

@@ -77,6 +77,12 @@ type View struct {
 	// RedundantAckIndex is the commit index if a follower's MsgAppResp at or below that index cannot cause the leader to send anything,
 	// and 0 otherwise. Such responses do not wake the event loop.
 	RedundantAckIndex atomic.Uint64
+	// CutOff is set on a leader whose quorum is silent; see silence.go.
+	CutOff atomic.Bool
+	// hasCandidateUntil is the tick until which another member is taken to be campaigning.
+	hasCandidateUntil atomic.Int64
+	// commitStallTicks is CommitStall in ticks.
+	commitStallTicks atomic.Int64
 	// raftAppliedIndex is the applied index as reported to raft. The log must not be compacted beyond it.
 	raftAppliedIndex atomic.Uint64
 	// conf is the newest configuration that is known to be committed.

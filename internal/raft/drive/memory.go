@@ -84,7 +84,7 @@ func (n *Node) checkMemory(c *Call) error {
 	return fmt.Errorf("%w on node %d", ErrMemoryFull, replicaid.Member(id))
 }
 
-// reserveMemory is replica.Config.ReserveMemory. The check at admission sees only the commands that were applied by then, so the leader reserves
+// reserveMemory is part of checkProposal. The check at admission sees only the commands that were applied by then, so the leader reserves
 // memory for a command that may allocate much, and checks again, just before the command enters the log.
 func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
 	c := p.(*Call)

@@ -118,6 +118,10 @@ type Node struct {
 	ShardManager ShardManager
 	// ExplainRejoin returns the error for calls to a group that this replica is rejoining, and nil for other groups. It may be nil.
 	ExplainRejoin func(*Group) error
+	// IsBlocked reports whether no bytes reach a peer on the connection that carries entries. It may be nil.
+	IsBlocked func(peer uint64) bool
+	// SteppedDown is set when a leader steps down for that reason. Its reader clears it.
+	SteppedDown atomic.Bool
 
 	shardView shardView
 	ownLog    atomic.Pointer[nodeLog] // see SetLog

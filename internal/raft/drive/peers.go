@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -19,16 +20,17 @@ type Peers struct {
 	known atomic.Pointer[map[uint64]*peer] // replaced as a whole when a peer is heard for the first time
 	// shortageUntil is the tick until which some peer may lack disk space. After it, commands skip Group.needsFullPeer.
 	shortageUntil atomic.Int64
-	silence       slow.Silence
+	// hasCutOffLeader is set if View.CutOff is set in any group. Only the first event loop uses it.
+	hasCutOffLeader bool
 }
 
 type peer struct {
 	run       atomic.Uint64
 	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
 	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
-	heardAt   atomic.Int64 // the same, as clocks.Moment.Mono
 	alive     atomic.Bool
 	link      slow.Link
+	peerSilence
 	// isFirstRelease is set if its last node heartbeat had the format of release 0.1, which lacks the clock.
 	isFirstRelease atomic.Bool
 	// suspectedRun is the last run for which PeerDown was called.
@@ -193,11 +195,16 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 		refusal |= heartbeatExhausted
 	}
 	report := n.heartbeatReport()
-	beat = slices.Clip(report.Append(append(beat, refusal)))
+	beat = slices.Clip(append(beat, refusal))
 	for _, peer := range peers {
-		payload := beat
-		if known := (*n.Peers.known.Load())[peer]; known != nil && report != nil {
-			payload = known.link.AppendTimestamps(beat, time.Duration(now.Mono))
+		report, known := report, (*n.Peers.known.Load())[peer]
+		if known != nil && known.isMissed.Load() {
+			report = new(*cmp.Or(report, &slow.Report{}))
+			report.CutOff = true
+		}
+		payload := report.Append(beat)
+		if known != nil && report != nil {
+			payload = known.link.AppendTimestamps(payload, time.Duration(now.Mono))
 		}
 		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, payload)
 	}
@@ -227,8 +234,9 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	known := (*n.Peers.known.Load())[from]
 	now := n.Clock.Now().Mono
 	if gap := now - known.heardAt.Swap(now); !news {
-		n.Peers.silence.RecordGap(time.Duration(gap), n.ElectionTimeout())
+		n.recordGap(known, time.Duration(gap))
 	}
+	known.wasSuspected.Store(false)
 	known.isFirstRelease.Store(!hasClock)
 	known.slowest.Store(slowest)
 	known.rejectionLevel.Store(uint32(refusal & heartbeatDiskMask &^ heartbeatExhausted))
@@ -239,6 +247,9 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	known.memoryPressure.Store(uint32(decodePressure(refusal)))
 	report, timestamps := slow.ParseReport(d.Rest())
 	known.report.Store(report)
+	if news || report == nil || !report.CutOff {
+		known.reachedAt.Store(now)
+	}
 	known.link.Receive(timestamps, time.Duration(now))
 	if news {
 		n.wakeFor(from)

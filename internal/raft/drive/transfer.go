@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// transferBackoffs limits how often a leader transfers the leadership because its disk is full, or because its state
-// machine hangs, and how often a corrupt replica requests the transfer of a snapshot.
-type transferBackoffs struct{ full, hung, rebuild TransferBackoff }
+// transferBackoffs limits how often a leader gives up the leadership because its disk is full, its state machine hangs or its
+// entries are blocked, and how often a corrupt replica requests the transfer of a snapshot.
+type transferBackoffs struct{ full, hung, blocked, rebuild TransferBackoff }
 
 // TransferBackoff allows the next transfer at tick until. pause is the backoff after that one, in ticks.
 type TransferBackoff struct{ until, pause int64 }
@@ -48,6 +48,9 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*TransferBackoff)(nil)
 	handOver := func() uint64 { return d.transferToAvailable(d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)) }
 	switch {
+	case d.backoffs.blocked.Allows(now) && d.cannotReplicate():
+		d.stepDown()
+		return
 	case diskHangs:
 		handOver = d.transferToFasterDisk
 	case d.Node.Disk.RejectsWrites() && now >= d.backoffs.full.until:

@@ -157,3 +157,16 @@ func (r *Replica) checkTransferEnd() {
 		r.transfer.failed = to
 	}
 }
+
+// StepDown makes a leader a follower in the same term, unless it is the only voter. Unlike a transfer, it needs no peer that has the
+// whole log.
+//
+// Raft has no such call, so StepDown runs its quorum check twice: the first marks all peers as inactive, and the second fails. That
+// is safe, because raft does the same if no response arrives between two checks, and its safety depends on no timer. The term, vote
+// and log stay, and the lease ends with the role (see leased).
+func (r *Replica) StepDown() {
+	for range 2 {
+		// RawNode accepts a local message only from a storage thread. A follower ignores this one.
+		_ = r.rn.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
+	}
+}

@@ -12,7 +12,7 @@ const LongSync = 250 * time.Millisecond
 func FastSync(own time.Duration) time.Duration { return own / factor }
 
 // RecordLongSync is called between two steps, after an fsync of at least LongSync. targets are the peers with a clearly better disk that
-// do not avoid leading. If isBlocking is set, committed entries of this leader are waiting, and the result has the groups to transfer.
+// may succeed it. If isBlocking is set, committed entries of this leader are waiting, and the result has the groups to transfer.
 //
 // The node then avoids leading until its long fsyncs stop. That time grows only if the samples confirm the slowness, so that rare long
 // fsyncs on all members do not leave the cluster without a member to transfer to.

@@ -8,7 +8,7 @@
 // A node cannot tell a bad machine from load that comes with the leadership, except by handing over. Three rules keep the
 // leadership from circling:
 //
-//   - A node that was slow avoids leading for a while. It does not count for the majority that a hand-over needs.
+//   - A node that was slow avoids leading for a while. If it has handed over, it does not count for the majority that a hand-over needs.
 //   - After a hand-over that time begins only when no leader is slow any more. So if the next leader is slow too, it stays.
 //   - The time grows with each hand-over, for load that comes and goes.
 //
@@ -55,6 +55,8 @@ type Input struct {
 	Groups func() []Group    // not called while all is well
 	Began  []uint64          // the groups whose hand-over has begun since the last step
 	Full   bool              // the disk has no room, so this node must get no leadership
+	// SteppedDown is set if the node has given up a leadership because it could not replicate. That counts as a hand-over.
+	SteppedDown bool
 }
 
 // Verdict is the result of a step.
@@ -103,6 +105,7 @@ func (j *Judge) Step(in Input) (v Verdict) {
 	}
 	if len(j.samples) >= samplesBad || j.avoids() {
 		v.Report = &Report{Delays: j.samples.bad(), Slow: j.slow, Avoids: j.avoids() || in.Full}
+		v.Report.Fallback = j.avoids() && !j.handed && !j.isEarly && !in.Full
 	}
 	return v
 }
@@ -151,12 +154,13 @@ func (j *Judge) updateAvoidance(in *Input, groups []Group) {
 	if j.now-j.avoidUntil > forget {
 		j.avoidFor = 0
 	}
-	if hasTransferred := len(in.Began) > 0 || j.isEarly && j.slow; hasTransferred && !j.handed {
+	isConfirmed := j.isEarly && j.slow
+	if hasTransferred := len(in.Began) > 0 || in.SteppedDown || isConfirmed; hasTransferred && !j.handed {
 		j.handed, j.avoidFor = true, min(max(avoidFirst, 8*j.avoidFor), avoidMax)
 	}
 	hasSlowLeader := func(g Group) bool { return in.Peers[g.Leader].Slow }
 	switch {
-	case j.handed && (j.slow || slices.ContainsFunc(groups, hasSlowLeader)):
+	case j.handed && (j.slow || in.SteppedDown || slices.ContainsFunc(groups, hasSlowLeader)):
 		j.avoidUntil = j.now + j.avoidFor
 	case j.slow:
 		j.avoidUntil = j.now + avoidFirst
@@ -169,7 +173,7 @@ func (j *Judge) plan(in *Input, groups []Group, better []uint64) Verdict {
 	for _, id := range better {
 		peer := in.Peers[id]
 		v.Others = Delays{Sync: max(v.Others.Sync, peer.Sync), Late: max(v.Others.Late, peer.Late)}
-		if !peer.Avoids {
+		if peer.MaySucceed() {
 			v.Heirs = append(v.Heirs, id)
 		}
 	}

@@ -13,7 +13,7 @@ const (
 )
 
 // Silence decides for how long a peer may send no heartbeat before it is suspected. The limit is twice the longest recent gap between
-// two heartbeats of any peer, because the usual causes (garbage collection, CPU quotas, packet loss) can affect every leader.
+// two heartbeats, because the usual causes (garbage collection, CPU quotas, packet loss) recur.
 //
 // Times are readings of one monotonic clock. A Silence is safe for concurrent use, and its zero value has seen no gaps.
 type Silence struct {
@@ -49,5 +49,10 @@ func (s *Silence) Tick(now, interval, electionTimeout time.Duration) (limit time
 	if gap < electionTimeout {
 		s.current = max(s.current, gap)
 	}
-	return max(silenceMin, 5*interval/2, electionTimeout/4, 2*max(gap, s.current, s.previous))
+	return max(MinSilence(interval, electionTimeout), 2*max(gap, s.current, s.previous))
+}
+
+// MinSilence returns the limit of a Silence that has seen no gaps.
+func MinSilence(interval, electionTimeout time.Duration) time.Duration {
+	return max(silenceMin, 5*interval/2, electionTimeout/4)
 }

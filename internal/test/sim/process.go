@@ -168,6 +168,9 @@ func (p *process) open() bool {
 	c := &p.w.plan.config
 	p.node = &drive.Node{Options: p.options(), Logger: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
 		Network: p, Process: p, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
+	if c.detectsDown {
+		p.node.IsBlocked = func(uint64) bool { return true } // a step-down must be safe whatever has stalled the commits
+	}
 	p.rejoinNode = rejoin.NewNode(p.node, p.rejoinConfig())
 	if err := p.rejoinNode.OpenLog(p.h.hasPeers()); err != nil {
 		p.h.checkOpenError(err)

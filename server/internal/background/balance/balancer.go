@@ -86,11 +86,14 @@ func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 			break
 		}
 		g := b.backend.Node.Group(move.Group)
-		if move.To != b.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil {
+		if move.To != b.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil || !private.Of(g).ReachesQuorum() {
 			continue
 		}
 		transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
-		err := g.TransferLeadership(transferCtx, move.To)
+		err := g.CatchUp(transferCtx) // a transfer to a node that receives no entries would only block commands
+		if err == nil {
+			err = g.TransferLeadership(transferCtx, move.To)
+		}
 		cancel()
 		if err != nil { // the next plan retries the transfer if it is still needed
 			b.backend.Logger.Debug("failed to acquire leadership for rebalancing", "group", move.Group, "from", move.From, "error", err)

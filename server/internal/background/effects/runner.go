@@ -154,7 +154,7 @@ func (r *Runner) watchLeadership(events *node.Subscription) {
 			delete(led, id)
 		}
 		if now.group != nil {
-			led[id] = work{now, r.lead(now.group)}
+			led[id] = work{now, r.lead(now.group, now.term)}
 		}
 	}
 	updateAll := func() {
@@ -185,7 +185,7 @@ func (r *Runner) watchLeadership(events *node.Subscription) {
 }
 
 // lead starts the work for one term of a group.
-func (r *Runner) lead(g *node.Group) context.CancelFunc {
+func (r *Runner) lead(g *node.Group, term uint64) context.CancelFunc {
 	ctx, cancel := context.WithCancel(r.ctx)
 	for _, o := range r.outboxesOf(g.ID()) {
 		context.AfterFunc(ctx, o.links.clear)
@@ -194,9 +194,26 @@ func (r *Runner) lead(g *node.Group) context.CancelFunc {
 		r.wg.Go(func() { w.run(ctx) })
 	}
 	if r.whileLeader != nil && g.ID() == backend.FirstGroup {
-		r.wg.Go(func() { r.runWhileLeader(ctx) })
+		r.wg.Go(func() { r.superviseWhileLeader(private.Of(g).WithTerm(ctx, term), g) })
 	}
 	return cancel
+}
+
+// superviseWhileLeader runs the WhileLeader function during the parts of a term in which the quorum is not silent. Effects continue
+// meanwhile, because canceling them would only repeat them.
+func (r *Runner) superviseWhileLeader(ctx context.Context, g *node.Group) {
+	await := func(isActing bool) bool {
+		for ctx.Err() == nil && private.Of(g).IsActingLeader() != isActing {
+			sleep(ctx, r.backend.Config.Raft.Tick/2)
+		}
+		return ctx.Err() == nil
+	}
+	for await(true) {
+		acting, cancel := context.WithCancel(ctx)
+		r.wg.Go(func() { r.runWhileLeader(acting) })
+		await(false)
+		cancel()
+	}
 }
 
 func (r *Runner) runWhileLeader(ctx context.Context) {

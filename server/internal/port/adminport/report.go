@@ -110,6 +110,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {
 			st.Stop = s
 		}
+		st.CommitError = cmp.Or(st.CommitError, private.Of(g).CommitError())
 		st.SnapshotError = cmp.Or(st.SnapshotError, status.SnapshotError)
 		st.PartialRestore = cmp.Or(st.PartialRestore, private.Of(g).PartialRestore())
 		if status.Differs != "" && len(st.Differing) < differingShown {
@@ -208,7 +209,7 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		Commit: s.Commit, Applied: s.Applied, Lag: s.Commit - min(s.Applied, s.Commit),
 		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
 		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
-		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
+		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs, CommitStall: s.CommitStall,
 		ServiceVersion: s.ServiceVersion, StateBytes: private.Of(g).StateBytes(), Membership: membershipOf(s.Group, g.Membership())}
 	for _, d := range g.Divergences() {
 		report.Differences = append(report.Differences, admin.Difference(d))

@@ -31,6 +31,8 @@ type Request struct {
 	Span               trace.Span // nil if tracing is off, or the port has skipped StartSpan
 	// MinIndex, if not 0, lets Do run a read without a ReadIndex round, as soon as this node has applied that index.
 	MinIndex uint64
+	// Term, if not 0, lets Start propose a write only as the leader of that term. Do takes it from its context.
+	Term uint64
 }
 
 // NewRequest returns another request for a command that has already been admitted.
@@ -76,7 +78,7 @@ func (r *Request) Do(ctx context.Context) (node.Result, error) {
 // Start proposes a write or starts a read at the given level, and does not wait. The node takes ownership of the command.
 func (r *Request) Start(level node.ReadLevel) node.Call {
 	if r.Kind == commands.Write {
-		return private.Of(r.Group).GoTraced(r.Span, r.Command)
+		return private.Of(r.Group).GoTraced(r.Span, r.Term, r.Command)
 	}
 	return r.Group.GoRead(r.Command, level)
 }

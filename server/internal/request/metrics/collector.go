@@ -136,6 +136,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 		{"connect_raft_is_leader", "1 if this node is the leader of the group.", zeroOrOne(s.Role == "leader")},
 		{"connect_raft_term", "Raft term.", float64(s.Term)},
 		{"connect_raft_commit_index", "Commit index on this node.", float64(s.Commit)},
+		{"connect_raft_commit_stall_seconds", "Time for which this leader has had uncommitted entries and committed none.", s.CommitStall},
 		{"connect_raft_applied_index", "Index of the last entry applied on this node.", float64(s.Applied)},
 		{"connect_raft_first_index", "Index of the first entry in this node's log.", float64(s.FirstIndex)},
 		{"connect_raft_last_index", "Index of the last entry in this node's log.", float64(s.LastIndex)},
