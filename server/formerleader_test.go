@@ -172,7 +172,7 @@ func TestLeaderWithSlowLinksStaysAndReportsTheStall(t *testing.T) {
 		})
 		_ = c.write(1, 1_000_000)
 		g := c.group(1)
-		c.within(16*time.Second, "the stall is reported", func() bool { return g.Status().CommitStall > 15 && private.Of(g).CommitError() != "" })
+		c.within(16*time.Second, "a stall", func() bool { return g.Status().CommitStall > 15 && private.Of(g).CommitError() != "" })
 		c.must(g.Ready())
 		c.within(10*time.Second, "the stall ends", func() bool { return g.Status().CommitStall == 0 })
 	})
@@ -214,7 +214,7 @@ func TestWritesOfWhileLeaderAreBoundToItsTerm(t *testing.T) {
 			c.must(c.group(1).TransferLeadership(c.Context(), leader))
 			_, direct := countBytes.Call(ctx, s, nil)
 			_, inSession := countBytes.Call(ctx, s.Session(), nil)
-			_, started := countBytes.Start(ctx, s, nil).Wait(c.Context())
+			_, started := countBytes.Start(ctx, s, nil)(c.Context())
 			for i, err := range []error{direct, inSession, started} {
 				if _, ok := errors.AsType[*node.NotLeaderError](err); !ok {
 					c.Errorf("under leader %d, write %d returned %v", leader, i, err)
