@@ -52,7 +52,7 @@ const (
 // Flags override environment variables, which override the cluster file. [Service.WithFlags] adds your own flags.
 //
 // Main logs to stderr and never returns. SIGTERM or SIGINT starts a graceful shutdown; another signal more than one second
-// later terminates the process immediately. SIGHUP is ignored.
+// later terminates the process immediately. A shutdown fails after 20 seconds, for example if a command hangs. SIGHUP is ignored.
 //
 // The exit code is 0 after a graceful shutdown, 1 after a failure, and 2 if the flags or the configuration are invalid. In
 // the last case Main prints every problem and starts nothing. If -wait expires, the exit code is 2 for an unavailable
@@ -139,7 +139,9 @@ func run(ctx context.Context, name string, args []string, service Service,
 	cfg.Limits.Memory = memory.Limit(cfg.Limits.Memory) // before the next line changes the limit of the runtime
 	process.LimitHeap(cfg.Limits.Memory)
 	go process.TuneGC(ctx)
-	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
+	err = limitShutdown(ctx, func() error {
+		return runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
+	})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users
 		_, _ = fmt.Fprintln(stderr, wrong)
 		return exitConfig
@@ -149,6 +151,21 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return exitFailure
 	}
 	return 0
+}
+
+// exitTimeout limits the shutdown of Main. Exiting during a shutdown is as safe as a crash.
+const exitTimeout = 2 * closeTimeout
+
+// limitShutdown returns the result of serve, but waits at most exitTimeout after ctx is done.
+func limitShutdown(ctx context.Context, serve func() error) error {
+	result := make(chan error, 2)
+	go func() { result <- serve() }()
+	defer context.AfterFunc(ctx, func() {
+		time.AfterFunc(exitTimeout, func() {
+			result <- fmt.Errorf("shutdown timed out after %v: a command or a disk operation is still running", exitTimeout)
+		})
+	})()
+	return <-result
 }
 
 // WithFlags returns a copy of the service for which [Main] also parses the given flags, such as [flag.CommandLine], and
