@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // admission bounds the calls that are accepted and not finished, for one group and for the whole node. While there is
@@ -13,6 +15,22 @@ import (
 type admission struct {
 	group budget
 	node  *budget // shared by all groups
+	// throttle also bounds the writes that arrive while the state machine is overloaded. They enter it first, so that reads and
+	// ticks do not queue behind them.
+	throttle budget
+}
+
+// init sets the bounds for the calls of g.
+func (a *admission) init(g *Group, node *budget) {
+	a.group.limit(g.node.options.InflightCommands, g.node.options.InflightBytes)
+	a.throttle.currentMax, a.node = g.writeLimit, node
+}
+
+// leaveThrottle frees the capacity that c holds in the throttle, if any.
+func (a *admission) leaveThrottle(c *drive.Call) {
+	if c.IsThrottled {
+		a.throttle.leave(0)
+	}
 }
 
 // enter admits a command of n bytes, or reports false if there is no capacity.
@@ -47,8 +65,9 @@ func (a *admission) leave(n int) {
 	a.group.leave(n)
 }
 
-// close rejects the group's calls that wait for either budget, and those that would have to wait later.
+// close rejects the group's calls that wait for any budget, and those that would have to wait later.
 func (a *admission) close() {
+	a.throttle.close()
 	a.group.close()
 	a.node.dismiss(&a.group)
 }
@@ -62,6 +81,8 @@ var errAdmissionClosed = errors.New("node: no longer accepting requests")
 // command that fits. No new call overtakes the queue.
 type budget struct {
 	commandsMax, bytesMax uint64
+	// currentMax, if set, replaces both bounds with a varying number of commands; 0 means no bound.
+	currentMax func() int64
 	// used counts bytes in its low budgetBytesBits bits, and commands in the others. It exceeds the bounds
 	// briefly when a call finds that there is no capacity.
 	used    atomic.Uint64
@@ -116,6 +137,10 @@ func (g *budget) enter(n int) bool {
 func (g *budget) count(n int) bool {
 	used := g.used.Add(cost(n))
 	commands, bytes := used>>budgetBytesBits, used&(1<<budgetBytesBits-1)
+	if g.currentMax != nil {
+		limit := uint64(g.currentMax())
+		return limit == 0 || commands <= limit
+	}
 	return commands <= g.commandsMax && (bytes <= g.bytesMax || commands == 1)
 }
 

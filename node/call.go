@@ -137,10 +137,16 @@ func (g *Group) checkShardCall(c *drive.Call) error {
 	return nil
 }
 
+var errThrottled = fmt.Errorf("%w: writes arrive faster than the state machine applies them", ErrOverloaded)
+
 // Reserve reserves in-flight capacity for a call. It fails if the limit is reached or other calls are already waiting.
 func (s groupEnvironment) Reserve(c *drive.Call) error {
 	a := s.admissionOf(c)
+	if c.IsThrottled = s.mustThrottle(c); c.IsThrottled && !a.throttle.enter(0) {
+		return errThrottled
+	}
 	if !a.enter(len(c.Payload)) {
+		a.leaveThrottle(c)
 		return &inflightLimitError{s.id, a.group.commands(), a.node.commands()}
 	}
 	if c.Forwarded() && s.node.options.tracer != nil {
@@ -152,6 +158,7 @@ func (s groupEnvironment) Reserve(c *drive.Call) error {
 // Release frees the in-flight capacity of a finished call.
 func (s groupEnvironment) Release(c *drive.Call) {
 	s.admissionOf(c).leave(len(c.Payload))
+	s.admissionOf(c).leaveThrottle(c)
 	if call, ok := c.Waiter.(*tracedCall); ok {
 		s.finishTrace(call)
 	}
@@ -304,10 +311,10 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 			return fmt.Errorf("%w: %w", errAwaitingVersion, interrupted)
 		}
 	}
-	switch err := g.admission.wait(ctx, len(c.Payload)); err {
+	switch err := g.waitForCapacity(ctx, &c.Call); err {
 	case nil:
 		if ctx.Err() != nil {
-			g.admission.leave(len(c.Payload))
+			groupEnvironment{g}.Release(&c.Call)
 			return c.Withdraw(context.Cause(ctx))
 		}
 		return nil
@@ -316,6 +323,20 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 	default:
 		return capacityError(ctx, "too many commands are in flight")
 	}
+}
+
+// waitForCapacity is the blocking variant of Reserve.
+func (g *Group) waitForCapacity(ctx context.Context, c *drive.Call) error {
+	if c.IsThrottled = g.mustThrottle(c); c.IsThrottled {
+		if err := g.admission.throttle.wait(ctx, 0); err != nil {
+			return err
+		}
+	}
+	err := g.admission.wait(ctx, len(c.Payload))
+	if err != nil {
+		g.admission.leaveThrottle(c)
+	}
+	return err
 }
 
 // capacityError returns the error for a call whose context was done before capacity became available. Only a timeout counts

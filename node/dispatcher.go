@@ -23,8 +23,7 @@ func newDispatchers(n *Node) (dispatchers []*Group) {
 	for _, id := range shard.Groups(n.options.Shards.Count) {
 		g := &Group{id: id, node: n, eventLoop: n.eventLoopOf(id), log: n.log.With("group", id)}
 		g.timer.observation = &observation{} // the leader's replica times the writes
-		g.admission.group.limit(n.options.InflightCommands, n.options.InflightBytes)
-		g.admission.node = &n.inflight
+		g.admission.init(g, &n.inflight)
 		env := groupEnvironment{g}
 		dispatcher := &drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env, Observer: dispatcherObserver{env}}
 		g.drive = drive.NewDispatcher(dispatcher, g.eventLoop.loop, n.driveGroup)

@@ -46,6 +46,7 @@ type Group struct {
 	divergence *divergence.Group
 
 	snapshotHealth snapshotHealth
+	running        runningState
 
 	starting sync.WaitGroup
 	// startupWake wakes runDeferredStart, for example after a response from a peer.

@@ -176,6 +176,8 @@ type Options struct {
 	// dropped and their number is logged later.
 	Logger *slog.Logger
 
+	requestTimeout       time.Duration // see SetRequests
+	commandName          func(command []byte) string
 	mayFree, isEssential func(command []byte) bool // as in drive.Disk
 	stateLayout          [32]byte                  // see SetStateTypes; zero if the node exchanges no state files
 

@@ -123,7 +123,7 @@ const joinTimeouts = 15
 
 // driveOptions converts the node's options to those of package drive.
 func (o *Options) driveOptions() drive.Options {
-	return drive.Options{Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
+	return drive.Options{Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks, RequestTimeout: o.requestTimeout,
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		ClusterName: o.ClusterID, Member: o.ID, Join: o.Join, HasConfiguredPeers: o.hasConfiguredPeers(), Shards: o.Shards}
@@ -267,13 +267,12 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	if m, ok := machine.(spans.Linker); ok && n.options.tracer != nil {
 		observed = tracedState{observed, g, m}
 	}
-	shared.Applier = drive.NewApplier(shared, observed)
+	g.running.ReplicatedState, g.running.group = observed, g
+	shared.Applier = drive.NewApplier(shared, &g.running)
 	g.drive = drive.NewDriver(shared, loop.loop)
 	g.tasks = newSerial(n.pool, g.apply)
-	for _, a := range []*admission{&g.admission, &g.forwarded} {
-		a.group.limit(n.options.InflightCommands, n.options.InflightBytes)
-	}
-	g.admission.node, g.forwarded.node = &n.inflight, &n.forwarded
+	g.admission.init(g, &n.inflight)
+	g.forwarded.init(g, &n.forwarded)
 	return g
 }
 

@@ -31,6 +31,10 @@ type Status struct {
 	ServiceVersion int `json:"service_version,omitempty"`
 	// Inflight is the number of commands that were admitted and have not completed.
 	Inflight int64 `json:"inflight"`
+	// ApplyBacklog is the estimated time to apply the committed entries, in seconds.
+	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
+	// Overloaded is set while that time exceeds a quarter of the server's request timeout. A leader then limits writes.
+	Overloaded bool `json:"overloaded,omitempty"`
 	// Commands is the number of commands that this replica has committed as the leader since it started.
 	Commands uint64 `json:"commands,omitempty"`
 	// Moving is set for a shard replica that is not a voter, because it is being added to this node or awaits eviction.
@@ -86,6 +90,7 @@ func (g *Group) Status() Status {
 	}
 	stall, _ := d.CommitStall()
 	s.CommitStall = stall.Seconds()
+	s.ApplyBacklog, s.Overloaded = d.ApplyBacklog().Seconds(), d.WriteLimit() > 0
 	s.ServiceVersion, _ = d.Applier.ServiceVersion()
 	s.Differs = cmp.Or(private.Of(g).PartialRestore(), g.describeDivergences())
 	s.SnapshotError = g.snapshotHealth.describeFailures()
@@ -166,7 +171,7 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: the on-disk state is waiting for free disk space", g.id)
 	}
 	if since := d.Applier.StalledFor(); since != 0 {
-		return fmt.Errorf("group %d: the state machine has been blocked for %v", g.id, since)
+		return fmt.Errorf("group %d: the state machine has been blocked for %v%s", g.id, since, g.running.describe())
 	}
 	if private.Of(g).BlockedBySnapshot() {
 		return fmt.Errorf("group %d: %w", g.id, errBlockedBySnapshot)

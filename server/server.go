@@ -306,6 +306,7 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
+	private.Of(&o).SetRequests(c.Limits.RequestTimeout, b.Commands.Name)
 	if s.hasMapsOnDisk() {
 		private.Of(&o).SetStateTypes(s.service.storedTypes().Digest())
 	}

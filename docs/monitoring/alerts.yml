@@ -78,6 +78,14 @@ groups:
           summary: "{{ $value }} groups are not ready on {{ $labels.instance }}"
           description: "Run connect status for the cause and the next steps."
 
+      - alert: ConnectApplyBacklog
+        expr: avg_over_time(connect_raft_apply_backlog_seconds[2m]) > 2.5
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Apply is {{ $value | humanizeDuration }} behind on {{ $labels.instance }} in group {{ $labels.group }}"
+          description: "Run connect status for the cause and the next steps."
+
       # Members are scraped at different moments, and a busy cluster commits more than 10000 entries between them.
       - alert: ConnectMemberLags
         expr: >

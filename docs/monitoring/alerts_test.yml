@@ -61,6 +61,7 @@ tests:
       - {series: 'connect_raft_snapshot_failing{job="connect", instance="a", group="1"}', values: "1x150"}
       - {series: 'connect_raft_commit_index{job="connect", instance="a", group="1"}', values: "100000x150"}
       - {series: 'connect_raft_applied_index{job="connect", instance="a", group="1"}', values: "500x150"}
+      - {series: 'connect_raft_apply_backlog_seconds{job="connect", instance="a", group="1"}', values: "5x150"}
       - {series: 'connect_command_seconds_bucket{job="connect", instance="a", kind="write", le="1.6384"}', values: "0x150"}
       - {series: 'connect_command_seconds_bucket{job="connect", instance="a", kind="write", le="3.2768"}', values: "0+100x150"}
       - {series: 'connect_command_seconds_bucket{job="connect", instance="a", kind="write", le="+Inf"}', values: "0+100x150"}
@@ -95,6 +96,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 130m
         exp_samples:
+          - {labels: '{alertname="ConnectApplyBacklog"}', value: 1}
           - {labels: '{alertname="ConnectCAExpires"}', value: 1}
           - {labels: '{alertname="ConnectCertificateExpires"}', value: 2}
           - {labels: '{alertname="ConnectClientsRefused"}', value: 1}

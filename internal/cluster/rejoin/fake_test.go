@@ -100,4 +100,5 @@ type appliedState struct {
 	membership *apply.Membership
 }
 
+func (s appliedState) AfterEachCommand(func())       {}
 func (s appliedState) Membership() *apply.Membership { return s.membership }

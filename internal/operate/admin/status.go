@@ -87,6 +87,9 @@ type Status struct {
 	// SnapshotError and PartialRestore describe the first group whose Snapshot fails repeatedly, or whose Restore has left data unread.
 	SnapshotError  string `json:"snapshot_error,omitempty"`
 	PartialRestore string `json:"partial_restore,omitempty"`
+	// ApplyBacklog and Overloaded are as in node.Status, for the group with the largest backlog.
+	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
+	Overloaded   bool    `json:"overloaded,omitempty"`
 	// Memory is zero from a node of a release that does not measure it.
 	Memory Memory `json:"memory,omitzero"`
 	// Watchers is nil from a node of a release without watches.

@@ -87,6 +87,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 		list = append(list, divergenceAdvice(rows, group, adminArg)...)
 	}
 	list = append(list, slowMemberAdvice(rows, adminArg)...)
+	list = append(list, backlogAdvice(rows)...)
 	list = append(list, certificateAdvice(rows)...)
 	list = append(list, usersAdvice(rows)...)
 	list = append(list, connectionsAdvice(rows)...)

@@ -55,8 +55,9 @@ type Row struct {
 	Service        *admin.Service `json:"service,omitempty"`
 	// Formats is as in admin.Status.
 	Formats *admin.Formats `json:"formats,omitempty"`
-	// TimeOffset is as in admin.Status.
-	TimeOffset float64 `json:"time_offset_seconds,omitempty"`
+	// ApplyBacklog and TimeOffset are as in admin.Status.
+	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
+	TimeOffset   float64 `json:"time_offset_seconds,omitempty"`
 	// Indexes lists the incomplete indexes of all the member's groups.
 	Indexes []admin.IndexBuild `json:"indexes,omitempty"`
 	// Effects describes the outboxes of the group.
@@ -68,7 +69,7 @@ type Row struct {
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
-	onlyDegraded   bool   // slowness or failing snapshots are the member's only problems
+	onlyDegraded   bool   // slowness, overload or failing snapshots are the member's only problems
 
 	snapshotError, partialRestore string // as in admin.Status
 
@@ -106,6 +107,7 @@ type Row struct {
 	otherCA          uint64 // see untrustedPeer
 	certificateLacks string // as in admin.Status
 	usersRejected    bool
+	overloaded       bool
 	portFull         *admin.PortFull
 
 	// placement is shared by all rows. It is set only for group 1 of a sharded cluster.
@@ -201,6 +203,7 @@ func Rows(responses []Response, group uint64) []Row {
 	markDiverged(rows, responses, group, membership)
 	markFailingSnapshots(rows)
 	markSlow(rows)
+	markBacklogs(rows)
 	markSplitBrain(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	markConflicts(rows, responses)
@@ -247,6 +250,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.TimeOffset = s.TimeOffset
+	r.ApplyBacklog, r.overloaded = s.ApplyBacklog, s.Overloaded
 	r.Indexes = s.Indexes
 	r.snapshotError, r.partialRestore = s.SnapshotError, s.PartialRestore
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused

@@ -38,7 +38,8 @@ type State struct {
 	machine statemachine.Machine
 	group   uint64
 	// supported holds the service versions that machine implements.
-	supported typed.Versions
+	supported    typed.Versions
+	afterCommand func()
 
 	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.ConfState.
 	at         Position
@@ -77,7 +78,7 @@ func NewForGroup(machine statemachine.Machine, group uint64, supported typed.Ver
 // emptyAt returns an empty State at the given position that uses the same state machine.
 func (s *State) emptyAt(at Position) *State {
 	next := &State{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
-	next.group, next.supported = s.group, s.supported
+	next.group, next.supported, next.afterCommand = s.group, s.supported, s.afterCommand
 	next.version, next.committed.version = impliedVersion, impliedVersion
 	next.keys = newKeyTables()
 	next.sessions.limits = s.sessions.limits
@@ -117,6 +118,9 @@ func (s *State) Running() string {
 	}
 	return ""
 }
+
+// AfterEachCommand sets a function that ApplyEntry calls after each command.
+func (s *State) AfterEachCommand(f func()) { s.afterCommand = f }
 
 // Innermost calls Unwrap repeatedly and returns the underlying state machine.
 func Innermost(machine statemachine.Machine) statemachine.Machine {
@@ -218,6 +222,9 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 		}
 		if c.Envelope != nil {
 			s.applyEnvelope(c.Envelope)
+		}
+		if s.afterCommand != nil {
+			s.afterCommand()
 		}
 		if done != nil {
 			done(i, response, rejection)

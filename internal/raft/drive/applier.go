@@ -20,6 +20,8 @@ type Task struct {
 	// apply holds committed entries, and enqueuedAt is when the event loop queued them.
 	apply      *replica.Apply
 	enqueuedAt clocks.Moment
+	// commandsEnd is applyBacklog.queued, including these entries.
+	commandsEnd int64
 	// Reads holds reads that can be served once their index is applied.
 	Reads []replica.ReadRound
 	// sweep requests the removal of canceled reads.
@@ -67,6 +69,7 @@ type ReplicatedState interface {
 	Position() apply.Position
 	Index() uint64
 	Running() string
+	AfterEachCommand(func())
 	Uncommitted() int
 	Membership() *apply.Membership
 	Catalog() *apply.Catalog
@@ -102,7 +105,7 @@ type Applier struct {
 	equivalentVersion atomic.Uint64 // see EquivalentVersion
 	// learner is set if this node is a learner in the applied membership.
 	learner atomic.Bool
-	// busySince is the tick at which the current task started, or 0 if the stage is idle.
+	// busySince is the tick at which the current task started or last made progress, or 0 if the stage is idle.
 	busySince atomic.Int64
 	// sessions is nil until the first session is opened.
 	sessions atomic.Pointer[sessionCounts]
@@ -118,6 +121,8 @@ type Applier struct {
 	usage atomic.Pointer[apply.TableUsage]
 	// Proposed counts the applied commands that this replica proposed.
 	Proposed atomic.Uint64
+	// Commands counts the commands that were applied, or superseded by a snapshot.
+	Commands atomic.Int64
 
 	state ReplicatedState
 	// unapplied holds the entries that are being applied, or are paused; see applyInOrder.
@@ -152,6 +157,7 @@ type Applier struct {
 // NewApplier returns the Applier for a group.
 func NewApplier(g *Group, state ReplicatedState) *Applier {
 	a := &Applier{group: g, state: state}
+	state.AfterEachCommand(func() { a.Commands.Add(1) })
 	a.done = a.complete
 	a.membership.Store(state.Membership())
 	return a
@@ -247,6 +253,7 @@ func (a *Applier) apply(task unappliedEntries) error {
 	if err := a.applyEntries(task.Apply); err != nil {
 		return err
 	}
+	a.Commands.Store(task.commandsEnd) // includes the commands that a snapshot has superseded
 	a.observeCatalog()
 	if task.Batches != nil {
 		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
@@ -485,12 +492,12 @@ func (a *Applier) Close() {
 	a.Reject(Task{Reads: a.pendingReads.take()})
 }
 
-// stallTimeouts is the number of election timeouts that a task may run before the state machine is considered stalled. It
+// stallTimeouts is the number of election timeouts that a task may make no progress before it is considered stalled. It
 // allows for a large snapshot. After half of this time the node declines leadership transfers, because it would soon have
 // to transfer leadership away again.
 const stallTimeouts = 5
 
-// StalledFor returns the running time of the current task if it exceeds stallTimeouts, and 0 otherwise.
+// StalledFor returns busyTicks as a duration if it exceeds stallTimeouts, and 0 otherwise.
 func (a *Applier) StalledFor() time.Duration {
 	ticks, options := a.busyTicks(), &a.group.Node.Options
 	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
@@ -499,7 +506,7 @@ func (a *Applier) StalledFor() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
-// busyTicks returns the running time of the current task in ticks.
+// busyTicks returns for how many ticks the current task has made no progress.
 func (a *Applier) busyTicks() int64 {
 	busy := a.busySince.Load()
 	if busy == 0 {

@@ -67,6 +67,8 @@ type Call struct {
 	batch *receivedBatch
 	// replica is set while the local replica holds a call whose Group is a dispatcher.
 	replica *Group
+	// IsThrottled is set by the Limiter if the command counts against Driver.WriteLimit.
+	IsThrottled bool
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
 	// reservedMemory is what reserveMemory has reserved for the command, in bytes.

@@ -62,7 +62,8 @@ type Driver struct {
 	// abstainUntil is the tick until which the replica does not campaign; see stepDown.
 	abstainUntil int64
 
-	backoffs transferBackoffs
+	applyBacklog applyBacklog
+	backoffs     transferBackoffs
 	// transfers lists the callers that are waiting for a leadership transfer.
 	transfers []transferWaiter
 	// pins holds back log compaction for followers that are catching up from a snapshot.
@@ -228,7 +229,8 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 		d.finishTransfer(rd.Transferred)
 	}
 	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads}) // continues in Applier.Do
+		end := d.applyBacklog.add(rd.Apply)
+		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, commandsEnd: end, Reads: rd.Reads}) // continues in Applier.Do
 	}
 	// Wake the log writer last: the Go scheduler runs the most recently woken goroutine first, and the fsync is the slowest
 	// step.
@@ -302,6 +304,8 @@ func (d *Driver) tick(diskStalled bool) {
 	}
 	defer d.recover()
 	d.measureCommitStall()
+	d.tickBacklog()
+	d.core.SetBacklog(uint64(d.ApplyBacklog() / d.Node.Tick))
 	isLeader := d.IsLeader()
 	if isLeader {
 		d.transferIfUnhealthy(diskStalled)

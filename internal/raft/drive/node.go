@@ -25,6 +25,8 @@ type Options struct {
 	HeartbeatTicks int
 	// Lease is how long a leader may serve lease reads, measured from the start of a ReadIndex round.
 	Lease time.Duration
+	// RequestTimeout is the time within which admitted writes should be applied, or 0 for no limit.
+	RequestTimeout time.Duration
 	// SyncTimeout is how long an fsync may take before the disk is considered stalled.
 	SyncTimeout   time.Duration
 	CommandBytes  int

@@ -91,7 +91,7 @@ func (a *Applier) applyInOrder(t *Task) error {
 // queueEntries moves the committed entries of t to a.unapplied.
 func (a *Applier) queueEntries(t *Task) {
 	if t.apply != nil {
-		a.unapplied = append(a.unapplied, unappliedEntries{t.apply, t.enqueuedAt, len(t.apply.Members) > 0})
+		a.unapplied = append(a.unapplied, unappliedEntries{t.apply, t.enqueuedAt, t.commandsEnd, len(t.apply.Members) > 0})
 		t.apply = nil
 	}
 }
@@ -100,5 +100,6 @@ func (a *Applier) queueEntries(t *Task) {
 type unappliedEntries struct {
 	*replica.Apply
 	enqueuedAt    clocks.Moment
+	commandsEnd   int64
 	hasConfChange bool
 }

@@ -45,8 +45,8 @@ var mutants = []struct {
 
 // sendEarly returns edits that send responses of the given kind without waiting for the fsync.
 func sendEarly(kind string) []mutanttest.Edit {
-	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n	}\n",
-		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n" +
+	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n		r.attachBacklog(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n		r.attachBacklog(m)\n" +
 			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
 			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }

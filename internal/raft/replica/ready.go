@@ -327,6 +327,8 @@ func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 				r.forcedTerm = m.GetTerm() // disables lease reads for the rest of the term
 			case pb.MsgHeartbeat:
 				r.waivePromise(m)
+			case pb.MsgHeartbeatResp:
+				r.attachBacklog(m)
 			case pb.MsgSnap:
 				m.Context = r.terms.encode() // lets the follower check for diverged logs
 			case pb.MsgPreVote:
@@ -430,6 +432,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	for _, m := range a.Responses {
 		r.attachCommittedPosition(m)
 		r.markIfWatched(m)
+		r.attachBacklog(m)
 	}
 	r.rejectedPreVote = r.rejectedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()

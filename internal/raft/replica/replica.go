@@ -127,6 +127,9 @@ type Replica struct {
 	acks      acks
 	redundant redundant
 
+	// backlog is this replica's apply backlog in ticks, and peerBacklogs holds the last report of each peer.
+	backlog      uint64
+	peerBacklogs map[uint64]uint64
 	// stepped counts the messages received since the last Ready.
 	stepped int
 	// noVoteTicks is the number of ticks until the replica may vote or campaign again, unless it suspects that the leader
@@ -212,6 +215,7 @@ func New(config Config) (*Replica, error) {
 		promiseTicks: noVoteTicks,
 		config:       config,
 		rn:           rn,
+		peerBacklogs: map[uint64]uint64{},
 		role:         status.RaftState,
 		term:         status.GetTerm(),
 		commit:       status.GetCommit(),
@@ -246,6 +250,7 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	r.recordPollResponse(m)
 	r.recordResponder(m)
 	r.recordWatched(m)
+	r.recordBacklog(m)
 	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
 	// requests only if there are several voters.
 	if r.withholdsVote(m) || r.losesTieBreak(m) || r.isPrematureReadIndex(m) {

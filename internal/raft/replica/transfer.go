@@ -83,7 +83,7 @@ func (r *Replica) RankAvoiding(avoid func(id uint64) bool) func(id uint64) uint6
 	}
 }
 
-// HandOverTo is HandOver to the voter of the highest rank; rank 0 excludes one. The lag decides between equals.
+// HandOverTo is HandOver with ranks; rank 0 excludes a voter. The smallest apply backlog decides, then the highest rank, then the lag.
 func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 	top, best, after := uint64(0), uint64(0), cmp.Or(r.transfer.failed, r.config.ID)+1
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -94,9 +94,10 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 		if r.config.IsStopping != nil && r.config.IsStopping(id) {
 			return
 		}
-		switch its := rank(id); {
-		case its == 0 || its < top:
-		case its > top || p.Match > best || p.Match == best && id-after < to-after: // ids wrap around
+		its := rank(id)
+		order := cmp.Or(cmp.Compare(r.backlogClass(to), r.backlogClass(id)), cmp.Compare(its, top), cmp.Compare(p.Match, best),
+			cmp.Compare(to-after, id-after)) // ids wrap around
+		if its != 0 && (to == raft.None || order > 0) {
 			to, top, best = id, its, p.Match
 		}
 	})
@@ -106,10 +107,10 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 	return to
 }
 
-// tickTransfer counts the age of the transfer under way.
+// tickTransfer counts the age of the latest transfer.
 func (r *Replica) tickTransfer() {
+	r.transfer.ticks++
 	if r.transfer.to != raft.None {
-		r.transfer.ticks++
 		r.repeatTimeoutNow()
 		r.checkTransferEnd()
 	}

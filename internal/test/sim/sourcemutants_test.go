@@ -383,8 +383,8 @@ var sourceMutants = []sourceMutant{
 
 // sendEarly sends the responses of one type at once, without waiting for their append to be durable.
 func sendEarly(kind string) []mutanttest.Edit {
-	return []mutanttest.Edit{{"internal/raft/replica/ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n	}\n",
-		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n" +
+	return []mutanttest.Edit{{"internal/raft/replica/ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n		r.attachBacklog(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n		r.attachBacklog(m)\n" +
 			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
 			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }

@@ -41,6 +41,7 @@ const (
 const (
 	panics         = ".panics"
 	hangs          = ".hangs"
+	lags           = ".lags" // each write takes 50 ms
 	miscounts      = ".miscounts"
 	failsSnapshots = ".fails-snapshots"
 	stopsEarly     = ".stops-early" // Restore does not read the padding that bloats adds
@@ -64,6 +65,9 @@ func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 	}
 	for has(hangs) {
 		time.Sleep(10 * time.Millisecond)
+	}
+	if has(lags) {
+		time.Sleep(50 * time.Millisecond)
 	}
 	c.hoard = nil
 	if has(hoards) {

@@ -52,7 +52,7 @@ func serviceRows() []row {
 						conn.Close()
 					}
 					d.try("connect status" + d.flags)
-					return strings.Contains(d.shown, "has been blocked")
+					return strings.Contains(d.shown, "in a write (incr); a restart runs it again")
 				})
 			},
 			byHand: func(d *drill) {

@@ -34,6 +34,7 @@ func table() []row {
 		shortDiskRows(),
 		memoryRows(),
 
+		backlogRows(),
 		conflictRows(),
 		memberRows(),
 		movedRows(),

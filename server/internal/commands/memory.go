@@ -20,12 +20,28 @@ func (t Table) Frees(command []byte) bool {
 }
 
 func (t Table) declaresFrees(command []byte) bool {
+	spec := t.specOf(command)
+	return spec != nil && spec.Frees
+}
+
+// Name describes an encoded command for operators, without its arguments.
+func (t Table) Name(command []byte) string {
+	switch spec := t.specOf(command); {
+	case spec != nil:
+		return spec.Name
+	case txn.Is(command):
+		return "a transaction"
+	}
+	return "a timer, effect, watch or upgrade"
+}
+
+// specOf returns the declaration of an encoded command, or nil.
+func (t Table) specOf(command []byte) *Spec {
 	name, _, err := typed.Split(command)
 	if err != nil {
 		_, name, _, _ = wire.ParseCommand(command) // a malformed command has no declared name
 	}
-	spec := t[string(name)]
-	return spec != nil && spec.Frees
+	return t[string(name)]
 }
 
 // Allocates returns a function that estimates the allocation of an encoded write, up to the memory limit. It returns nil without a limit.

@@ -89,6 +89,9 @@ func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 		if move.To != b.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil || !private.Of(g).ReachesQuorum() {
 			continue
 		}
+		if g.Status().ApplyBacklog > b.backend.ElectionTimeout().Seconds()/2 {
+			continue // writes would pause for that long
+		}
 		transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
 		err := g.CatchUp(transferCtx) // a transfer to a node that receives no entries would only block commands
 		if err == nil {

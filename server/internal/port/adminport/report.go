@@ -105,6 +105,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.TimeOffset = max(st.TimeOffset, private.Of(g).TimeOffset().Round(time.Second).Seconds())
 		if !status.Moving {
 			addToSummary(&st.Summary, &status, notReady)
+			st.ApplyBacklog, st.Overloaded = max(st.ApplyBacklog, status.ApplyBacklog), st.Overloaded || status.Overloaded
 			st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)
 		}
 		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {

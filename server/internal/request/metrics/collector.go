@@ -138,6 +138,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 		{"connect_raft_commit_index", "Commit index on this node.", float64(s.Commit)},
 		{"connect_raft_commit_stall_seconds", "Time for which this leader has had uncommitted entries and committed none.", s.CommitStall},
 		{"connect_raft_applied_index", "Index of the last entry applied on this node.", float64(s.Applied)},
+		{"connect_raft_apply_backlog_seconds", "Estimated time to apply the committed entries on this node.", s.ApplyBacklog},
 		{"connect_raft_first_index", "Index of the first entry in this node's log.", float64(s.FirstIndex)},
 		{"connect_raft_last_index", "Index of the last entry in this node's log.", float64(s.LastIndex)},
 		{"connect_raft_snapshot_index", "Index of this node's latest snapshot.",

@@ -1,0 +1,25 @@
+package overview
+
+import "fmt"
+
+// ApplyBacklog means that a member's unapplied entries represent a large part of the request timeout.
+const ApplyBacklog Situation = "apply-backlog"
+
+// markBacklogs marks overloaded members as unhealthy. They still serve, so other errors take precedence.
+func markBacklogs(rows []Row) {
+	for i := range rows {
+		if r := &rows[i]; r.Healthy && r.overloaded {
+			r.Healthy, r.Error, r.onlyDegraded = false, fmt.Sprintf("apply is about %.1fs behind", r.ApplyBacklog), true
+		}
+	}
+}
+
+func backlogAdvice(rows []Row) (list []Advice) {
+	for _, r := range rows {
+		if r.member && r.overloaded && r.onlyDegraded {
+			list = append(list, Advice{Situation: ApplyBacklog, Member: r.ID, Text: fmt.Sprintf("Member %d receives writes faster than it "+
+				"applies them. Reduce the load, or check its CPU if the others keep up. A restart does not help.", r.ID)})
+		}
+	}
+	return list
+}

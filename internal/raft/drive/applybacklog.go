@@ -1,0 +1,114 @@
+package drive
+
+import (
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// applyBacklog estimates how long the committed, unapplied commands will take. The event loop samples the apply stage once per tick,
+// so a command costs no clock reading, and a pause of the process, which drops ticks, does not count.
+//
+// The stage is behind if it has not finished the commands that were queued by the previous tick. Only such ticks count as work.
+type applyBacklog struct {
+	// queued counts the commands passed to the apply stage, and queuedIndex is the last of their entries.
+	queued      int64
+	queuedIndex uint64
+	// lastQueued and lastDone are queued and Applier.Commands as of the previous tick.
+	lastQueued, lastDone int64
+	// waited is the time that the stage has been behind since it last finished a command.
+	waited time.Duration
+	// samples describes the latest ticks in which commands have finished, newest first.
+	samples [8]applySample
+
+	// Any goroutine may read duration, and writeLimit, which is valid before the tick limitedUntil.
+	duration, writeLimit, limitedUntil atomic.Int64
+}
+
+type applySample struct {
+	took     time.Duration
+	commands int64
+}
+
+// add counts the commands of a task, which may be nil, and returns the new total.
+func (b *applyBacklog) add(task *replica.Apply) int64 {
+	if task != nil {
+		for _, e := range task.Entries {
+			if e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
+				entry, _ := replica.Unpack(e.GetData()) // the apply stage reports a malformed entry
+				b.queued += int64(entry.Commands)
+			}
+			b.queuedIndex = e.GetIndex()
+		}
+	}
+	return b.queued
+}
+
+// commandCost returns the mean time per command. It omits the longest sample, so that one slow command or snapshot has no effect.
+func (b *applyBacklog) commandCost() time.Duration {
+	var sum, longest applySample
+	for _, s := range b.samples {
+		sum = applySample{sum.took + s.took, sum.commands + s.commands}
+		if s.took > longest.took {
+			longest = s
+		}
+	}
+	return (sum.took - longest.took) / time.Duration(max(1, sum.commands-longest.commands))
+}
+
+// tickBacklog updates the estimate, and the limit that follows from it.
+func (d *Driver) tickBacklog() {
+	a, b, now := d.Applier, &d.applyBacklog, d.Node.Peers.Ticks()
+	done, applied := a.Commands.Load(), a.Applied()
+	isBehind := done < b.lastQueued && applied < b.queuedIndex
+	if isBehind {
+		b.waited += d.Node.Tick
+	}
+	if done > b.lastDone {
+		copy(b.samples[1:], b.samples[:])
+		b.samples[0], b.waited = applySample{b.waited, done - b.lastDone}, 0
+		if since := a.busySince.Load(); since != 0 && isBehind {
+			a.busySince.CompareAndSwap(since, now) // a long task that makes progress is not stalled
+		}
+	}
+	b.lastQueued, b.lastDone = b.queued, done
+	if !isBehind {
+		b.duration.Store(0)
+		return
+	}
+	// Raft limits the queued bytes. Assume that the other committed entries resemble the queued ones.
+	scale := float64(max(d.Commit.Load(), b.queuedIndex)-applied) / float64(b.queuedIndex-applied)
+	cost := b.commandCost()
+	work := time.Duration(scale*float64(b.queued-done)) * cost
+	b.duration.Store(int64(max(work, b.waited)))
+
+	// Local and forwarded writes each get half of the timeout. The limit starts well below that and outlasts the backlog, so that it
+	// stays in force throughout an overload.
+	if timeout := d.Node.RequestTimeout; timeout > 0 && work > timeout/4 {
+		limit := max(1, int64(timeout/2/cost))
+		if work > timeout {
+			limit = 1
+		}
+		b.writeLimit.Store(limit)
+		b.limitedUntil.Store(now + int64(d.Node.ElectionTicks))
+	}
+}
+
+// ApplyBacklog returns the estimated time to apply the committed entries. It is at least the time for which they have made no progress.
+func (d *Driver) ApplyBacklog() time.Duration {
+	if d.Applier.Applied() >= d.Commit.Load() || d.Failure() != nil { // a quiesced or stopped group gets no ticks
+		return 0
+	}
+	return time.Duration(d.applyBacklog.duration.Load())
+}
+
+// WriteLimit returns how many writes may be in flight while this replica is overloaded, and otherwise 0.
+func (d *Driver) WriteLimit() int64 {
+	if d.Node.Peers.Ticks() >= d.applyBacklog.limitedUntil.Load() {
+		return 0
+	}
+	return d.applyBacklog.writeLimit.Load()
+}

@@ -1,0 +1,21 @@
+package situations
+
+import (
+	"os"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func backlogRows() []row {
+	return []row{{situation: overview.ApplyBacklog, says: "Member 3 receives writes faster",
+		cause: func(d *drill) {
+			d.connect("transfer 1")
+			d.must(os.WriteFile(d.Nodes[2].Dir+lags, nil, 0o600))
+			d.meanwhile = func() {
+				for range 50 {
+					d.write()
+				}
+			}
+		},
+		byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + lags)) }}}
+}
