@@ -85,11 +85,11 @@ func (d *Driver) tickBacklog() {
 	work := time.Duration(scale*float64(b.queued-done)) * cost
 	b.duration.Store(int64(max(work, b.waited)))
 
-	// Local and forwarded writes each get half of the timeout. The limit starts well below that and outlasts the backlog, so that it
+	// Local and forwarded writes each get a third of the timeout. The limit starts below that and outlasts the backlog, so that it
 	// stays in force throughout an overload.
 	if timeout := d.Node.RequestTimeout; timeout > 0 && work > timeout/4 {
-		limit := max(1, int64(timeout/2/cost))
-		if work > timeout {
+		limit := int64(timeout/3/cost) + 1
+		if work > timeout*3/4 { // writes from before the limit have used up the time
 			limit = 1
 		}
 		b.writeLimit.Store(limit)
