@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
 )
 
 var (
@@ -22,8 +23,9 @@ var (
 //
 // Its queries fail only with [ErrIndexing], and only if it was added with [IndexOf.Since] or its table was replaced as a whole.
 type IndexOf[S any, K cmp.Ordered, V any] struct {
-	rule  *rule
-	table func(S) *Table[K, V]
+	rule    *rule
+	table   func(S) *Table[K, V]
+	rowType *value.Type
 }
 
 // indexDefinition is an index without its types.
@@ -40,6 +42,7 @@ type indexDefinition struct {
 // deployed service, add an index with another name.
 func Index[S any, K cmp.Ordered, V any](name string, table func(state S) *Table[K, V], key func(row V) Key) *IndexOf[S, K, V] {
 	x := &IndexOf[S, K, V]{table: table}
+	x.rowType, _ = value.Of(reflect.TypeFor[V]()) // NewMachine rejects a state whose rows cannot be encoded
 	x.rule = declareIndex(x, key, reflect.TypeFor[K](), &indexDefinition{name: name,
 		table: func(state any) anyTable { return table(state.(S)) },
 		keyOf: func(row any) Key { return key(*row.(*V)) }})
@@ -135,14 +138,22 @@ func (x *IndexOf[S, K, V]) PageRange(state S, from, to Key, paging Paging) (page
 	if err != nil {
 		return page, err
 	}
+	index, err := x.table(state).indexes.complete(x.rule)
+	limitsBytes := err == nil && index.set.isQuerying
 	var last string
+	var encoded []byte
+	size := 0
 	page.Rows = []V{} // not null in JSON
 	err = x.scan(state, r, func(position string, _ K, row V) bool {
-		if len(page.Rows) == paging.limit() {
+		if len(page.Rows) == paging.limit() || size >= pageRowBytes {
 			page.Next = encodePageCursor(last)
 			return false
 		}
 		page.Rows, last = append(page.Rows, row), position
+		if limitsBytes {
+			encoded, _ = x.rowType.Append(encoded[:0], reflect.ValueOf(&page.Rows[len(page.Rows)-1]).Elem()) // only the size matters
+			size += len(encoded)
+		}
 		return true
 	})
 	return page, err

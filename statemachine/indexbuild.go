@@ -33,6 +33,8 @@ type indexSet struct {
 	entries  *Map[string, string]
 	tables   []*tableIndexes
 	all      []*boundIndex
+	// isQuerying is set during a read that is not part of a log entry.
+	isQuerying bool
 
 	// builds summarizes the pending entries, so that it can be read between commands. isChanged is set while it may be outdated.
 	builds    []typed.IndexBuild

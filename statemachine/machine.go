@@ -169,6 +169,10 @@ func (m *machine) Query(query []byte) ([]byte, error) {
 	if len(query) > 0 && query[0] == listing.QueryFormat {
 		return m.list(query[1:])
 	}
+	if s := m.commands.indexes; s != nil {
+		s.isQuerying = true
+		defer func() { s.isQuerying = false }()
+	}
 	return m.commands.query(m.state, query)
 }
 

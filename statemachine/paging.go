@@ -9,13 +9,15 @@ import (
 const (
 	pageRowsDefault = 100
 	pageRowsMax     = 1000
+	// pageRowBytes ends a page, but only outside the log: sizes differ between binaries, and existing logs must replay unchanged.
+	pageRowBytes = 4 << 20
 )
 
 // Paging selects a page of an index. Make it the last field of the arguments of a read.
 type Paging struct {
 	// Cursor is [Page.Next] of the previous page, or empty for the first.
 	Cursor string
-	// Limit is the number of rows, up to 1,000. Zero means 100.
+	// Limit is the number of rows, up to 1,000. Zero means 100. In a read, a page also ends with the row that reaches 4 MiB.
 	Limit int
 	// Backward selects descending order.
 	Backward bool
