@@ -91,9 +91,6 @@ func (g *Group) prepare(a *attempts) error {
 	a.picker = &g.leader
 	if a.request.Kind == wire.Read && a.request.Level >= wire.AtLeast {
 		a.picker = &g.near
-		if g.near.isDue() {
-			g.tryNearest(a.request)
-		}
 	}
 	return nil
 }
@@ -172,6 +169,9 @@ func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err 
 		if rejected, ok := errors.AsType[*refusedError](err); ok { // authentication failed
 			return Result{}, true, a.finalError(ErrRefused, rejected)
 		}
+		if errors.Is(err, errExecuting) {
+			return Result{}, true, a.finalError(ErrUnavailable, err)
+		}
 		unsent := errors.Is(err, errNotSent)
 		return a.failed(err, !unsent)
 	}
@@ -179,6 +179,9 @@ func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err 
 	a.once.ticket.observe(&reply)
 	if reply.Kind == skipped {
 		return Result{}, true, a.oversizedError(address)
+	}
+	if picker == &g.near && reply.Status == wire.OK && g.near.isDue() { // not earlier, because the read might hang
+		g.tryNearest(a.request)
 	}
 	if reply.Leader != "" && picker != &g.near {
 		// Follow the leader hint, unless this client cannot reach the leader and this node has forwarded the request

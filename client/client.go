@@ -28,8 +28,8 @@ type Options struct {
 	// certificate must match the host in its address.
 	TLS *tls.Config
 	// Timeout applies to requests whose context has no deadline. Requests share timers, so the timeout may fire up to
-	// Timeout/16 late. Timeout also limits each attempt of a retryable request (a read, or a write in a session). The
-	// default is 10 s.
+	// Timeout/16 late. Timeout also limits each attempt of a retryable request (a read, or a write in a session). A read
+	// that times out while a node is executing it is not retried. The default is 10 s.
 	Timeout time.Duration
 	// CommandBytes is the maximum size of a command or query. The default is 1 MiB, which matches the default of
 	// limits.command in the cluster configuration.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -195,11 +196,17 @@ func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, err
 	if !hasReply {
 		if c.abandon(f.id) {
 			<-ctx.Done() // sets the cause
+			if f.isExecuting() {
+				return wire.Frame{}, fmt.Errorf("%s: %w: %w", c.socket.RemoteAddr(), errExecuting, context.Cause(ctx))
+			}
 			return wire.Frame{}, fmt.Errorf("%s: %w", c.socket.RemoteAddr(), context.Cause(ctx))
 		}
 		reply = <-f.reply // the reader is delivering it
 	}
 	c.replies.Put(f.reply)
+	if reply.Status == wire.Unknown && f.isExecuting() { // the node's request timeout has expired
+		return wire.Frame{}, fmt.Errorf("%s: %w: %w", c.socket.RemoteAddr(), errExecuting, context.DeadlineExceeded)
+	}
 	if reply.Kind == moved {
 		return wire.Frame{}, fmt.Errorf("%s: %w", c.socket.RemoteAddr(), movedTo(reply.Leader))
 	}
@@ -211,6 +218,23 @@ func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, err
 		return wire.Frame{}, err
 	}
 	return reply, nil
+}
+
+// errExecuting ends a read without a retry: it may be expensive or hang, and would then block one node after another.
+var errExecuting = errors.New("the node is still executing the read")
+
+// isExecuting reports whether the node still responds, and was executing the request at the last probe. f may be nil or zero.
+func (f *flight) isExecuting() bool {
+	if f == nil || f.conn == nil {
+		return false
+	}
+	f.conn.mu.Lock()
+	defer f.conn.mu.Unlock()
+	return f.conn.isExecutingLocked(f.id)
+}
+
+func (c *connection) isExecutingLocked(id uint64) bool {
+	return slices.Contains(c.mu.lastView.Executing, id) && !c.isUnresponsiveLocked()
 }
 
 // abandon records that the caller no longer waits for the reply; the request still counts as unanswered. It reports

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -11,8 +12,8 @@ import (
 )
 
 // Hedging is the fallback for what a leaderMonitor cannot detect: a slow follower, or the replaced leader of an earlier release. A
-// repeatable request is also sent to a second node when the first is slow, unless the first is the confirmed leader. The request
-// to the first node stays open, because a query may simply take long.
+// repeatable request is also sent to a second node when the first is slow, unless the first is a confirmed leader that responds to
+// probes, or is executing the read. The request to the first node stays open, because a query may simply take long.
 
 // hedgeAfter is the longest wait for the first node before the second is asked.
 const hedgeAfter = 3 * time.Second
@@ -47,40 +48,65 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer, f flight) (wir
 	defer cancel(nil)
 	group := groupOf(&a.request) // not &request, which would make the closure move every request to the heap
 	var backup wire.Frame
-	var secondMayBeApplied bool
+	var secondErr error
+	var secondMayBeApplied, isConfirmedLeader, isSilent bool
+	var firstFlight, secondFlight atomic.Pointer[flight]
+	firstFlight.Store(new(f))
 	var ended sync.WaitGroup
 	ended.Add(1)
 	timer := time.AfterFunc(delay, func() {
 		defer ended.Done()
-		if conn, _ := p.current(); conn != nil && conn.isConfirmedLeader(group) {
+		if conn, _ := p.current(); conn != nil {
+			isConfirmedLeader, isSilent = conn.health(group)
+		}
+		if (isConfirmedLeader && !isSilent) || firstFlight.Load().isExecuting() {
 			return
 		}
 		q, err := g.client.peerAt(second)
 		if err != nil || q == nil {
 			return
 		}
-		reply, err := q.roundTrip(ctx, request)
-		secondMayBeApplied = mayBeApplied(reply, err)
+		reply, err := q.completeShared(ctx, request, &secondFlight)
+		secondMayBeApplied, secondErr = mayBeApplied(reply, err), err
 		if err == nil && reply.Kind == wire.Reply && reply.Status == wire.OK {
 			backup = reply
 			cancel(errOvertaken)
 		}
 	})
-	reply, err := p.complete(ctx, request, f)
+	reply, err := p.completeShared(ctx, request, &firstFlight)
 	if timer.Stop() {
 		return reply, err
 	}
-	if err == nil {
+	hasSucceeded := err == nil && reply.Status == wire.OK
+	if hasSucceeded || (err == nil && !secondFlight.Load().isExecuting()) {
 		cancel(nil)
 	}
 	ended.Wait()
 	a.maybeApplied = a.maybeApplied || secondMayBeApplied && changesState(&a.request)
-	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
+	if !hasSucceeded && errors.Is(secondErr, errExecuting) {
+		return wire.Frame{}, secondErr
+	}
+	if !hasSucceeded && backup.Kind == wire.Reply {
+		if isSilent { // or the leader hint in the reply would send the next request down the same path
+			p.setSilent(true)
+		}
 		picker.failOver(p.address)
 		picker.prefer(second)
 		return backup, nil
 	}
 	return reply, err
+}
+
+// completeShared is like complete, for a flight that another goroutine inspects.
+func (p *peer) completeShared(ctx context.Context, request wire.Frame, shared *atomic.Pointer[flight]) (wire.Frame, error) {
+	if f := shared.Load(); f == nil || f.conn == nil {
+		sent, err := p.send(ctx, request, nil)
+		if err != nil {
+			return wire.Frame{}, err
+		}
+		shared.Store(&sent)
+	}
+	return p.wait(ctx, *shared.Load(), nil)
 }
 
 // mayBeApplied reports whether a write may have been applied, given the reply or the error of an attempt.

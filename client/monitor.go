@@ -70,12 +70,13 @@ func (c *connection) leadsLocked(group uint64) bool {
 	return v.Leader != 0 && v.Leader == v.Node
 }
 
-// isConfirmedLeader reports whether a witness has confirmed that the node leads a group with late requests.
-func (c *connection) isConfirmedLeader(group uint64) bool {
+// health reports whether a witness has confirmed that the node leads a group with late requests, and whether the node has been silent
+// for so long that only the grace for large requests keeps the connection open.
+func (c *connection) health(group uint64) (isConfirmedLeader, isSilent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.mu.monitors[group]
-	return m != nil && m.isConfirmed
+	return m != nil && m.isConfirmed, c.mu.silence >= silenceMax
 }
 
 // startMonitor selects the witnesses for a connection to address, and polls them in the background.
@@ -167,13 +168,13 @@ type movedTo string
 func (m movedTo) Error() string { return "node is out of date or unresponsive; moving to " + string(m) }
 
 // moveGroup ends a group's repeatable requests and watches with movedTo. A write without a session continues to wait, because only
-// this node can report its outcome.
+// this node can report its outcome. So does a read that the node is executing.
 func (c *connection) moveGroup(group uint64, address string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	reply := wire.Frame{Kind: moved, Leader: address}
 	for id, request := range c.mu.waiting {
-		if request.group == group && request.isRepeatable && request.reply != nil {
+		if request.group == group && request.isRepeatable && request.reply != nil && !c.isExecutingLocked(id) {
 			request.reply <- reply
 			c.abandonLocked(id, request)
 		}

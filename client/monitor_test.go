@@ -42,6 +42,8 @@ type mockState struct {
 	isOld        bool          // the node does not support leader probes
 	delay        time.Duration // of reads and writes
 	probeDelay   time.Duration
+	dropsReplies bool     // the node applies requests, but responds only to probes
+	executing    []uint64 // for wire.View
 }
 
 const balancerAddress = "balancer:1"
@@ -123,7 +125,7 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 		m.probes.Add(1)
 		time.Sleep(state.probeDelay)
 		reply.Payload = wire.AppendView(nil,
-			wire.View{Group: request.Bound, Term: state.term, Leader: state.leader, Node: id, Address: m.addresses[id-1]})
+			wire.View{Group: request.Bound, Term: state.term, Leader: state.leader, Node: id, Address: m.addresses[id-1], Executing: state.executing})
 		if state.isOld {
 			reply = wire.Frame{Status: wire.NoGroup}
 		}
@@ -140,6 +142,9 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 			time.Sleep(state.delay)
 		}
 		reply = m.table.serve(0, request)
+		if state.dropsReplies {
+			return nil
+		}
 		if state.leader != id {
 			reply.Leader = m.addresses[state.leader-1]
 		}

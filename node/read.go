@@ -51,8 +51,14 @@ func (o *Options) lease() time.Duration {
 
 // GoRead is the asynchronous form of [Group.Read]. It may be called on any node.
 func (g *Group) GoRead(query []byte, level ReadLevel) Call {
-	c := newRead(g, query, level)
-	if err := g.admit(&c.Call, false); err != nil {
+	return (*privateGroup)(g).GoReadObserved(query, level, nil, 0)
+}
+
+// GoReadObserved is like [Group.GoRead], and reports the execution of the read to observer, which may be nil.
+func (g *privateGroup) GoReadObserved(query []byte, level ReadLevel, observer drive.QueryObserver, id uint64) Call {
+	c := newRead(g.public(), query, level)
+	c.Observer, c.ObserverID = observer, id
+	if err := g.public().admit(&c.Call, false); err != nil {
 		c.Reject(err)
 		return c.asCall()
 	}
@@ -83,6 +89,7 @@ func (g *Group) repeatRead(ctx context.Context, dropped *drive.Call, bytes int) 
 	defer budget.Release(bytes)
 	c := newRead(g, dropped.Payload, ReadLevel{level: dropped.Level})
 	c.ResponseMemory.IsReserved = true
+	c.Observer, c.ObserverID = dropped.Observer, dropped.ObserverID
 	return g.runRead(ctx, c)
 }
 

@@ -129,7 +129,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	request.Term = private.Of(request.Group).TermOf(ctx)
 	p := &pending{server: s, request: request}
 	s.backend.StartSpan(ctx, &p.request)
-	p.call = p.request.Start(node.Linearizable)
+	p.call = p.request.Start()
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }

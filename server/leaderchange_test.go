@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -179,7 +180,7 @@ func TestLeaderProbe(t *testing.T) {
 			for _, want := range []wire.View{{Group: 1, Term: status.Term, Leader: status.Leader}, {Group: 99}} {
 				want.Node, want.Address = cfg.Node.ID, cfg.Self().Client
 				reply := c.do(wire.LeaderProbe(0, want.Group))
-				if got, ok := wire.ParseView(&reply); !ok || got != want {
+				if got, ok := wire.ParseView(&reply); !ok || !reflect.DeepEqual(got, want) {
 					t.Errorf("got %+v, %v, want %+v", got, ok, want)
 				}
 			}

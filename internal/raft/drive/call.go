@@ -32,6 +32,12 @@ type Waiter interface {
 	Notify(*Call)
 }
 
+// QueryObserver is notified before and after the state machine executes a read. Its methods may be called concurrently, and must not block.
+type QueryObserver interface {
+	QueryStarted(id uint64)
+	QueryEnded(id uint64)
+}
+
 // Call is a command or a read in flight. It is in one of three states:
 //
 //   - callQueued: the call has not been proposed or forwarded. If the caller cancels now, the call is not applied.
@@ -49,6 +55,9 @@ type Call struct {
 	Payload []byte // the command or the query
 	// Level is used only for reads.
 	Level Level
+	// Observer, if set, is notified with ObserverID when this node executes the read.
+	Observer   QueryObserver
+	ObserverID uint64
 	// Retry enables retries of a command that was definitely not applied because the leader changed.
 	Retry bool
 	// Term, if not 0, allows only this node to propose the command, as the leader of that term.

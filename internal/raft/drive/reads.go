@@ -159,20 +159,24 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	if a.group.DiskState != nil && !a.state.IsQuick(call.Payload) {
 		return a.serveConcurrently(call, index)
 	}
-	answer, err := a.query(a.state.Query, call.Payload)
+	answer, err := a.query(a.state.Query, call)
 	return a.finishQuery(call, applied, answer, err)
 }
 
 // query runs a query. A panic fails only this read, because a query does not modify the state. If it stopped the group, a
 // client that retries on other nodes would stop the group on all of them.
-func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
+func (a *Applier) query(ask func([]byte) ([]byte, error), call *Call) (answer []byte, err error) {
+	if call.Observer != nil {
+		call.Observer.QueryStarted(call.ObserverID)
+		defer call.Observer.QueryEnded(call.ObserverID)
+	}
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine query", v)
 			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
 		}
 	}()
-	return ask(payload)
+	return ask(call.Payload)
 }
 
 // finishQuery finishes a read. It returns an error if the state machine has failed.

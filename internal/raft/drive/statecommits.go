@@ -191,13 +191,13 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 			return err
 		}
 		if index > a.stateCommits.index.Load() { // the disk is full
-			answer, err := a.query(a.state.Query, call.Payload)
+			answer, err := a.query(a.state.Query, call)
 			return a.finishQuery(call, a.Applied(), answer, err)
 		}
 	}
 	view, index := a.state.View(), a.stateCommits.index.Load()
 	a.group.ApplyStage.RunQuery(func() {
-		answer, err := a.query(view, call.Payload)
+		answer, err := a.query(view, call)
 		if err = a.finishQuery(call, index, answer, err); err != nil {
 			a.group.Fail(err)
 		}

@@ -85,6 +85,7 @@ type connection struct {
 	waiters    sync.WaitGroup
 	replies    chan outgoing
 	readBudget readBudget
+	executing  executingReads
 	// inFlight counts the queued requests that have no reply yet.
 	inFlight atomic.Int64
 	// mayProxy makes the reader call switchToProxy before the next request.
@@ -324,15 +325,16 @@ func (c *connection) startCommand(f *wire.Frame, r *backend.Request, kind comman
 	r.Started = started
 	call := pendingCall{id: f.ID, Request: *r}
 	c.startSpan(&call.Request)
-	if kind == commands.Read {
-		call.reserved = c.readBudget.reserve()
-	}
 
 	// These calls do not wait for the result. On a follower, the node forwards a write to the leader.
-	if kind == commands.Write && f.Session != 0 { // the session deduplicates retries
+	switch {
+	case kind == commands.Read:
+		call.reserved = c.readBudget.reserve()
+		call.call = private.Of(r.Group).GoReadObserved(call.Command, readLevel(f.Level, f.Bound), &c.executing, f.ID)
+	case f.Session != 0: // the session deduplicates retries
 		call.call = private.Of(r.Group).GoSessionTraced(call.Span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
-	} else {
-		call.call = call.Start(readLevel(f.Level, f.Bound))
+	default:
+		call.call = call.Start()
 	}
 	c.enqueue(f.Group, queue, call)
 	return wire.OK, ""

@@ -118,7 +118,7 @@ func (p *pipeline) start(g *node.Group, payload []byte, kind commands.Kind, form
 	}
 	p.listener.expect(payload, kind)
 	r := backend.Request{Validated: commands.Validated{Command: payload}, Kind: kind, Group: g}
-	p.calls = append(p.calls, pendingReply{call: r.Start(node.Linearizable), group: g, payload: payload, format: format})
+	p.calls = append(p.calls, pendingReply{call: r.Start(), group: g, payload: payload, format: format})
 }
 
 func (p *pipeline) window(kind commands.Kind) int {

@@ -75,12 +75,12 @@ func (r *Request) Do(ctx context.Context) (node.Result, error) {
 	return r.Group.Propose(ctx, r.Command)
 }
 
-// Start proposes a write or starts a read at the given level, and does not wait. The node takes ownership of the command.
-func (r *Request) Start(level node.ReadLevel) node.Call {
+// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of the command.
+func (r *Request) Start() node.Call {
 	if r.Kind == commands.Write {
 		return private.Of(r.Group).GoTraced(r.Span, r.Term, r.Command)
 	}
-	return r.Group.GoRead(r.Command, level)
+	return r.Group.GoRead(r.Command, node.Linearizable)
 }
 
 // Finish ends the span of a request, records its metrics and returns its latency. It logs a slow write only on a follower; the

@@ -1,0 +1,58 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/nettest"
+)
+
+// The former leader has applied the write, so the retry must keep its sequence number.
+func TestMovedWriteIsAppliedOnce(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		c := m.open(m.addresses...)
+		mustCall(t, c, command("before"))
+		m.replaceLeader(mockState{term: 1, leader: 1, dropsReplies: true})
+		start := time.Now()
+		mustCall(t, c, command("moved"))
+		wantWithin(t, start, time.Second) // before it would be hedged
+		m.table.want(t, 2, 1, 1)
+	})
+}
+
+func TestReadMovesUnlessItIsExecuting(t *testing.T) {
+	waiting := mockState{term: 1, leader: 3, isStuck: true}
+	executing, executingAnother := waiting, waiting
+	executing.executing, executingAnother.executing = make([]uint64, 1000), []uint64{1000}
+	for id := range executing.executing { // the ID of the read depends on the number of earlier probes
+		executing.executing[id] = uint64(id)
+	}
+	healthy := mockState{term: 1, leader: 3}
+	for name, test := range map[string]struct {
+		first, firstLater, second mockState
+		received                  string
+		want                      error
+	}{
+		"executing":                    {executing, executing, healthy, "[1]", client.ErrUnavailable},
+		"queued behind another read":   {executingAnother, executingAnother, healthy, "[1 2]", nil},
+		"the node falls silent":        {executing, mockState{isSilent: true}, healthy, "[1 2]", nil},
+		"the hedged copy is executing": {waiting, waiting, executing, "[1 2]", client.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				m := newMockCluster(t)
+				m.nodes[1], m.nodes[2] = test.first, test.second
+				time.AfterFunc(time.Second, func() { m.change(func() { m.nodes[1] = test.firstLater }) })
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				if _, err := m.open(m.addresses[:2]...).Read(ctx, nil); !errors.Is(err, test.want) || m.received() != test.received {
+					t.Errorf("got %v from nodes %s, want %v from %s", err, m.received(), test.want, test.received)
+				}
+			})
+		})
+	}
+}
