@@ -41,7 +41,7 @@ func TestCORS(t *testing.T) {
 		u.get("Sec-Fetch-Site: cross-site").expect(403, "http.origins")
 		u.get("Sec-Fetch-Site: same-origin", "Referer: "+pageOrigin+"/index.html").expect(200, "one")
 		u.get("Origin: "+pageOrigin).expect(200, "one").
-			expectHeader("Access-Control-Expose-Headers", "Connect-Id, Connect-Anew, Retry-After, WWW-Authenticate")
+			expectHeader("Access-Control-Expose-Headers", "Connect-Id, Connect-Anew, Retry-After, WWW-Authenticate, Connect-Temporary")
 		u.get("Origin: "+pageOrigin, acceptEvents).expectHeader(allow, pageOrigin).expectAnswer(`"one"`)
 		u.get().expect(200, "one").expectHeader(allow, "")
 	})

@@ -20,8 +20,6 @@ type Rule[S any] struct{ rule *rule }
 type rule struct {
 	declaration *typed.Declaration
 	isAtomic    bool
-	// temporaryCode is the code of the argument of Temporary.
-	temporaryCode string
 	// timer and grace are the arguments of Grace.
 	timer string
 	grace time.Duration
@@ -49,12 +47,19 @@ func newRule[S any](description string, r *rule) *Rule[S] {
 //
 // Each write copies the fields outside Maps, and whatever the elements that it accesses refer to, so keep collections in Maps. The
 // service does not start if its state has a Go map outside Map elements, a nested Map, or its own Snapshot or Freeze method.
-func Atomic[S any]() *Rule[S] { return newRule[S]("atomic writes", &rule{isAtomic: true}) }
+func Atomic[S any]() *Rule[S] {
+	r := newRule[S]("atomic writes", &rule{isAtomic: true})
+	r.rule.declaration.TemporaryCode = typed.IndexingCode
+	return r
+}
 
 // Temporary declares that an idempotency key does not store the errors with the code of err. A retry with the same key runs the write
 // again. That is safe only if the error has changed nothing, so the service must be [Atomic].
+// Such an error describes only one attempt: an earlier one whose outcome is unknown may still be applied.
 func Temporary[S any](err *Error) *Rule[S] {
-	return newRule[S]("temporary error "+err.code, &rule{temporaryCode: err.code})
+	r := newRule[S]("temporary error "+err.code, new(rule))
+	r.rule.declaration.TemporaryCode = err.code
+	return r
 }
 
 // Grace gives a [Timer] a grace period of at least a second: after an outage, it does not fire until the group has accepted writes

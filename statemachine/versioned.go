@@ -31,7 +31,7 @@ func (c *commandTable) checkRules() (err error) {
 		if _, isTimer := c.bindings[r.timer].(timerOn); r.grace != 0 && !isTimer {
 			err = errors.Join(err, fmt.Errorf("%s: want a Timer that is passed to the service", r.declaration.Name))
 		}
-		for version := 1; r.temporaryCode != "" && version <= newest; version++ {
+		for version := 1; r.declaration.TemporaryCode != "" && version <= newest; version++ {
 			if r.declaration.AppliesIn(version) && !c.isAtomic(version) {
 				return errors.Join(err, fmt.Errorf("%s: version %d must be Atomic", r.declaration.Name, version))
 			}
@@ -62,8 +62,8 @@ func (c *commandTable) applyVersioned(b *bound, state any, meta Meta, args []byt
 	c.undo.end(d.Name, b.hasFailed) // after encoding, because the result may refer to the state
 	if b.hasFailed {
 		code := typed.ErrorCode(response)
-		c.isTemporary = code == typed.IndexingCode || slices.ContainsFunc(c.rules, func(r *rule) bool {
-			return r.temporaryCode == code && r.declaration.AppliesIn(meta.Version)
+		c.isTemporary = slices.ContainsFunc(c.rules, func(r *rule) bool {
+			return r.declaration.TemporaryCode == code && r.declaration.AppliesIn(meta.Version)
 		})
 	}
 	return response, nil

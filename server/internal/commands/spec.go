@@ -8,6 +8,7 @@ package commands
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -54,9 +55,10 @@ type Spec struct {
 	// Encloses reports whether to insert this command before and after a transaction with the named commands.
 	Encloses *func(names []string) bool
 
-	Declaration *typed.Declaration // nil for a RESP command
-	maxArgs     int                // set only for a typed command
-	statuses    *map[string]int    // see HTTPStatuses; a pointer, because server.CommandSpec must stay comparable
+	Declaration *typed.Declaration    // nil for a RESP command
+	maxArgs     int                   // set only for a typed command
+	statuses    *map[string]int       // see HTTPStatuses; a pointer, because server.CommandSpec must stay comparable
+	internal    *[]*typed.Declaration // the internal declarations of a typed service; a pointer for the same reason
 
 	IsQuick *atomic.Bool // set if the last pipelined batch with this read completed quickly
 
@@ -86,6 +88,16 @@ func (s *Spec) HTTPStatuses() map[string]int {
 		return nil
 	}
 	return *s.statuses
+}
+
+// IsTemporary reports whether an idempotency key may not store a write's error with this code. It covers all service versions,
+// because a response does not name the one that has produced it.
+func (s *Spec) IsTemporary(code string) bool {
+	if s.internal == nil || s.Kind != Write || code == "" {
+		return false
+	}
+	isInactive := code == typed.InactiveCode && s.Declaration.Since != 0
+	return isInactive || slices.ContainsFunc(*s.internal, func(d *typed.Declaration) bool { return d.TemporaryCode == code })
 }
 
 // KeyPositions specifies which arguments are keys. As in Redis, position 0 is the command name.

@@ -48,7 +48,7 @@ func NewTypedTable(declarations, internal []*typed.Declaration) (Table, error) {
 	table, errs := make(Table, len(declarations)), []error(nil)
 	for _, d := range declarations {
 		spec := typedSpec(d)
-		spec.statuses = new(httpStatuses(d, internal))
+		spec.statuses, spec.internal = new(httpStatuses(d, internal)), &internal
 		errs = append(errs, spec.validate())
 		table[spec.Name] = spec
 	}

@@ -68,6 +68,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 		routing, isRouting := errors.AsType[*backend.RoutingError](err)
 		switch {
 		case err != nil && !isRouting:
+			markTemporary(w, spec, statemachine.ParseError(err.Error()).Code())
 			a.reject(w, http.StatusServiceUnavailable, err.Error())
 		case headerErr != nil, isRouting && routing.MissingGroup != 0:
 			writeError(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
@@ -288,6 +289,7 @@ func writeResponse(w http.ResponseWriter, spec *commands.Spec, response commands
 	case response.ConversionFailed:
 		status = http.StatusInternalServerError
 	case response.IsFailure:
+		markTemporary(w, spec, response.Code)
 		status = cmp.Or(spec.HTTPStatuses()[response.Code], http.StatusConflict)
 	}
 	writeJSON(w, status, response.Text)

@@ -10,7 +10,7 @@ import (
 
 const (
 	// exposedHeaders lists the response headers that scripts may read, in addition to those that browsers always expose.
-	exposedHeaders = idHeader + ", " + resetHeader + ", " + retryHeader + ", " + auth.ChallengeHeader
+	exposedHeaders = idHeader + ", " + resetHeader + ", " + retryHeader + ", " + auth.ChallengeHeader + ", " + temporaryHeader
 	// preflightSeconds is how long a browser may cache a preflight. Each request is still checked against the origins.
 	preflightSeconds = "7200"
 )

@@ -14,6 +14,16 @@ import (
 
 const idempotencyHeader = "Idempotency-Key"
 
+// temporaryHeader marks an error of a write that a key does not store. It describes only this attempt.
+const temporaryHeader = "Connect-Temporary"
+
+// markTemporary sets temporaryHeader if it applies to an error code.
+func markTemporary(w http.ResponseWriter, spec *commands.Spec, code string) {
+	if spec.IsTemporary(code) {
+		w.Header().Set(temporaryHeader, "true")
+	}
+}
+
 // The IETF draft defines the header as an Item of RFC 8941 whose value is a String. These expressions follow that grammar.
 const (
 	stringChar = `(?:[ !#-\[\]-~]|\\["\\])`

@@ -112,6 +112,8 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	default:
 		parameters = append(parameters, header("Idempotency-Key", "A repeated write with this key returns the first response.",
 			stringMatching(keyPattern)))
+		failure["headers"] = object{temporaryHeader: object{"schema": object{"type": "string"},
+			"description": "Set to true if the error describes only this attempt, because a key does not store it."}}
 	}
 
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}

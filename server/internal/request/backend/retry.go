@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 
@@ -24,7 +25,9 @@ func (r *Request) proposeKeyed(ctx context.Context) (node.Result, error) {
 		result, err := r.Group.Propose(attempt, r.Command)
 		isInterrupted := errors.Is(context.Cause(attempt), errLeaderChanged)
 		cancel()
-		switch {
+		switch code := typed.ErrorCode(result.Answer); {
+		case err == nil && uncertain != nil && r.Spec.IsTemporary(code): // the key is not stored, so the earlier attempt is still valid
+			return node.Result{}, fmt.Errorf("%w; the retry has failed with the temporary error %s", uncertain, code)
 		case err == nil, errors.Is(err, idempotency.ErrKeyReused), errors.Is(err, idempotency.ErrResponseGone):
 			return result, err
 		case errors.Is(err, node.ErrUnknown):
