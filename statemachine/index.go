@@ -77,7 +77,7 @@ func (x *IndexOf[S, K, V]) UniquePerShard() *IndexOf[S, K, V] {
 }
 
 // Since adds the index to a deployed service at a service version, as [Rule.Since] does. From there writes maintain it, and the
-// following log entries add the existing rows. Since returns x.
+// following log entries add the existing rows. Later versions wait for that. Since returns x.
 func (x *IndexOf[S, K, V]) Since(version int) *IndexOf[S, K, V] {
 	setVersion(x.rule.declaration, &x.rule.declaration.Since, version)
 	return x

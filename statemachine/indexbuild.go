@@ -101,6 +101,7 @@ func (s *indexSet) startVersion() {
 			x.restart()
 		case x.declaration.Until:
 			x.setWork(remove)
+			x.isOutdated = false
 		}
 	}
 	s.readBuilds()
@@ -233,6 +234,7 @@ func (x storedIndex) removeEntries() (isEmpty bool) {
 
 // restart schedules a build. It first removes all entries, which exist only for a replaced table or a reused name.
 func (x *boundIndex) restart() {
+	x.isOutdated = false
 	for isEmpty := false; !isEmpty; {
 		isEmpty = x.removeEntries()
 	}

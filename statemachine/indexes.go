@@ -36,6 +36,8 @@ type boundIndex struct {
 	*rule
 	storedIndex
 	of *tableIndexes
+	// isOutdated is set from a failed verifySamples until the entries are removed. It is not replicated.
+	isOutdated bool
 }
 
 // storedIndex is the part of Indexes that has one name. The index may no longer be declared.

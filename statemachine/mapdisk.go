@@ -39,6 +39,7 @@ func (m *machine) Reschedule() {
 	m.recountTenants()
 	if m.commands.indexes != nil {
 		m.commands.indexes.readBuilds()
+		m.commands.indexes.verifySamples()
 	}
 	m.reschedule(m.state)
 }

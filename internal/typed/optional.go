@@ -25,6 +25,7 @@ type Machine interface {
 	TimerStatus() (pending int, isSuspended bool)
 	Deadlines() (waker, cleanup time.Time)
 	IndexBuilds() []IndexBuild
+	OutdatedIndex() string
 	OnLargeUndoLog(warn func(command string, bytes int))
 }
 

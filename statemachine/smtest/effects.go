@@ -71,9 +71,9 @@ func (r *replica) judgeEffect(i int, n *count, before []byte, refusal *typed.Fai
 // isSameState reports whether two snapshots differ at most in their headers, which every log entry changes if a timer has a grace period.
 func isSameState(a, b []byte) bool {
 	first, second := bytes.NewBuffer(a), bytes.NewBuffer(b)
-	_, errFirst := typed.ReadStateHeader(first)
-	header, errSecond := typed.ReadStateHeader(second)
-	return errFirst == nil && errSecond == nil && len(header.Grace) > 0 && bytes.Equal(first.Bytes(), second.Bytes())
+	before, errFirst := typed.ReadStateHeader(first)
+	after, errSecond := typed.ReadStateHeader(second)
+	return errFirst == nil && errSecond == nil && len(before.Grace)+len(after.Grace) > 0 && bytes.Equal(first.Bytes(), second.Bytes())
 }
 
 // judgeWrite returns an error if the changes of a typed write are lost.

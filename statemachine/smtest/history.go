@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,12 +26,12 @@ import (
 // cannot go unnoticed. It never changes existing lines. Versions before [statemachine.Oldest] are skipped.
 //
 // The file types.json in the same directory records the state's type and the rules of each version. The test fails if a field has
-// moved or changed its type, or if a rule or an index has changed without a version.
+// moved or changed its type, if a rule or an index has changed without a version, or if an index gets other keys.
 //
 // The service must be typed. Its state may be on disk, and its effects may be unbound; see [Results].
 func History(t testing.TB, service server.Service, draw Draw) {
 	t.Helper()
-	h := historyTest{subject: newServiceSubject(t, 1, service, draw)}
+	h := historyTest{subject: newServiceSubject(t, 1, service, draw), keys: map[string]string{}}
 	h.hasEvents = true // so that the history also reaches the deadlines of a Waker
 	if err := h.run(); err != nil {
 		t.Errorf("%s", printable(err.Error()))
@@ -41,6 +42,8 @@ func History(t testing.TB, service server.Service, draw Draw) {
 type historyTest struct {
 	*subject
 	isOnDisk bool
+	// keys and recordedKeys are the current and the stored value of recordedTypes.Keys.
+	keys, recordedKeys map[string]string
 }
 
 func (h *historyTest) run() error {
@@ -66,26 +69,19 @@ func (h *historyTest) run() error {
 	// Replay every version before recording any, so that an undeclared change is never recorded.
 	recorded := map[int][]step{}
 	for version := supported.Oldest; version <= supported.Newest; version++ {
-		runs, err := readHistory(h.path(version))
-		if err != nil {
+		if recorded[version], err = h.replayVersion(version); err != nil {
 			return err
 		}
-		for _, run := range runs {
-			if run[0].Version < supported.Oldest {
-				continue
-			}
-			if err := h.replay(h.path(version), run); err != nil {
-				return err
-			}
-			recorded[version] = append(recorded[version], run...)
-		}
 	}
+	areTypesOutdated = areTypesOutdated || !maps.Equal(h.keys, h.recordedKeys)
+	h.recordedKeys = nil // new runs may take the place of deleted ones
+	replayed := len(h.keys)
 	for version := supported.Oldest; version <= supported.Newest; version++ {
 		if version == supported.Newest || len(recorded[version]) == 0 {
 			err = errors.Join(err, h.extend(version, recorded[version]))
 		}
 	}
-	if areTypesOutdated {
+	if areTypesOutdated || len(h.keys) > replayed {
 		h.recordTypes()
 	}
 	return err
@@ -123,10 +119,25 @@ func readHistory(path string) (runs [][]step, err error) {
 	return slices.DeleteFunc(runs, func(run []step) bool { return len(run) == 0 }), nil
 }
 
+// replayVersion replays the supported runs in the file of a version, and returns their steps.
+func (h *historyTest) replayVersion(version int) (steps []step, err error) {
+	runs, err := readHistory(h.path(version))
+	for i, run := range runs {
+		if run[0].Version < typed.VersionsOf(h.declared).Oldest {
+			continue
+		}
+		if err := h.replay(h.path(version), i, run); err != nil {
+			return nil, err
+		}
+		steps = append(steps, run...)
+	}
+	return steps, err
+}
+
 // replay applies a run to a new replica, and returns an error for the first outcome that has changed.
-func (h *historyTest) replay(path string, run []step) error {
+func (h *historyTest) replay(path string, number int, run []step) error {
 	return h.replicas(&check{subject: h.subject})(func(r *replica) error {
-		p := newPlayer(r)
+		p, entries := newPlayer(r), indexEntries{}
 		for _, s := range run {
 			if p.skips(s) {
 				continue
@@ -138,8 +149,9 @@ func (h *historyTest) replay(path string, run []step) error {
 			if err != nil {
 				return fmt.Errorf("%s:%d: %s %.300s in version %d: %w\n%s", path, s.line, s.name(), s.Args, s.Version, err, h.advice(path, s))
 			}
+			entries.collect(r)
 		}
-		return nil
+		return h.checkKeys(path, number, entries)
 	})
 }
 
@@ -183,7 +195,8 @@ func (h *historyTest) extend(version int, recorded []step) error {
 	if err := appendRuns(h.path(version), text.Bytes()); err != nil {
 		return err
 	}
-	return fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version))
+	_, err := h.replayVersion(version) // computes the checksums of the new runs
+	return errors.Join(fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version)), err)
 }
 
 // appendRuns adds lines, of which the first is blank, to a history file.

@@ -22,9 +22,12 @@ type recordedTypes struct {
 	State value.Layout `json:"state,omitempty"`
 	// Rules holds the rules of each service version.
 	Rules []string `json:"rules"`
+	// Keys holds a checksum for each run and index; see checkKeys. Release 0.6 omits it.
+	Keys map[string]string `json:"keys,omitempty"`
 }
 
 func (h *historyTest) currentTypes() (types recordedTypes) {
+	types.Keys = h.keys
 	for version := range typed.VersionsOf(h.declared).Newest {
 		types.Rules = append(types.Rules, typed.RulesOf(h.declared, version+1))
 	}
@@ -55,6 +58,7 @@ func (h *historyTest) checkTypes() (isOutdated bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("%s: %w; restore the file from version control", path, err)
 	}
+	h.recordedKeys = recorded.Keys
 	current := h.currentTypes()
 	for version := typed.VersionsOf(h.declared).Oldest; version <= min(len(recorded.Rules), len(current.Rules)); version++ {
 		_, statErr := os.Stat(h.path(version)) // the user deletes the file of a version that was never deployed

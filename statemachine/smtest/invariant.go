@@ -22,7 +22,11 @@ func Invariant[S any](t testing.TB, holds func(state S) error) {
 }
 
 // indexVerifier is the machine of statemachine.NewMachine.
-type indexVerifier interface{ VerifyIndexes() error }
+type indexVerifier interface {
+	VerifyIndexes() error
+	IndexEntries() map[string][]string
+	CheckReplacements(oldest int) error
+}
 
 // checkInvariants returns an error if the state violates an invariant, or if an index is outdated.
 func (r *replica) checkInvariants() error {

@@ -12,9 +12,14 @@ func (c *check) versionAt(n int) int {
 	return c.span.Oldest + n*(c.span.Newest-c.span.Oldest+1)/checkCommands
 }
 
-// checkUpgrades fails if an upgrade function changes the initial state of r.
+// checkUpgrades fails if an upgrade function changes the initial state of r. It warns of an unsafe replacement of an index.
 func checkUpgrades(r *replica) error {
 	supported := typed.VersionsOf(r.declared)
+	if m, ok := r.machine.(indexVerifier); ok {
+		if err := r.pedantic("unique index", m.CheckReplacements(supported.Oldest)); err != nil {
+			return err
+		}
+	}
 	for version := 2; version <= supported.Newest; version++ {
 		d := r.declaration(typed.UpgradeName(version))
 		if d == nil { // replaced by Oldest
@@ -32,7 +37,7 @@ func checkUpgrades(r *replica) error {
 		if err != nil {
 			return err
 		}
-		if isChanged {
+		if after, _ := r.write(); isChanged && !isSameState(before, after) { // differsFrom has reported any error
 			return fmt.Errorf("the %s%s changes the initial state: %s.\nAfter Oldest(%d), new groups skip this function, so it must "+
 				"only convert existing data. Set initial values in the state's constructor",
 				d.Name, r.place(d.Func), r.changeSince(before), version)
