@@ -295,7 +295,7 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 	if err := g.drive.Check(&c.Call, isCommand); err != nil {
 		return err
 	}
-	for isCommand && g.mustAwaitServiceVersion(&c.Call) { // happens only before a group's first write, so polling is enough
+	for isCommand && g.mustAwaitServiceVersion(&c.Call) { // only a group's first writes and activations wait, so polling is enough
 		interrupted := g.node.sleep(ctx, g.node.options.Tick)
 		if err := g.drive.Check(&c.Call, isCommand); err != nil {
 			return err

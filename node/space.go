@@ -46,6 +46,9 @@ func (o privateOptions) SetDiskExemptions(mayFree, isEssential func(command []by
 // IsDiskExhausted reports whether the commands that may free space have used up their reserve, here or in the quorum.
 func (g *privateGroup) IsDiskExhausted() bool { return g.drive.IsDiskExhausted() }
 
+// IsDiskReserved reports whether only the reserve for deletes is left, here or in the quorum.
+func (g *privateGroup) IsDiskReserved() bool { return g.drive.IsDiskReserved() }
+
 // AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
 // them, and they can be deleted once the node is ready.
 func (n *privateNode) AbandonedFiles() (dirs []string, bytes int64) {

@@ -83,7 +83,7 @@ func (g *Group) Status() Status {
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
 	s.ServiceVersion, _ = d.Applier.ServiceVersion()
-	s.Differs = cmp.Or(private.Of(g).PartialRestore(), g.describeDivergences())
+	s.Differs = cmp.Or(private.Of(g).PartialRestore(), private.Of(g).IndexMismatch(), g.describeDivergences())
 	s.SnapshotError = g.snapshotHealth.describeFailures()
 	if err := d.ParticipationError(); err != nil {
 		s.Absent = err.Error()

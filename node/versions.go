@@ -35,9 +35,34 @@ func (g *Group) isAwaitingServiceVersion() bool {
 	return active < first
 }
 
-// mustAwaitServiceVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
-// a cluster with a second group no longer counts as new.
+// delaysActivation reports whether a version must wait for the index builds of earlier ones. Its upgrade may query such an index, or it
+// may remove the unique index that one replaces. A replica that is behind can only delay it for longer.
+func (g *Group) delaysActivation(version int) bool {
+	indexes := g.node.options.Rollout.Indexes
+	active, _ := g.drive.Applier.ServiceVersion() // first, so that the builds are at least as new
+	// A group that awaits its first version accepts no ticks, so a build would never finish.
+	if indexes == nil || version <= active || g.isAwaitingServiceVersion() {
+		return false
+	}
+	return version > active+1 || indexes.DelaysActivation(g.id)
+}
+
+// IndexMismatch is rollout.Indexes.Mismatch.
+func (g *privateGroup) IndexMismatch() string {
+	if indexes := g.node.options.Rollout.Indexes; indexes != nil {
+		return indexes.Mismatch(g.id)
+	}
+	return ""
+}
+
+// mustAwaitServiceVersion reports whether a command cannot be proposed yet. Of the system commands, only activations wait, and
+// catalog changes, because a cluster with a second group no longer counts as new.
 func (g *Group) mustAwaitServiceVersion(c *drive.Call) bool {
+	if c.System && !g.drive.IsDispatcher() {
+		if version, ok := apply.ParseActivation(c.Payload); ok {
+			return g.delaysActivation(version)
+		}
+	}
 	if g.drive.IsDispatcher() || !g.isAwaitingServiceVersion() { // the leader checks a dispatched command
 		return false
 	}
@@ -69,7 +94,7 @@ func (n rolloutNode) Active(group uint64) (version int, isNew bool) {
 
 func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 	n.groups.each(func(g *Group) {
-		if active, _ := g.drive.Applier.ServiceVersion(); active < version && g.drive.IsLeader() {
+		if active, _ := g.drive.Applier.ServiceVersion(); active < version && g.drive.IsLeader() && !g.delaysActivation(active+1) {
 			groups = append(groups, g.id)
 		}
 	})

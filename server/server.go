@@ -133,7 +133,10 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	b.Heap.Track(memory.Watches, func() int64 { return b.Watches.Stats().Bytes + s.pubsub.Stats().Bytes })
 	b.Rollout.Rules = typed.AllRules(service.internal)
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
-	s.timers = timers.New(b)
+	s.timers = timers.New(b, service.internal)
+	if b.Rollout.Rules != nil {
+		b.Rollout.Indexes = s.timers
+	}
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	s.trackOutboxes()

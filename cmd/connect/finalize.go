@@ -21,7 +21,7 @@ func newUpgradeFinalize() *cobra.Command {
 		Long: `Activate the newest service version and Connect's newest data formats, although members have upgrade.hold set.
 Every member must be connected and support them. Afterwards, the service cannot be rolled back, and Connect cannot
 be downgraded. The command returns when group 1 and all shards have activated them. Any other groups follow.
-It is safe to repeat.`}
+A version waits for the index builds of earlier ones. It is safe to repeat the command.`}
 	return newAsk(command, remote.ChangeLimit, finalizeUpgrade)
 }
 
@@ -37,7 +37,9 @@ func finalizeUpgrade(ctx context.Context, c *cluster, _ []string) error {
 		if r.Status.Formats == nil {
 			outdated = append(outdated, r.Member.ID)
 		}
-		if !hasVersions {
+		g := r.Group(remote.FirstGroup)
+		isPreferred := r.Status.Service != nil && g != nil && g.Role == "leader" // its disk decides whether an index build is paused
+		if !hasVersions || isPreferred {
 			target, hasVersions = r.Member.Admin, r.Status.Service != nil
 		}
 	}

@@ -19,7 +19,7 @@ func (c *cluster) printIndexes(rows []overview.Row) {
 			if b.Duplicates > 0 {
 				c.Printf("incomplete until writes resolve its duplicate keys (%d); connect state lists their rows in the Indexes field\n", b.Duplicates)
 			} else {
-				c.Printf("being built or removed\n")
+				c.Printf("being built or removed; later service versions wait for a build\n")
 			}
 		}
 	}

@@ -54,7 +54,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state of group {{ $labels.group }} on {{ $labels.instance }} has diverged from another member"
-          description: "The state machine is not deterministic, or has only partly restored a snapshot. Run connect status."
+          description: "The state machine is not deterministic, has only partly restored a snapshot, or has an outdated index. Run connect status."
 
       - alert: ConnectSnapshotsFail
         expr: connect_raft_snapshot_failing > 0
@@ -62,6 +62,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} cannot take snapshots on {{ $labels.instance }}"
           description: "Backups and rejoins fail, and the log grows. Run connect status for the state machine's error."
+
+      - alert: ConnectIndexBuildBlocked
+        expr: connect_index_builds_blocked > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} index builds are blocked on {{ $labels.instance }}"
+          description: "An index has duplicates or lacks space, so its queries fail. Run connect status."
 
       - alert: ConnectNodeNotReady
         expr: connect_groups - on (job, instance) sum by (job, instance) (connect_raft_ready) > 0

@@ -57,6 +57,7 @@ tests:
       - {series: 'connect_raft_ready{job="connect", instance="a", group="2"}', values: "0x150"}
       - {series: 'connect_raft_failed{job="connect", instance="a", group="2"}', values: "1x150"}
       - {series: 'connect_raft_differs{job="connect", instance="a", group="1"}', values: "1x150"}
+      - {series: 'connect_index_builds_blocked{job="connect", instance="a"}', values: "1x150"}
       - {series: 'connect_raft_snapshot_failing{job="connect", instance="a", group="1"}', values: "1x150"}
       - {series: 'connect_raft_commit_index{job="connect", instance="a", group="1"}', values: "100000x150"}
       - {series: 'connect_raft_applied_index{job="connect", instance="a", group="1"}', values: "500x150"}
@@ -107,6 +108,7 @@ tests:
           - {labels: '{alertname="ConnectDiskSlow"}', value: 1}
           - {labels: '{alertname="ConnectDiskTight"}', value: 1}
           - {labels: '{alertname="ConnectGroupFailed"}', value: 1}
+          - {labels: '{alertname="ConnectIndexBuildBlocked"}', value: 1}
           - {labels: '{alertname="ConnectLeaderChangesOften"}', value: 1}
           - {labels: '{alertname="ConnectMemberLags"}', value: 1}
           - {labels: '{alertname="ConnectMemberSlow"}', value: 1}

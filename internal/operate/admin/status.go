@@ -85,6 +85,8 @@ type Status struct {
 	// SnapshotError and PartialRestore describe the first group whose Snapshot fails repeatedly, or whose Restore has left data unread.
 	SnapshotError  string `json:"snapshot_error,omitempty"`
 	PartialRestore string `json:"partial_restore,omitempty"`
+	// IndexMismatch describes the first index that does not match its key function.
+	IndexMismatch string `json:"index_mismatch,omitempty"`
 	// Memory is zero from a node of a release that does not measure it.
 	Memory Memory `json:"memory,omitzero"`
 	// Watchers is nil from a node of a release without watches.
@@ -103,6 +105,9 @@ type IndexBuild struct {
 	IsRunning bool `json:"running"`
 	// Duplicates is the number of keys of a unique index that have several rows, up to 1,000.
 	Duplicates int `json:"duplicates"`
+	// IsPaused is set while the build lacks memory or disk space, and IsBlocked also if it has duplicates. Only the leader sets them.
+	IsPaused  bool `json:"paused,omitempty"`
+	IsBlocked bool `json:"blocked,omitempty"`
 }
 
 // BootstrapUUID returns the UUID, or "" if it is derived from the cluster's name and generation.

@@ -83,7 +83,9 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 	list = append(list, memoryAdvice(rows, adminArg)...)
 	list = append(list, otherGroupsAdvice(rows)...)
 	list = append(list, snapshotAdvice(rows)...)
-	if !slices.ContainsFunc(rows, Row.isPartlyRestored) { // otherwise the outvoted member may be the only intact one
+	list = append(list, indexAdvice(rows)...)
+	hasKnownCause := slices.ContainsFunc(rows, Row.isPartlyRestored) || slices.ContainsFunc(rows, Row.hasIndexMismatch)
+	if !hasKnownCause { // otherwise the outvoted member may be the only intact one
 		list = append(list, divergenceAdvice(rows, group, adminArg)...)
 	}
 	list = append(list, slowMemberAdvice(rows, adminArg)...)

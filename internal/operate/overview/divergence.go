@@ -155,6 +155,8 @@ func divergenceVerdict(rows []Row) error {
 	switch {
 	case slices.ContainsFunc(rows, Row.isPartlyRestored):
 		return errors.New("the cluster is available, but a snapshot was only partly restored")
+	case slices.ContainsFunc(rows, Row.hasIndexMismatch):
+		return errors.New("the cluster is available, but an index does not match its key function")
 	case len(outliers) == 1:
 		return fmt.Errorf("the cluster is available, but member %d has diverged from the majority", outliers[0])
 	case len(outliers) > 1:

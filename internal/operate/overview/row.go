@@ -68,9 +68,9 @@ type Row struct {
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
-	onlyDegraded   bool   // slowness or failing snapshots are the member's only problems
+	onlyDegraded   bool   // slowness, failing snapshots or blocked index builds are the member's only problems
 
-	snapshotError, partialRestore string // as in admin.Status
+	snapshotError, partialRestore, indexMismatch string // as in admin.Status
 
 	member  bool // counts toward the cluster's health
 	serves  bool // is this group's serving leader, regardless of other groups
@@ -201,6 +201,7 @@ func Rows(responses []Response, group uint64) []Row {
 	markDiverged(rows, responses, group, membership)
 	markFailingSnapshots(rows)
 	markSlow(rows)
+	markBlockedBuilds(rows)
 	markSplitBrain(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
 	markConflicts(rows, responses)
@@ -247,7 +248,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.TimeOffset = s.TimeOffset
-	r.Indexes = s.Indexes
+	r.Indexes, r.indexMismatch = s.Indexes, s.IndexMismatch
 	r.snapshotError, r.partialRestore = s.SnapshotError, s.PartialRestore
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {

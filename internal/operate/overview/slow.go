@@ -21,8 +21,8 @@ func markSlow(rows []Row) {
 	}
 }
 
-// IgnoreDegraded returns a copy of rows in which slowness and failing snapshots do not make a member unhealthy. Waiting
-// does not resolve them, and they must not stop the rolling restart that deploys a fix.
+// IgnoreDegraded returns a copy of rows in which slowness, failing snapshots and blocked index builds do not make a member unhealthy.
+// Waiting does not resolve them, and they must not stop the rolling restart that deploys a fix.
 func IgnoreDegraded(rows []Row) []Row {
 	rows = slices.Clone(rows)
 	for i := range rows {

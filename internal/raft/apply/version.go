@@ -46,6 +46,13 @@ func ActivateVersion(version int) []byte {
 	return binary.AppendUvarint([]byte{systemActivate}, uint64(version))
 }
 
+// ParseActivation returns the version of an ActivateVersion command.
+func ParseActivation(command []byte) (version int, ok bool) {
+	d := codec.NewReader(command)
+	ok = d.U8() == systemActivate
+	return int(d.Uvarint()), ok
+}
+
 // activate applies an ActivateVersion command, which runs the service's upgrade function.
 func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
 	version := int(d.Uvarint())

@@ -118,6 +118,7 @@ func (m *Manager) check(isPeriodic bool) {
 	n.Disk.Limit.Set(finished+m.plan.allowance(&u), finished+exempt)
 	isExhausted := level == drive.NoCommands && exempt == 0
 	level = max(level, m.stateShortage())
+	n.Disk.Reserved.Store(u.isReserved())
 	n.Disk.SmallLogBytes.Store(u.smallLogBytes(isExhausted))
 	if was := n.Disk.Exhausted.Swap(isExhausted); was != isExhausted {
 		n.Logger.Warn("disk reserve for timers, effect results and deletes changed", "exhausted", isExhausted, "free", u.free)

@@ -84,6 +84,9 @@ func (u *usage) exemptHeadroom() int64 { return u.headroom() + u.unlogged }
 
 func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
 
+// isReserved returns the value of drive.Disk.Reserved.
+func (u *usage) isReserved() bool { return u.headroom() <= u.reserve() && u.exemptGrowth() <= 0 }
+
 // measureAfter returns how many bytes the log and the states may grow before the next measurement. A measurement may stat every file, so
 // the rate stops increasing once the headroom is below the reserve: a shared disk may remain in that state under full load.
 func (u *usage) measureAfter() int64 { return max(u.headroom()/16, u.reserve()/16, 64<<10) }

@@ -21,6 +21,8 @@ type Disk struct {
 	MayFree, IsEssential func(command []byte) bool
 	// SmallLogBytes is the size below which compacting the log of a group would not relieve a shortage.
 	SmallLogBytes atomic.Int64
+	// Reserved is set while only the reserve is left, even if a release or a restart lets commands use a part of it.
+	Reserved atomic.Bool
 
 	// Exhausted and Limit are set together with the Shortage.
 	Exhausted               atomic.Bool

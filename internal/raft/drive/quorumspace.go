@@ -20,6 +20,12 @@ func (g *Group) IsDiskExhausted() bool {
 	return g.Node.Disk.Exhausted.Load() || g.needsFullPeer(func(p *peer) bool { return p.isDiskExhausted.Load() })
 }
 
+// IsDiskReserved reports whether Disk.Reserved is set, or this node or a member that the quorum needs rejects writes.
+func (g *Group) IsDiskReserved() bool {
+	d := &g.Node.Disk
+	return d.Reserved.Load() || d.RejectsWrites() || g.needsFullPeer(func(p *peer) bool { return uint8(p.rejectionLevel.Load()) != acceptsAll })
+}
+
 // needsFullPeer reports whether the live members are a quorum, but not without the peers for which isFull returns true.
 func (g *Group) needsFullPeer(isFull func(*peer) bool) bool {
 	n := g.Node

@@ -19,8 +19,20 @@ type Link struct {
 	Rules []string
 	// Initial is the version that a new cluster must reach before this node accepts writes. The server keeps it up to date.
 	Initial atomic.Int64
+	// Common is the newest version that all members support, or that group 1 has activated. The server keeps it up to date.
+	Common atomic.Int64
+	// Indexes is nil if the service has no rules. The server sets it before node.Open.
+	Indexes Indexes
 	// Node is set by node.Open.
 	Node Node
+}
+
+// Indexes describes the indexes of the local replicas. Its methods do not block.
+type Indexes interface {
+	// DelaysActivation reports whether the next version must wait for the build of an index.
+	DelaysActivation(group uint64) bool
+	// Mismatch describes an index that does not match its key function, or returns "".
+	Mismatch(group uint64) string
 }
 
 // Node is what the server needs from package node.
@@ -29,9 +41,9 @@ type Node interface {
 	Members() Members
 	// Active returns the active version of the local replica, or 0 if it has not started. For isNew, see apply.State.IsNew.
 	Active(group uint64) (version int, isNew bool)
-	// LedBelow returns the groups that this node leads and whose active version is below the given one.
+	// LedBelow returns the groups that this node leads and whose active version is below the given one, unless a build delays them.
 	LedBelow(version int) []uint64
-	// Activate replicates apply.ActivateVersion. The node needs no replica of a shard.
+	// Activate replicates apply.ActivateVersion, after waiting for any index build. The node needs no replica of a shard.
 	Activate(ctx context.Context, group uint64, version int) error
 	// Formats returns the node's Gate.
 	Formats() *Gate

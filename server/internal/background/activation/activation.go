@@ -4,7 +4,7 @@
 //   - group 1 has activated it, which has already ruled out a rollback.
 //
 // These rules protect availability only. If a member is rolled back just after the check, it stops at the activation entry with
-// its data intact; see package apply.
+// its data intact; see package apply. Package node also delays an activation while an index is being built.
 package activation
 
 import (
@@ -71,6 +71,7 @@ func (a *Activator) run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		a.updateInitial()
+		a.link.Common.Store(int64(max(a.target(backend.FirstGroup), a.link.Node.Members().Common())))
 		a.advanceLedGroups(ctx)
 		select {
 		case <-ticker.C:
@@ -141,6 +142,10 @@ func (a *Activator) advance(ctx context.Context, group uint64, target int) error
 	active, _ := a.link.Node.Active(group)
 	for version := max(1, active) + 1; version <= target; version++ {
 		if err := a.link.Node.Activate(ctx, group, version); err != nil {
+			if a.link.Indexes != nil && a.link.Indexes.DelaysActivation(group) {
+				return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown, Message: fmt.Sprintf("group %d is building an index, which "+
+					"delays its next service version; repeat this command when connect status no longer lists the index", group)}
+			}
 			return fmt.Errorf("activate service version %d in group %d: %w", version, group, err)
 		}
 	}

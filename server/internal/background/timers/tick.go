@@ -61,9 +61,8 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 		mustSuspend = pending.count.Load() > 0
 	}
 	if !mustSuspend {
-		// A build pauses as soon as writes are rejected, so that it does not escalate the pressure and suspend the timers that free
-		// memory. A node that is still loading its state cannot know the pressure yet.
-		if ok && pending.isIndexing() && (b.Heap.Cluster.Pressure() >= memory.WritesRejected || !private.Of(g).HasCaughtUp()) {
+		// A node that is still loading its state cannot know the pressure yet.
+		if ok && pending.isIndexing() && (c.lacksSpace(g.ID()) || !private.Of(g).HasCaughtUp()) {
 			return typed.IndexPausingTick()
 		}
 		return typed.Tick()

@@ -23,6 +23,9 @@ import (
 // Clock keeps one deadline per group, and proposes a tick when it passes. The leader does so on time. Followers do so after a
 // delay, in case the leader has failed.
 type Clock struct {
+	// declarations holds the internal declarations of the service.
+	declarations []*typed.Declaration
+
 	backend *backend.Backend
 	changed chan struct{}
 	ctx     context.Context // canceled by Stop
@@ -61,8 +64,8 @@ const (
 )
 
 // New returns a clock with no deadlines.
-func New(b *backend.Backend) *Clock {
-	c := &Clock{backend: b, changed: make(chan struct{}, 1)}
+func New(b *backend.Backend, declarations []*typed.Declaration) *Clock {
+	c := &Clock{backend: b, declarations: declarations, changed: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.mu.due = map[uint64]deadline{}
 	b.Heap.Track(memory.Timers, func() (bytes int64) {
@@ -73,7 +76,7 @@ func New(b *backend.Backend) *Clock {
 		}
 		return bytes
 	})
-	b.Metrics.AddTimers(c.metrics)
+	b.Metrics.AddTimers(c.metrics, c.blockedBuilds)
 	return c
 }
 
@@ -97,8 +100,8 @@ type backlog struct {
 	cleanup atomic.Int64
 	// hasWaker is set while a statemachine.Waker has a deadline.
 	hasWaker atomic.Bool
-	// indexes holds the result of typed.Machine.IndexBuilds.
-	indexes atomic.Value
+	// indexes and outdatedIndex hold the results of typed.Machine.IndexBuilds and OutdatedIndex.
+	indexes, outdatedIndex atomic.Value
 }
 
 func (b *backlog) indexBuilds() []typed.IndexBuild {
@@ -170,6 +173,9 @@ func (h *Hook) readTimers(updateEarliest bool) (isSuspended bool) {
 	if builds := h.timers.IndexBuilds(); !slices.Equal(builds, h.pending.indexBuilds()) {
 		h.pending.indexes.Store(builds)
 	}
+	if name := h.timers.OutdatedIndex(); h.pending.outdatedIndex.Load() != name {
+		h.pending.outdatedIndex.Store(name)
+	}
 
 	waker, cleanup := h.timers.Deadlines()
 	if cleanup.IsZero() {
@@ -188,20 +194,6 @@ func (c *Clock) pendingTimers(group uint64) int64 {
 		return b.(*backlog).count.Load()
 	}
 	return 0
-}
-
-// IndexBuilds describes the incomplete indexes of the local replicas.
-func (c *Clock) IndexBuilds() (list []admin.IndexBuild) {
-	for _, g := range c.backend.Node.Groups() {
-		b, ok := c.backlogOf(g.ID())
-		if !ok {
-			continue
-		}
-		for _, build := range b.indexBuilds() {
-			list = append(list, admin.IndexBuild{Group: g.ID(), Name: build.Name, IsRunning: build.IsRunning, Duplicates: build.Duplicates})
-		}
-	}
-	return list
 }
 
 // metrics counts the timers of the groups that this node leads, so that a sum over the nodes counts each once. The lateness covers all

@@ -112,6 +112,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		}
 		st.SnapshotError = cmp.Or(st.SnapshotError, status.SnapshotError)
 		st.PartialRestore = cmp.Or(st.PartialRestore, private.Of(g).PartialRestore())
+		st.IndexMismatch = cmp.Or(st.IndexMismatch, private.Of(g).IndexMismatch())
 		if status.Differs != "" && len(st.Differing) < differingShown {
 			st.Differing = append(st.Differing, status.Group)
 		}
