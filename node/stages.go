@@ -274,6 +274,9 @@ func (g *Group) apply(t drive.Task) {
 	g.node.reportIfSlow(StageApply, g.id, start)
 }
 
+// BusyFor returns the running time of the apply stage's current task.
+func (g *privateGroup) BusyFor() time.Duration { return g.drive.Applier.BusyFor() }
+
 // closeApply stops the apply stage, rejects its queued tasks, and waits for reads in progress.
 func (g *Group) closeApply() {
 	for _, t := range g.tasks.stop() {

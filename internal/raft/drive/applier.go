@@ -499,6 +499,9 @@ func (a *Applier) StalledFor() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
+// BusyFor returns the running time of the current task, rounded to ticks.
+func (a *Applier) BusyFor() time.Duration { return time.Duration(a.busyTicks()) * a.group.Node.Tick }
+
 // busyTicks returns the running time of the current task in ticks.
 func (a *Applier) busyTicks() int64 {
 	busy := a.busySince.Load()

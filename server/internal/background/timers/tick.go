@@ -38,7 +38,14 @@ func (c *Clock) tick(ctx context.Context, groups []*node.Group) {
 func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 	b, mustSuspend := c.backend, c.mustSuspend(g.ID())
 	pending, ok := c.backlogOf(g.ID())
-	isDiskExhausted := g.Leader() == b.Config.Node.ID && private.Of(g).IsDiskExhausted()
+	isLeader, isStalled := g.Leader() == b.Config.Node.ID, ok && pending.stalledAt.Load() != nil
+	if ok {
+		pending.resumesAtOnce.Store(isStalled)
+	}
+	if isStalled && !isLeader { // it must neither end the leader's suspension, nor start one in a healthy group
+		return nil
+	}
+	isDiskExhausted := isLeader && private.Of(g).IsDiskExhausted()
 	isExhausted := isDiskExhausted || b.Heap.Cluster.Pressure() >= memory.EffectsPaused
 	// The service's handlers may be what grows the state, so only the cleanup of feeds continues. RESP services keep their ticks,
 	// which expire keys.
@@ -59,6 +66,9 @@ func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
 			return typed.CleanupTick()
 		}
 		mustSuspend = pending.count.Load() > 0
+	}
+	if isStalled { // every release that can apply a grace period supports this tick
+		return typed.SuspendingTick()
 	}
 	if !mustSuspend {
 		// A node that is still loading its state cannot know the pressure yet.

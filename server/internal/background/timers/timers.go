@@ -102,6 +102,10 @@ type backlog struct {
 	hasWaker atomic.Bool
 	// indexes and outdatedIndex hold the results of typed.Machine.IndexBuilds and OutdatedIndex.
 	indexes, outdatedIndex atomic.Value
+	// stalledAt is when watchStalls last acted on the current stall, or nil. Applying a tick ends a stall, so that timers still fire
+	// between consecutive ones. resumesAtOnce is set if a stall has caused this node's last tick.
+	stalledAt     atomic.Pointer[time.Time]
+	resumesAtOnce atomic.Bool
 }
 
 func (b *backlog) indexBuilds() []typed.IndexBuild {
@@ -147,6 +151,9 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	next, isTick := h.next(), typed.IsTick(command)
 	isChanged := next != h.reported
 	h.reported = next
+	if isTick && h.pending != nil {
+		h.pending.stalledAt.Store(nil)
+	}
 	switch isSuspended := h.readTimers(isChanged || isTick); {
 	case isSuspended:
 		if isTick { // other commands must not postpone the tick that may resume the timers
@@ -237,7 +244,7 @@ func (h *Hook) minDelay(now time.Time, command []byte) time.Duration {
 // suspendedDelay returns the time until the next tick while timers are suspended. Feeds are still cleaned and indexes removed at the
 // usual rate.
 func (h *Hook) suspendedDelay(now time.Time) time.Duration {
-	if h.pending.isRemovingIndex() {
+	if h.pending.isRemovingIndex() || h.pending.resumesAtOnce.Load() {
 		return 0
 	}
 	if h.pending.cleanup.Load() <= now.UnixNano() {
@@ -296,6 +303,7 @@ func (c *Clock) Start() {
 	c.wg.Go(func() { c.watchLeadership(events) })
 	c.wg.Go(func() { c.run(c.ctx) })
 	c.wg.Go(func() { c.recordTime(c.ctx) })
+	c.wg.Go(func() { c.watchStalls(c.ctx) })
 }
 
 // recordTime proposes periodic ticks while replicated time is ahead of the wall clocks. The log is then the only source of that time

@@ -1,0 +1,41 @@
+package timers
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+)
+
+// stallMin is how long one task of the apply stage must run to count as a stall.
+const stallMin = 200 * time.Millisecond
+
+// watchStalls suspends the timers of a group with a grace period while its state machine is stalled. Clients get no responses then, but
+// the leader keeps appending entries, so the log would show no outage. Measuring the stall during apply would make replicas diverge.
+func (c *Clock) watchStalls(ctx context.Context) {
+	graces := slices.DeleteFunc(slices.Clone(c.declarations), func(d *typed.Declaration) bool { return !d.IsGrace })
+	for len(graces) > 0 {
+		select {
+		case <-time.After(minTickInterval):
+		case <-ctx.Done():
+			return
+		}
+		for _, g := range c.backend.Node.Groups() {
+			b, ok := c.backlogOf(g.ID())
+			if !ok {
+				continue
+			}
+			active, _ := c.backend.Rollout.Node.Active(g.ID())
+			hasGrace := slices.ContainsFunc(graces, func(d *typed.Declaration) bool { return d.AppliesIn(active) })
+			if !hasGrace || private.Of(g).BusyFor() < stallMin {
+				b.stalledAt.Store(nil)
+			} else if at := b.stalledAt.Load(); at == nil || time.Since(*at) >= suspendedTickInterval { // another member may have resumed them
+				b.stalledAt.Store(new(time.Now()))
+				c.wg.Go(func() { c.tick(ctx, []*node.Group{g}) })
+			}
+		}
+	}
+}
