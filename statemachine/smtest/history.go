@@ -69,19 +69,26 @@ func (h *historyTest) run() error {
 	// Replay every version before recording any, so that an undeclared change is never recorded.
 	recorded := map[int][]step{}
 	for version := supported.Oldest; version <= supported.Newest; version++ {
-		if recorded[version], err = h.replayVersion(version); err != nil {
+		runs, err := readHistory(h.path(version))
+		if err != nil {
 			return err
 		}
+		for i, run := range runs {
+			if run[0].Version < supported.Oldest {
+				continue
+			}
+			if err := h.replay(h.path(version), i, run); err != nil {
+				return err
+			}
+			recorded[version] = append(recorded[version], run...)
+		}
 	}
-	areTypesOutdated = areTypesOutdated || !maps.Equal(h.keys, h.recordedKeys)
-	h.recordedKeys = nil // new runs may take the place of deleted ones
-	replayed := len(h.keys)
 	for version := supported.Oldest; version <= supported.Newest; version++ {
 		if version == supported.Newest || len(recorded[version]) == 0 {
 			err = errors.Join(err, h.extend(version, recorded[version]))
 		}
 	}
-	if areTypesOutdated || len(h.keys) > replayed {
+	if areTypesOutdated || !maps.Equal(h.keys, h.recordedKeys) { // the keys of new runs follow at their first replay
 		h.recordTypes()
 	}
 	return err
@@ -117,21 +124,6 @@ func readHistory(path string) (runs [][]step, err error) {
 		runs[len(runs)-1] = append(runs[len(runs)-1], s)
 	}
 	return slices.DeleteFunc(runs, func(run []step) bool { return len(run) == 0 }), nil
-}
-
-// replayVersion replays the supported runs in the file of a version, and returns their steps.
-func (h *historyTest) replayVersion(version int) (steps []step, err error) {
-	runs, err := readHistory(h.path(version))
-	for i, run := range runs {
-		if run[0].Version < typed.VersionsOf(h.declared).Oldest {
-			continue
-		}
-		if err := h.replay(h.path(version), i, run); err != nil {
-			return nil, err
-		}
-		steps = append(steps, run...)
-	}
-	return steps, err
 }
 
 // replay applies a run to a new replica, and returns an error for the first outcome that has changed.
@@ -195,8 +187,7 @@ func (h *historyTest) extend(version int, recorded []step) error {
 	if err := appendRuns(h.path(version), text.Bytes()); err != nil {
 		return err
 	}
-	_, err := h.replayVersion(version) // computes the checksums of the new runs
-	return errors.Join(fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version)), err)
+	return fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version))
 }
 
 // appendRuns adds lines, of which the first is blank, to a history file.
