@@ -54,6 +54,11 @@ func newDrill(t *testing.T, r *row) *drill {
 		d.must(os.WriteFile(d.file("token"), []byte(secret), 0o600))
 		d.flags += " --token-file " + overview.ShellQuote(d.file("token"))
 	}
+	if r.hasTable {
+		for _, n := range d.Nodes {
+			d.spoil(n, usesTable)
+		}
+	}
 	d.StartAll()
 	d.connect("status --wait --timeout " + waittest.Max.String())
 	if r.secure {

@@ -18,6 +18,10 @@ import (
 // TestMain lets the test binary also run as a node.
 func TestMain(m *testing.M) {
 	proctest.RunMainIfChild(func() {
+		if has(usesTable) {
+			server.Main(tableService())
+			return
+		}
 		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Write("pad", 2), server.Read("get", 1)))
 	})
 	if err := os.Setenv("CONNECT_TOKEN", secret); err != nil { // for the nodes; the operator's shell does not get it

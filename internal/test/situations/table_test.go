@@ -13,6 +13,8 @@ import (
 
 // row is a test case that causes a situation in a healthy cluster, and resolves it using only the advice of connect status.
 type row struct {
+	hasTable bool // the nodes run tableService
+
 	situation overview.Situation
 	variant   string // distinguishes rows with the same situation
 
@@ -41,6 +43,7 @@ func table() []row {
 		fileRows(),
 		accessRows(),
 		serviceRows(),
+		indexRows(),
 		fullDiskRows(),
 		generationRows(),
 

@@ -1,0 +1,123 @@
+package servertest_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+type purse struct{ Balance int }
+
+type purseChange struct {
+	Amount int
+	Note   string
+}
+
+// delayingDialer makes connections that call stall before each write. They lose and reorder nothing.
+type delayingDialer struct {
+	server.Dialer
+	stall func(address string, data []byte)
+}
+
+type delayingConn struct {
+	net.Conn
+	stall func(address string, data []byte)
+}
+
+func (d delayingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := d.Dialer.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return delayingConn{conn, d.stall}, nil
+}
+
+func (c delayingConn) Write(b []byte) (int, error) {
+	c.stall(c.RemoteAddr().String(), b)
+	return c.Conn.Write(b)
+}
+
+// The leader is cut off, and receives a forwarded write only after it has returned. Meanwhile the retry gets a temporary error.
+func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
+	fulltest.Only(t)
+	errNoFunds := statemachine.NewError("NOFUNDS", "the balance is too low")
+	pay := statemachine.Write("pay", func(w *purse, _ statemachine.Meta, p purseChange) (int, error) {
+		if w.Balance+p.Amount < 0 {
+			return 0, errNoFunds
+		}
+		w.Balance += p.Amount
+		return w.Balance, nil
+	})
+	service := server.Typed(func() *purse { return new(purse) }, pay, statemachine.Atomic[*purse](), statemachine.Temporary[*purse](errNoFunds))
+
+	nettest.Virtual(t, func(t *testing.T) {
+		start := time.Now()
+		until := func(second int) { time.Sleep(time.Until(start.Add(time.Duration(second) * time.Second))) }
+		var members []config.Member
+		for id := range uint64(3) {
+			members = append(members, config.Member{ID: id + 1, Peer: nettest.Address(t), Client: nettest.Address(t),
+				Admin: nettest.Address(t), HTTP: nettest.Address(t)})
+		}
+		members[0].Leads = config.LeadsPreferred // it takes the leadership at 10 s, and again at 20 s
+		var isCut atomic.Bool
+		var servers []*server.Server
+		for _, m := range members {
+			cfg := config.Default()
+			cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(members), config.Node{ID: m.ID, Data: t.TempDir()}
+			cfg.Log.Segment = 2 << 20
+			stall := func(address string, data []byte) {
+				if isCut.Load() && (m.ID == 1 || address == members[0].Peer) {
+					if until(18); m.ID == 2 && bytes.Contains(data, []byte("the rent")) {
+						until(21)
+					}
+				}
+			}
+			s, err := server.OpenWith(cfg, service, server.Options{Dialer: delayingDialer{nettest.Dialer(t), stall},
+				PeerListener: nettest.ListenAt(t, m.Peer), ClientListener: nettest.ListenAt(t, m.Client),
+				AdminListener: nettest.ListenAt(t, m.Admin), HTTPListener: nettest.ListenAt(t, m.HTTP)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			servers = append(servers, s)
+		}
+		web := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(t).DialContext, DisableKeepAlives: true}}
+		post := func(key, body string) (int, string) { // to node 2
+			request, _ := http.NewRequest("POST", "http://"+members[1].HTTP+"/pay", strings.NewReader(body))
+			request.Header.Set("Idempotency-Key", key)
+			response, err := web.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			text, _ := io.ReadAll(response.Body)
+			return response.StatusCode, strings.TrimSpace(string(text))
+		}
+
+		until(15)
+		if status, text := post("open", `{"amount":0}`); status != 200 || !servers[0].IsLeader() {
+			t.Fatal(status, text)
+		}
+		until(16)
+		isCut.Store(true)
+		status, text := post("withdraw", `{"amount":-70,"note":"the rent"}`)
+		post("deposit", `{"amount":100}`)
+		until(25)
+		if _, balance := post("look", `{"amount":0}`); status != 504 || !strings.Contains(text, "NOFUNDS") {
+			t.Errorf("the withdrawal of 70 got %d %s, want 504; after a deposit of 100 the balance is %s", status, text, balance)
+		}
+	})
+}
