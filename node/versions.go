@@ -38,19 +38,19 @@ func (g *Group) isAwaitingServiceVersion() bool {
 // delaysActivation reports whether a version must wait for the index builds of earlier ones. Its upgrade may query such an index, or it
 // may remove the unique index that one replaces. A replica that is behind can only delay it for longer.
 func (g *Group) delaysActivation(version int) bool {
-	indexes := g.node.options.Rollout.Indexes
+	link := g.node.options.Rollout
 	active, _ := g.drive.Applier.ServiceVersion() // first, so that the builds are at least as new
 	// A group that awaits its first version accepts no ticks, so a build would never finish.
-	if indexes == nil || version <= active || g.isAwaitingServiceVersion() {
+	if link.Rules == nil || version <= active || g.isAwaitingServiceVersion() {
 		return false
 	}
-	return version > active+1 || indexes.DelaysActivation(g.id)
+	return version > active+1 || link.DelaysActivation(g.id)
 }
 
-// IndexMismatch is rollout.Indexes.Mismatch.
+// IndexMismatch describes an index that does not match its key function, or returns "".
 func (g *privateGroup) IndexMismatch() string {
-	if indexes := g.node.options.Rollout.Indexes; indexes != nil {
-		return indexes.Mismatch(g.id)
+	if outdated := g.node.options.Rollout.OutdatedIndex; outdated != nil && outdated(g.id) != "" {
+		return fmt.Sprintf("the index %s of group %d does not match its key function", outdated(g.id), g.id)
 	}
 	return ""
 }

@@ -134,9 +134,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	b.Rollout.Rules = typed.AllRules(service.internal)
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
 	s.timers = timers.New(b, service.internal)
-	if b.Rollout.Rules != nil {
-		b.Rollout.Indexes = s.timers
-	}
+	b.Rollout.DelaysActivation, b.Rollout.OutdatedIndex = s.timers.DelaysActivation, s.timers.OutdatedIndex
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	s.trackOutboxes()

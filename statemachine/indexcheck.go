@@ -1,6 +1,9 @@
 package statemachine
 
-import "fmt"
+import (
+	"fmt"
+	"maps"
+)
 
 // This file finds unsafe changes to the declarations of indexes. Nothing here affects how commands are applied.
 
@@ -60,18 +63,15 @@ func (m *machine) OutdatedIndex() string {
 	return ""
 }
 
-// IndexEntries returns the entries of each active index, by its name. It is for package smtest.
-func (m *machine) IndexEntries() map[string][]string {
-	entries := map[string][]string{}
+// CollectIndexEntries adds the entries of each active index to the map with its name. It is for package smtest.
+func (m *machine) CollectIndexEntries(into map[string]map[string]string) {
 	for _, x := range m.allIndexes() {
-		if name := x.index.name; x.isActive() {
-			entries[name] = nil
-			for entry := range x.set.withPrefix(x.forward) {
-				entries[name] = append(entries[name], entry)
-			}
+		if x.isActive() {
+			entries := maps.Collect(x.set.withPrefix(x.forward))
+			maps.Copy(entries, into[x.index.name])
+			into[x.index.name] = entries
 		}
 	}
-	return entries
 }
 
 // CheckReplacements returns an error if a version after oldest swaps two unique indexes of a table. It is for package smtest.

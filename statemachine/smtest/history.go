@@ -129,7 +129,7 @@ func readHistory(path string) (runs [][]step, err error) {
 // replay applies a run to a new replica, and returns an error for the first outcome that has changed.
 func (h *historyTest) replay(path string, number int, run []step) error {
 	return h.replicas(&check{subject: h.subject})(func(r *replica) error {
-		p, entries := newPlayer(r), indexEntries{}
+		p, entries := newPlayer(r), map[string]map[string]string{}
 		for _, s := range run {
 			if p.skips(s) {
 				continue
@@ -141,7 +141,9 @@ func (h *historyTest) replay(path string, number int, run []step) error {
 			if err != nil {
 				return fmt.Errorf("%s:%d: %s %.300s in version %d: %w\n%s", path, s.line, s.name(), s.Args, s.Version, err, h.advice(path, s))
 			}
-			entries.collect(r)
+			if m, ok := r.machine.(indexVerifier); ok {
+				m.CollectIndexEntries(entries)
+			}
 		}
 		return h.checkKeys(path, number, entries)
 	})

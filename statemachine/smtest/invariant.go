@@ -24,7 +24,7 @@ func Invariant[S any](t testing.TB, holds func(state S) error) {
 // indexVerifier is the machine of statemachine.NewMachine.
 type indexVerifier interface {
 	VerifyIndexes() error
-	IndexEntries() map[string][]string
+	CollectIndexEntries(into map[string]map[string]string)
 	CheckReplacements(oldest int) error
 }
 

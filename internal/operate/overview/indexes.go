@@ -13,18 +13,12 @@ const (
 	IndexMismatch Situation = "index-mismatch"
 )
 
-func isBlocked(b admin.IndexBuild) bool { return b.IsBlocked }
+// blockedIndex returns the position of the first blocked build in r.Indexes, or -1.
+func (r Row) blockedIndex() int {
+	return slices.IndexFunc(r.Indexes, func(b admin.IndexBuild) bool { return b.IsBlocked })
+}
 
 func (r Row) hasIndexMismatch() bool { return r.member && r.indexMismatch != "" }
-
-// markBlockedBuilds marks the leaders with a blocked index build as unhealthy. They still serve, so other errors take precedence.
-func markBlockedBuilds(rows []Row) {
-	for i := range rows {
-		if r := &rows[i]; r.Healthy && slices.ContainsFunc(r.Indexes, isBlocked) {
-			r.Healthy, r.Error, r.onlyDegraded = false, "an index build is blocked", true
-		}
-	}
-}
 
 func indexAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
@@ -33,7 +27,7 @@ func indexAdvice(rows []Row) (list []Advice) {
 				"If the function was edited, roll back. If the mismatch remains, replace the index with one of another name. Run \"connect "+
 				"status --wait --may-differ\" after each restart. See \"Replace an index\" in docs/tables.md.", r.ID, r.indexMismatch)})
 		}
-		if i := slices.IndexFunc(r.Indexes, isBlocked); i >= 0 {
+		if i := r.blockedIndex(); i >= 0 {
 			b, remedy := r.Indexes[i], "Change or delete the rows with duplicate keys"
 			if b.IsPaused {
 				remedy = "Free or add memory or disk space"

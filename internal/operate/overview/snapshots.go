@@ -8,11 +8,13 @@ const (
 	PartlyRestored Situation = "partly-restored"
 )
 
-// markFailingSnapshots marks the members whose snapshots fail as unhealthy. They still serve, so other errors take precedence.
-func markFailingSnapshots(rows []Row) {
+// markDegraded marks the members with failing snapshots or a blocked index as unhealthy. They serve, so other errors take precedence.
+func markDegraded(rows []Row) {
 	for i := range rows {
 		if r := &rows[i]; r.Healthy && r.snapshotError != "" {
 			r.Healthy, r.Error, r.onlyDegraded = false, r.snapshotError, true
+		} else if r.Healthy && r.blockedIndex() >= 0 {
+			r.Healthy, r.Error, r.onlyDegraded = false, "an index build is blocked", true
 		}
 	}
 }

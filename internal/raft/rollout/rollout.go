@@ -21,18 +21,12 @@ type Link struct {
 	Initial atomic.Int64
 	// Common is the newest version that all members support, or that group 1 has activated. The server keeps it up to date.
 	Common atomic.Int64
-	// Indexes is nil if the service has no rules. The server sets it before node.Open.
-	Indexes Indexes
+	// DelaysActivation reports whether a replica's next version must wait for an index build. OutdatedIndex returns the name of an index
+	// that does not match its key function, or "". The server sets both along with Rules. They do not block.
+	DelaysActivation func(group uint64) bool
+	OutdatedIndex    func(group uint64) string
 	// Node is set by node.Open.
 	Node Node
-}
-
-// Indexes describes the indexes of the local replicas. Its methods do not block.
-type Indexes interface {
-	// DelaysActivation reports whether the next version must wait for the build of an index.
-	DelaysActivation(group uint64) bool
-	// Mismatch describes an index that does not match its key function, or returns "".
-	Mismatch(group uint64) string
 }
 
 // Node is what the server needs from package node.

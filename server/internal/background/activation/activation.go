@@ -142,7 +142,7 @@ func (a *Activator) advance(ctx context.Context, group uint64, target int) error
 	active, _ := a.link.Node.Active(group)
 	for version := max(1, active) + 1; version <= target; version++ {
 		if err := a.link.Node.Activate(ctx, group, version); err != nil {
-			if a.link.Indexes != nil && a.link.Indexes.DelaysActivation(group) {
+			if a.link.DelaysActivation(group) {
 				return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown, Message: fmt.Sprintf("group %d is building an index, which "+
 					"delays its next service version; repeat this command when connect status no longer lists the index", group)}
 			}

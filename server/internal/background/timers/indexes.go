@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -17,7 +16,7 @@ func (c *Clock) lacksSpace(group uint64) bool {
 	return g != nil && (c.backend.Heap.Cluster.Pressure() >= memory.WritesRejected || private.Of(g).IsDiskReserved())
 }
 
-// DelaysActivation implements rollout.Indexes. Duplicates cause no delay, because resolving them may need the next version. For the same
+// DelaysActivation is for rollout.Link. Duplicates cause no delay, because resolving them may need the next version. For the same
 // reason, neither does a paused build that a supported version removes.
 func (c *Clock) DelaysActivation(group uint64) bool {
 	b, ok := c.backlogOf(group)
@@ -32,14 +31,12 @@ func (c *Clock) DelaysActivation(group uint64) bool {
 	})
 }
 
-// Mismatch implements rollout.Indexes.
-func (c *Clock) Mismatch(group uint64) string {
+// OutdatedIndex is for rollout.Link.
+func (c *Clock) OutdatedIndex(group uint64) (name string) {
 	if b, ok := c.backlogOf(group); ok {
-		if name, _ := b.outdatedIndex.Load().(string); name != "" {
-			return fmt.Sprintf("the index %s of group %d does not match its key function", name, group)
-		}
+		name, _ = b.outdatedIndex.Load().(string)
 	}
-	return ""
+	return name
 }
 
 // IndexBuilds describes the incomplete indexes of the local replicas.
