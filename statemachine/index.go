@@ -37,7 +37,7 @@ type indexDefinition struct {
 
 // Index declares an index of a table. Pass the result to the service along with its commands. table returns the address of the field.
 // key returns the index key of a row, built with [NewKey], or "" to omit the row. It must depend only on the row. To change it in a
-// deployed service, add an index with another name.
+// deployed service, add an index with another name, and remove this one in a later version.
 func Index[S any, K cmp.Ordered, V any](name string, table func(state S) *Table[K, V], key func(row V) Key) *IndexOf[S, K, V] {
 	x := &IndexOf[S, K, V]{table: table}
 	x.rule = declareIndex(x, key, reflect.TypeFor[K](), &indexDefinition{name: name,
