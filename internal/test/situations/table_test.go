@@ -13,8 +13,6 @@ import (
 
 // row is a test case that causes a situation in a healthy cluster, and resolves it using only the advice of connect status.
 type row struct {
-	hasTable bool // the nodes run tableService
-
 	situation overview.Situation
 	variant   string // distinguishes rows with the same situation
 
@@ -22,6 +20,7 @@ type row struct {
 	replaceAfter string // defaults to one second
 	config       string // appended to the cluster file, starting inside the [raft] table
 	secure       bool   // enables TLS and users; proctest's admin requests then do not work
+	hasTable     bool   // the nodes run tableService
 
 	cause   func(*drill)
 	says    string       // a substring of the expected advice
