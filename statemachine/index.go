@@ -39,7 +39,7 @@ type indexDefinition struct {
 
 // Index declares an index of a table. Pass the result to the service along with its commands. table returns the address of the field.
 // key returns the index key of a row, built with [NewKey], or "" to omit the row. It must depend only on the row. To change it in a
-// deployed service, add an index with another name.
+// deployed service, add an index with another name, and remove this one in a later version.
 func Index[S any, K cmp.Ordered, V any](name string, table func(state S) *Table[K, V], key func(row V) Key) *IndexOf[S, K, V] {
 	x := &IndexOf[S, K, V]{table: table}
 	x.rowType, _ = value.Of(reflect.TypeFor[V]()) // NewMachine rejects a state whose rows cannot be encoded
@@ -80,7 +80,7 @@ func (x *IndexOf[S, K, V]) UniquePerShard() *IndexOf[S, K, V] {
 }
 
 // Since adds the index to a deployed service at a service version, as [Rule.Since] does. From there writes maintain it, and the
-// following log entries add the existing rows. Since returns x.
+// following log entries add the existing rows. Later versions wait for that. Since returns x.
 func (x *IndexOf[S, K, V]) Since(version int) *IndexOf[S, K, V] {
 	setVersion(x.rule.declaration, &x.rule.declaration.Since, version)
 	return x

@@ -20,8 +20,6 @@ type Rule[S any] struct{ rule *rule }
 type rule struct {
 	declaration *typed.Declaration
 	isAtomic    bool
-	// temporaryCode is the code of the argument of Temporary.
-	temporaryCode string
 	// timer and grace are the arguments of Grace.
 	timer string
 	grace time.Duration
@@ -50,12 +48,19 @@ func newRule[S any](description string, r *rule) *Rule[S] {
 // Each write copies the fields outside Maps, and whatever the elements that it accesses refer to, so keep collections in Maps, and
 // search them with [Map.Scan]. The service does not start if its state has a Go map outside Map elements, a nested Map, or its own
 // Snapshot or Freeze method.
-func Atomic[S any]() *Rule[S] { return newRule[S]("atomic writes", &rule{isAtomic: true}) }
+func Atomic[S any]() *Rule[S] {
+	r := newRule[S]("atomic writes", &rule{isAtomic: true})
+	r.rule.declaration.TemporaryCode = typed.IndexingCode
+	return r
+}
 
 // Temporary declares that an idempotency key does not store the errors with the code of err. A retry with the same key runs the write
 // again. That is safe only if the error has changed nothing, so the service must be [Atomic].
+// Such an error describes only one attempt: an earlier one whose outcome is unknown may still be applied.
 func Temporary[S any](err *Error) *Rule[S] {
-	return newRule[S]("temporary error "+err.code, &rule{temporaryCode: err.code})
+	r := newRule[S]("temporary error "+err.code, new(rule))
+	r.rule.declaration.TemporaryCode = err.code
+	return r
 }
 
 // Grace gives a [Timer] a grace period of at least a second: after an outage, it does not fire until the group has accepted writes
@@ -64,10 +69,11 @@ func Temporary[S any](err *Error) *Rule[S] {
 //
 // An outage is a gap in the log of more than a fifth of the period, and at least 0.6 s. To distinguish it from idleness, the leader
 // proposes an entry every tenth of the period while a deadline is within the period. Later outages pause the grace period of an
-// overdue timer, but do not restart it.
+// overdue timer, but do not restart it. A stall of the leader's state machine counts as a gap, except for its first 0.3 s.
 func Grace[S any](timer On[S], period time.Duration) *Rule[S] {
 	name := timer.Declaration().Name
 	r := newRule[S](fmt.Sprintf("grace of %v for timer %s", period, name), &rule{timer: name, grace: period})
+	r.rule.declaration.IsGrace = true
 	if period < time.Second {
 		addError(r.rule.declaration, "want a period of at least 1s")
 	}

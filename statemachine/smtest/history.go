@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,12 +26,12 @@ import (
 // cannot go unnoticed. It never changes existing lines. Versions before [statemachine.Oldest] are skipped.
 //
 // The file types.json in the same directory records the state's type and the rules of each version. The test fails if a field has
-// moved or changed its type, or if a rule or an index has changed without a version.
+// moved or changed its type, if a rule or an index has changed without a version, or if an index gets other keys.
 //
 // The service must be typed. Its state may be on disk, and its effects may be unbound; see [Results].
 func History(t testing.TB, service server.Service, draw Draw) {
 	t.Helper()
-	h := historyTest{subject: newServiceSubject(t, 1, service, draw)}
+	h := historyTest{subject: newServiceSubject(t, 1, service, draw), keys: map[string]string{}}
 	h.hasEvents = true // so that the history also reaches the deadlines of a Waker
 	if err := h.run(); err != nil {
 		t.Errorf("%s", printable(err.Error()))
@@ -41,6 +42,8 @@ func History(t testing.TB, service server.Service, draw Draw) {
 type historyTest struct {
 	*subject
 	isOnDisk bool
+	// keys and recordedKeys are the current and the stored value of recordedTypes.Keys.
+	keys, recordedKeys map[string]string
 }
 
 func (h *historyTest) run() error {
@@ -70,11 +73,11 @@ func (h *historyTest) run() error {
 		if err != nil {
 			return err
 		}
-		for _, run := range runs {
+		for i, run := range runs {
 			if run[0].Version < supported.Oldest {
 				continue
 			}
-			if err := h.replay(h.path(version), run); err != nil {
+			if err := h.replay(h.path(version), i, run); err != nil {
 				return err
 			}
 			recorded[version] = append(recorded[version], run...)
@@ -85,7 +88,7 @@ func (h *historyTest) run() error {
 			err = errors.Join(err, h.extend(version, recorded[version]))
 		}
 	}
-	if areTypesOutdated {
+	if areTypesOutdated || !maps.Equal(h.keys, h.recordedKeys) { // the keys of new runs follow at their first replay
 		h.recordTypes()
 	}
 	return err
@@ -124,9 +127,9 @@ func readHistory(path string) (runs [][]step, err error) {
 }
 
 // replay applies a run to a new replica, and returns an error for the first outcome that has changed.
-func (h *historyTest) replay(path string, run []step) error {
+func (h *historyTest) replay(path string, number int, run []step) error {
 	return h.replicas(&check{subject: h.subject})(func(r *replica) error {
-		p := newPlayer(r)
+		p, entries := newPlayer(r), map[string]map[string]string{}
 		for _, s := range run {
 			if p.skips(s) {
 				continue
@@ -138,8 +141,11 @@ func (h *historyTest) replay(path string, run []step) error {
 			if err != nil {
 				return fmt.Errorf("%s:%d: %s %.300s in version %d: %w\n%s", path, s.line, s.name(), s.Args, s.Version, err, h.advice(path, s))
 			}
+			if m, ok := r.machine.(indexVerifier); ok {
+				m.CollectIndexEntries(entries)
+			}
 		}
-		return nil
+		return h.checkKeys(path, number, entries)
 	})
 }
 

@@ -1,10 +1,12 @@
 package smtest
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -22,9 +24,12 @@ type recordedTypes struct {
 	State value.Layout `json:"state,omitempty"`
 	// Rules holds the rules of each service version.
 	Rules []string `json:"rules"`
+	// Keys holds a checksum for each run and index; see checkKeys. Release 0.6 omits it.
+	Keys map[string]string `json:"keys,omitempty"`
 }
 
 func (h *historyTest) currentTypes() (types recordedTypes) {
+	types.Keys = h.keys
 	for version := range typed.VersionsOf(h.declared).Newest {
 		types.Rules = append(types.Rules, typed.RulesOf(h.declared, version+1))
 	}
@@ -55,6 +60,7 @@ func (h *historyTest) checkTypes() (isOutdated bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("%s: %w; restore the file from version control", path, err)
 	}
+	h.recordedKeys = recorded.Keys
 	current := h.currentTypes()
 	for version := typed.VersionsOf(h.declared).Oldest; version <= min(len(recorded.Rules), len(current.Rules)); version++ {
 		_, statErr := os.Stat(h.path(version)) // the user deletes the file of a version that was never deployed
@@ -73,6 +79,20 @@ func (h *historyTest) checkTypes() (isOutdated bool, err error) {
 		}
 	}
 	return isOutdated || len(value.Compare(current.State, recorded.State).Differences) > 0, nil
+}
+
+// checkKeys adds the checksums of a run to h.keys, and returns an error if one differs from the recorded checksum. The outcomes do not
+// show an edited key function, because a replay builds all entries with it. entries holds all that each index has had during the run.
+func (h *historyTest) checkKeys(path string, run int, entries map[string]map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		id := fmt.Sprintf("%s, run %d, index %s", filepath.Base(path), run+1, name)
+		h.keys[id] = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", entries[name]))) // fmt sorts the keys
+		if recorded, ok := h.recordedKeys[id]; ok && recorded != h.keys[id] {
+			return fmt.Errorf("%s: the keys of the index %s have changed, so existing rows would not be found. Restore its key function "+
+				"and the writes, and add an index with another name; see docs/tables.md.\nIf it was never deployed, delete the file", path, name)
+		}
+	}
+	return nil
 }
 
 // recordTypes only warns, because the histories of earlier releases have no such file, and must keep passing.

@@ -90,6 +90,8 @@ type Status struct {
 	// ApplyBacklog and Overloaded are as in node.Status, for the group with the largest backlog.
 	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
 	Overloaded   bool    `json:"overloaded,omitempty"`
+	// IndexMismatch describes the first index that does not match its key function.
+	IndexMismatch string `json:"index_mismatch,omitempty"`
 	// Memory is zero from a node of a release that does not measure it.
 	Memory Memory `json:"memory,omitzero"`
 	// Watchers is nil from a node of a release without watches.
@@ -108,6 +110,9 @@ type IndexBuild struct {
 	IsRunning bool `json:"running"`
 	// Duplicates is the number of keys of a unique index that have several rows, up to 1,000.
 	Duplicates int `json:"duplicates"`
+	// IsPaused is set while the build lacks memory or disk space, and IsBlocked also if it has duplicates. Only the leader sets them.
+	IsPaused  bool `json:"paused,omitempty"`
+	IsBlocked bool `json:"blocked,omitempty"`
 }
 
 // BootstrapUUID returns the UUID, or "" if it is derived from the cluster's name and generation.

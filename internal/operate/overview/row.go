@@ -69,9 +69,9 @@ type Row struct {
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
-	onlyDegraded   bool   // slowness, overload or failing snapshots are the member's only problems
+	onlyDegraded   bool   // slowness, overload, failing snapshots or blocked index builds are the member's only problems
 
-	snapshotError, partialRestore string // as in admin.Status
+	snapshotError, partialRestore, indexMismatch string // as in admin.Status
 
 	member  bool // counts toward the cluster's health
 	serves  bool // is this group's serving leader, regardless of other groups
@@ -201,7 +201,7 @@ func Rows(responses []Response, group uint64) []Row {
 	markShards(rows, PlacementOf(responses))
 	addHelp(rows, membership)
 	markDiverged(rows, responses, group, membership)
-	markFailingSnapshots(rows)
+	markDegraded(rows)
 	markSlow(rows)
 	markBacklogs(rows)
 	markSplitBrain(rows)
@@ -251,7 +251,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.TimeOffset = s.TimeOffset
 	r.ApplyBacklog, r.overloaded = s.ApplyBacklog, s.Overloaded
-	r.Indexes = s.Indexes
+	r.Indexes, r.indexMismatch = s.Indexes, s.IndexMismatch
 	r.snapshotError, r.partialRestore = s.SnapshotError, s.PartialRestore
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {

@@ -506,6 +506,9 @@ func (a *Applier) StalledFor() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
+// BusyFor returns busyTicks as a duration.
+func (a *Applier) BusyFor() time.Duration { return time.Duration(a.busyTicks()) * a.group.Node.Tick }
+
 // busyTicks returns for how many ticks the current task has made no progress.
 func (a *Applier) busyTicks() int64 {
 	busy := a.busySince.Load()

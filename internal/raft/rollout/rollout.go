@@ -19,6 +19,12 @@ type Link struct {
 	Rules []string
 	// Initial is the version that a new cluster must reach before this node accepts writes. The server keeps it up to date.
 	Initial atomic.Int64
+	// Common is the newest version that all members support, or that group 1 has activated. The server keeps it up to date.
+	Common atomic.Int64
+	// DelaysActivation reports whether a replica's next version must wait for an index build. OutdatedIndex returns the name of an index
+	// that does not match its key function, or "". The server sets both along with Rules. They do not block.
+	DelaysActivation func(group uint64) bool
+	OutdatedIndex    func(group uint64) string
 	// Node is set by node.Open.
 	Node Node
 }
@@ -29,9 +35,9 @@ type Node interface {
 	Members() Members
 	// Active returns the active version of the local replica, or 0 if it has not started. For isNew, see apply.State.IsNew.
 	Active(group uint64) (version int, isNew bool)
-	// LedBelow returns the groups that this node leads and whose active version is below the given one.
+	// LedBelow returns the groups that this node leads and whose active version is below the given one, unless a build delays them.
 	LedBelow(version int) []uint64
-	// Activate replicates apply.ActivateVersion. The node needs no replica of a shard.
+	// Activate replicates apply.ActivateVersion, after waiting for any index build. The node needs no replica of a shard.
 	Activate(ctx context.Context, group uint64, version int) error
 	// Formats returns the node's Gate.
 	Formats() *Gate

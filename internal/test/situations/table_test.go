@@ -20,6 +20,7 @@ type row struct {
 	replaceAfter string // defaults to one second
 	config       string // appended to the cluster file, starting inside the [raft] table
 	secure       bool   // enables TLS and users; proctest's admin requests then do not work
+	hasTable     bool   // the nodes run tableService
 
 	cause   func(*drill)
 	says    string       // a substring of the expected advice
@@ -42,6 +43,7 @@ func table() []row {
 		fileRows(),
 		accessRows(),
 		serviceRows(),
+		indexRows(),
 		fullDiskRows(),
 		generationRows(),
 
