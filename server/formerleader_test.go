@@ -69,13 +69,6 @@ func (c *faultyConn) Write(b []byte) (written int, _ error) {
 	return written, nil
 }
 
-type byteCount struct{ Bytes int }
-
-var countBytes = statemachine.Write("count", func(s *byteCount, _ statemachine.Meta, value []byte) (int, error) {
-	s.Bytes += len(value)
-	return s.Bytes, nil
-})
-
 func withFaultyCluster(t *testing.T, size uint64, test func(*faultyCluster)) {
 	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
