@@ -147,6 +147,7 @@ simulations() {
 	prove "simulation, rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=$((200 * times))
 	# With fewer than 1,000 seeds, the test does not require that every situation was reached.
 	prove "simulation, sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=$((1000 * times))
+	prove "client histories" ./server -run 'TestClientHistories$' -history.seed=2 -history.seeds=$((25 * times))
 	prove "crash images, and a fault in every operation" ./wal -wal.images=$((4000 * times)) -wal.faults=1 -wal.long
 	prove "nodes on a network with jitter" ./node -count="$times" -node.jitter
 	prove "sharded and split states" ./statemachine/smtest -run RespondLikeOne -smtest.shardseeds=$((1000 * times))
@@ -155,7 +156,7 @@ simulations() {
 
 mutants() {
 	lower_priority 5
-	prove "Raft core, mutants" ./internal/raft/replica -run 'MutantsAreCaught$' -replica.mutants
+	prove "Raft core and clients, mutants" ./internal/raft/replica -run 'MutantsAreCaught$' -replica.mutants
 	prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
 }
 

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"path"
 	"regexp"
 	"testing"
 
@@ -16,7 +17,7 @@ var buildMutants = flag.Bool("replica.mutants", false, "build and run the mutant
 // mutants are bugs that are injected by replacing source text at build time. The files on disk do not change.
 var mutants = []struct {
 	name     string
-	caughtBy string // a test of this package
+	caughtBy string // a test of this package, or DIRECTORY/TEST
 	edits    []mutanttest.Edit
 }{
 	{"a vote is sent before it is durable", "TestMistake01AcknowledgeBeforeDurable", sendEarly("MsgVoteResp")},
@@ -41,6 +42,22 @@ var mutants = []struct {
 		[]mutanttest.Edit{{"lease.go", "return r.promiseTicks == 0 && !hasLiveLeader", "return !hasLiveLeader"}}},
 	{"the clock stops during a suspension", "TestSuspendedLeaderAnswersNothingOld",
 		[]mutanttest.Edit{{"../clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}}},
+	{"a ReadIndex round confirms later reads", "TestEarlierRoundConfirmsNoLaterRead",
+		[]mutanttest.Edit{{"reads.go", "Reads: r.takeOpen(at + 1)", "Reads: r.takeOpen(len(r.open))"}}},
+	{"only the last open round requests a lease", "TestLaterRoundCarriesThePromiseOfAnEarlierOne",
+		[]mutanttest.Edit{{"reads.go", "return slices.ContainsFunc(r.open, func(o openRound) bool { return o.grantsLease })",
+			"return len(r.open) > 0 && r.open[len(r.open)-1].grantsLease"}}},
+
+	// These are safety bugs in the layers between the core and a client.
+	{"an empty replica with a reusable ID votes", "../drive/TestEmptyReplicaVotesOnlyWithAUniqueID",
+		[]mutanttest.Edit{{"../drive/confirmvoters.go", " || n.Member > replicaid.RandomMemberMax", ""}}},
+	{"key eviction depends on response sizes", "../apply/TestReplicasAgreeAcrossTheChangeOfRule",
+		[]mutanttest.Edit{{"../apply/keytables.go", "cmp.Compare(b.old.count, a.old.count)", "cmp.Compare(b.old.bytes, a.old.bytes)"}}},
+	{"a rejected retry hides an unknown outcome", "../../../server/internal/request/backend/TestRejectedRetryKeepsAnUnknownOutcome",
+		[]mutanttest.Edit{{"../../../server/internal/request/backend/retry.go", "case uncertain != nil:", "case uncertain != nil && false:"}}},
+	{"a moved write counts as not sent", "../../../client/TestMovedWriteIsAppliedOnce",
+		[]mutanttest.Edit{{"../../../client/call.go", "unsent := errors.Is(err, errNotSent)",
+			"_, wasMoved := errors.AsType[movedTo](err)\nunsent := wasMoved || errors.Is(err, errNotSent)"}}},
 }
 
 // sendEarly returns edits that send responses of the given kind without waiting for the fsync.
@@ -59,14 +76,19 @@ func TestMutantsAreCaught(t *testing.T) {
 			if !*buildMutants {
 				t.Skip("runs with -replica.mutants")
 			}
-			run := func(binary string) ([]byte, error) {
-				return exec.CommandContext(t.Context(), binary, "-test.run=^"+m.caughtBy+"$").CombinedOutput()
+			dir, test := path.Split(m.caughtBy)
+			original := os.Args[0]
+			if dir != "" {
+				original = mutanttest.Source{}.Build(t, dir)
 			}
-			if out, err := run(os.Args[0]); err != nil {
+			run := func(binary string) ([]byte, error) {
+				return exec.CommandContext(t.Context(), binary, "-test.run=^"+test+"$").CombinedOutput()
+			}
+			if out, err := run(original); err != nil {
 				t.Fatalf("%s fails without the mutant: %v\n%s", m.caughtBy, err, out)
 			}
-			out, err := run(source.Build(t))
-			if !bytes.Contains(out, []byte("--- FAIL: "+m.caughtBy)) {
+			out, err := run(source.Build(t, dir))
+			if !bytes.Contains(out, []byte("--- FAIL: "+test)) {
 				t.Fatalf("%s does not catch the mutant: %v\n%s", m.caughtBy, err, out)
 			}
 			t.Logf("caught: %s", firstMessage.Find(out))

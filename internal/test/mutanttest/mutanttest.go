@@ -61,12 +61,12 @@ func (s Source) Overlay(t testing.TB) string {
 	return overlay
 }
 
-// Build compiles the tests of the package in the working directory against s, and returns the binary's path.
-func (s Source) Build(t testing.TB) (binary string) {
+// Build compiles the tests of the package in dir against s, and returns the binary's path.
+func (s Source) Build(t testing.TB, dir string) (binary string) {
 	t.Helper()
 	binary = filepath.Join(t.TempDir(), "mutant.test")
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s",
-		"-overlay", s.Overlay(t), "-o", binary, ".").CombinedOutput()
+		"-overlay", s.Overlay(t), "-o", binary, "./"+dir).CombinedOutput()
 	if err != nil {
 		t.Fatalf("building the mutant: %v\n%s", err, out)
 	}

@@ -26,6 +26,9 @@ type Cluster struct {
 	Members []config.Member
 	Dirs    []string
 
+	// DialerOf, if set, returns the dialer with which node i is started.
+	DialerOf func(i int) server.Dialer
+
 	t       *testing.T
 	service server.Service
 }
@@ -87,6 +90,9 @@ func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*c
 		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)}
 	if address := cfg.Self().HTTP; address != "" {
 		options.HTTPListener = nettest.ListenAt(t, address)
+	}
+	if c.DialerOf != nil {
+		options.Dialer = c.DialerOf(i)
 	}
 	if *printLogs {
 		options.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("server", self.ID)

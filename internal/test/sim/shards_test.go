@@ -53,6 +53,7 @@ func TestShardSeeds(t *testing.T) {
 	var total reached
 	for seed := *flags.seed; seed < *flags.seed+uint64(*shardSeeds); seed++ {
 		p := drawShardPlan(seed)
+		p.config.detectsDown = seed%2 == 0
 		r := simulate(t, seed, p, noMutant, nil)
 		switch {
 		case r.violation == nil:

@@ -149,6 +149,7 @@ func TestRejoinWhileMembersChange(t *testing.T) {
 	runs := under(faultChange, faultChange, faultLate, faultRejoin, faultWipe).with(rejoining(3, 2), cluster(3, 1, 2), pace(400, 300))
 	for seed := *flags.seed; seed < *flags.seed+uint64(*flags.seeds); seed++ {
 		p := runs.draw(seed)
+		p.config.detectsDown = seed%2 == 0
 		if r := simulate(t, seed, p, noMutant, nil); r.violation != nil {
 			t.Errorf("seed %d: %v\ntrace: %s", seed, r.violation, writeTrace(t, fmt.Sprintf("rejoin-%d.trace", seed), seed, p, noMutant))
 		}

@@ -408,13 +408,13 @@ func TestSourceMutantsAreCaught(t *testing.T) {
 		}
 	}
 	t.Logf("%d of %d mutants need a separate build", len(separate), len(sourceMutants))
-	shared := combined.source().Build(t)
+	shared := combined.source().Build(t, ".")
 	for _, m := range sourceMutants {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // each runs in its own processes
 			binary := shared
 			if source, ok := separate[m.name]; ok {
-				binary = source.Build(t)
+				binary = source.Build(t, ".")
 			}
 			m.catch(t, binary)
 		})
