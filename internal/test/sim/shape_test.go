@@ -84,6 +84,8 @@ func elections(tick time.Duration, ticks int) func(*plan) {
 
 func shortElections(p *plan) { elections(50, 5)(p) }
 
+func silenceHints(p *plan) { p.config.detectsDown = true }
+
 // smallSnapshots has snapshots taken, and logs truncated, often.
 func smallSnapshots(p *plan) { p.config.snapshotEntries = 10 }
 

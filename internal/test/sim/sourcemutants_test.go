@@ -37,6 +37,12 @@ var sourceMutants = []sourceMutant{
 	{"a round with a waiver grants a lease", []mutanttest.Edit{
 		{"internal/raft/replica/lease.go", "isRoundHeartbeat(m) && !needsPromise", "isRoundHeartbeat(m) || needsPromise"}},
 		under(faultSuspect).with(cluster(3, 0, 1), fastDisks, leased(8, 20), pace(1000, 600))},
+	{"leader abstains forever after a step-down", []mutanttest.Edit{
+		{"internal/raft/drive/commitstall.go", "now + retryTimeouts*timeout", "1 << 60"}},
+		under(faultStall).with(shortElections, silenceHints, cluster(3, 0, 2), load(2, 0, 100), pace(500, 4000))},
+	{"leader stays cut off after its quorum returns", []mutanttest.Edit{
+		{"internal/raft/drive/silence.go", "g.CutOff.Store(isCutOff)", "g.CutOff.Store(isCutOff || g.CutOff.Load())"}},
+		under(faultOneWay, faultClog).with(silenceHints, cluster(3, 0, 2), load(2, 0, 100), pace(1000, 1000))},
 	{"promise to a leader forgotten over a restart", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
