@@ -19,56 +19,56 @@ import (
 func accessRows() []row {
 	var leaked []net.Conn
 	return []row{
-		{situation: overview.LoginNeeded, secure: true, says: "provide a valid token",
-			cause:  func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
-			byHand: func(d *drill) { d.flags += " --token-file " + overview.ShellQuote(d.file("token")) }},
-		{situation: overview.TLSFailed, secure: true, says: "Member 3 runs without TLS", byHand: restoreFiles, cause: func(d *drill) {
+		{situation: overview.LoginNeeded, secure: true, advice: "provide a valid token",
+			cause:     func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
+			manualFix: func(d *drill) { d.flags += " --token-file " + overview.ShellQuote(d.file("token")) }},
+		{situation: overview.TLSFailed, secure: true, advice: "Member 3 runs without TLS", manualFix: restoreFiles, cause: func(d *drill) {
 			d.Kill(d.Nodes[2])
 			d.edit(d.Nodes[2], "[tls]\n", "[tls]\noperators = \"off\"\n")
 			d.StartAll()
 		}},
-		{situation: overview.CertificateExpired, secure: true, cause: expireMajority, says: "Do not restart it",
+		{situation: overview.CertificateExpired, secure: true, cause: expireMajority, advice: "Do not restart it",
 			command: "connect cert --renew", then: startAll},
-		{situation: overview.CertificateExpired, variant: "and the key of the CA is lost", secure: true, says: "Replace the CA",
+		{situation: overview.CertificateExpired, variant: "and the key of the CA is lost", secure: true, advice: "Replace the CA",
 			cause: func(d *drill) {
 				expireMajority(d)
 				d.must(os.Remove(d.file("ca.key")))
 			},
-			byHand: replaceCA, then: startAll},
-		{situation: overview.CAMismatch, secure: true, says: "put both CAs in each", cause: halfReplaceCA, byHand: func(d *drill) {
+			manualFix: replaceCA, then: startAll},
+		{situation: overview.CAMismatch, secure: true, advice: "put both CAs in each", cause: halfReplaceCA, manualFix: func(d *drill) {
 			d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))), 0o600))
 		}},
-		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 is not valid for 127.0.0.1", cause: dropAddress,
+		{situation: overview.CertificateLacksAddress, secure: true, advice: "member 3 is not valid for 127.0.0.1", cause: dropAddress,
 			command: "connect cert --renew"},
-		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", says: `8 of them from "127.0.0.1"`,
+		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", advice: `8 of them from "127.0.0.1"`,
 			cause: func(d *drill) {
-				d.meanwhile = func() {
+				d.beforePoll = func() {
 					conn, err := net.Dial("tcp", d.Nodes[0].Client)
 					d.must(err)
 					leaked = append(leaked, conn)
 				}
 				d.await("member 1 logs that it rejects clients", func() bool {
-					d.meanwhile()
+					d.beforePoll()
 					return strings.Contains(read(d.t, d.Nodes[0].Log), "rejecting new client connections")
 				})
 			},
-			byHand: func(d *drill) {
-				d.meanwhile = nil
+			manualFix: func(d *drill) {
+				d.beforePoll = nil
 				for _, conn := range leaked {
 					d.must(conn.Close())
 				}
 			}},
-		{situation: overview.UsersRejected, secure: true, says: "still accepts tokens and passwords revoked",
+		{situation: overview.UsersRejected, secure: true, advice: "still accepts tokens and passwords revoked",
 			cause: func(d *drill) {
 				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))
 				for _, member := range []string{"Member 1", "Member 2", "Member 3"} {
 					d.advised(overview.UsersRejected, member)
 				}
 			},
-			byHand: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
-		{situation: overview.LoginNeeded, variant: "and the token is rejected", secure: true, says: "Locked out",
+			manualFix: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
+		{situation: overview.LoginNeeded, variant: "and the token is rejected", secure: true, advice: "Locked out",
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
-			byHand: func(d *drill) {
+			manualFix: func(d *drill) {
 				d.must(os.Remove(d.file("token")))
 				d.paste("connect user add ops --role admin --users " + overview.ShellQuote(d.file("users.toml")) +
 					" --token-file " + overview.ShellQuote(d.file("token")))

@@ -7,15 +7,15 @@ import (
 )
 
 func backlogRows() []row {
-	return []row{{situation: overview.ApplyBacklog, says: "Member 3 receives writes faster",
+	return []row{{situation: overview.ApplyBacklog, advice: "Member 3 receives writes faster",
 		cause: func(d *drill) {
 			d.connect("transfer 1")
 			d.must(os.WriteFile(d.Nodes[2].Dir+lags, nil, 0o600))
-			d.meanwhile = func() {
+			d.beforePoll = func() {
 				for range 50 {
 					d.write()
 				}
 			}
 		},
-		byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + lags)) }}}
+		manualFix: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + lags)) }}}
 }

@@ -17,6 +17,6 @@ func bootRows() []row {
 		d.must(err)
 		d.StartAll()
 	}
-	return []row{{situation: overview.CannotStart, secure: true, cause: lockDirectory, says: "fix the problem",
-		byHand: func(d *drill) { d.must(lock.Close()); d.StartAll() }, command: waits}}
+	return []row{{situation: overview.CannotStart, secure: true, cause: lockDirectory, advice: "fix the problem",
+		manualFix: func(d *drill) { d.must(lock.Close()); d.StartAll() }, command: waits}}
 }

@@ -43,10 +43,10 @@ func bootstrapUnmounted(d *drill) {
 
 func conflictRows() []row {
 	return []row{
-		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes with their previous data directories",
-			byHand: restoreFiles},
-		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, says: "run connect recover",
-			byHand: func(d *drill) {
+		{situation: overview.TwoClusters, cause: bootstrapUnmounted, advice: "restart its nodes with their previous data directories",
+			manualFix: restoreFiles},
+		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, advice: "run connect recover",
+			manualFix: func(d *drill) {
 				kill(1, 2, 3)(d)
 				if d.try("connect recover "+overview.ShellQuote(d.Nodes[0].Dir)+" "+overview.ShellQuote(d.Nodes[1].Dir)+d.flags) == 0 {
 					d.t.Fatalf("connect recover accepts directories of two clusters:\n%s", d.shown)
@@ -56,8 +56,8 @@ func conflictRows() []row {
 				d.connect("recover " + overview.ShellQuote(d.Nodes[0].Dir))
 				recoverAndAddMembers(d)
 			}},
-		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, says: "move their current directories aside",
-			byHand: func(d *drill) {
+		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, advice: "move their current directories aside",
+			manualFix: func(d *drill) {
 				d.Wipe(d.Nodes[2])
 				d.Nodes[2].Config = ""
 				d.StartAll()

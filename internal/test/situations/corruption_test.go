@@ -10,7 +10,7 @@ import (
 )
 
 func corruptionRows() []row {
-	return []row{{situation: overview.LogsCorrupted, cause: corruptAllMembers, says: "3 of the 3 voters", byHand: kill(1, 2, 3),
+	return []row{{situation: overview.LogsCorrupted, cause: corruptAllMembers, advice: "3 of the 3 voters", manualFix: kill(1, 2, 3),
 		command: "connect recover /", then: recoverAndAddMembers}}
 }
 

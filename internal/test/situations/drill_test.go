@@ -27,8 +27,8 @@ type drill struct {
 	flags  string // CLI flags for connecting to the cluster
 	secure bool
 	shown  string // output of the last command
-	// meanwhile, if set, runs before each poll for advice, to sustain a transient fault.
-	meanwhile func()
+	// beforePoll, if set, runs before each poll for advice, to sustain a transient fault.
+	beforePoll func()
 }
 
 // smallSegments is for rows without a configuration of their own. A node fills four segments with zeros when it starts.
@@ -56,7 +56,7 @@ func newDrill(t *testing.T, r *row) *drill {
 	}
 	if r.hasTable {
 		for _, n := range d.Nodes {
-			d.spoil(n, usesTable)
+			d.enableBug(n, usesTable)
 		}
 	}
 	d.StartAll()
@@ -140,8 +140,8 @@ func (d *drill) advised(s overview.Situation, words string) (command string) {
 	d.t.Helper()
 	advice := regexp.MustCompile(`(?m)^  \[` + string(s) + `\] .*` + regexp.QuoteMeta(words) + `.*\n(?:    (.*)\n)?`)
 	d.await(fmt.Sprintf("connect status reports %s with %q", s, words), func() bool {
-		if d.meanwhile != nil {
-			d.meanwhile()
+		if d.beforePoll != nil {
+			d.beforePoll()
 		}
 		d.try("connect status" + d.flags)
 		return advice.MatchString(d.shown)

@@ -24,9 +24,9 @@ func restartThird(d *drill) {
 
 func fileRows() []row {
 	return []row{
-		{situation: overview.LogDeleted, cause: deleteUnder("", 3), says: "restart the member now", byHand: restartThird, command: waits},
-		{situation: overview.LogDeleted, variant: "on two", says: "when to restart the next", cause: deleteUnder("", 2, 3),
-			byHand: func(d *drill) {
+		{situation: overview.LogDeleted, cause: deleteUnder("", 3), advice: "restart the member now", manualFix: restartThird, command: waits},
+		{situation: overview.LogDeleted, variant: "on two", advice: "when to restart the next", cause: deleteUnder("", 2, 3),
+			manualFix: func(d *drill) {
 				kill(2)(d)
 				d.StartAll()
 			},
@@ -35,7 +35,7 @@ func fileRows() []row {
 				restartThird(d)
 				d.paste(command)
 			}},
-		{situation: overview.AllLogsDeleted, cause: deleteUnder("", 1, 2, 3), says: "Do not stop", command: "connect backup",
+		{situation: overview.AllLogsDeleted, cause: deleteUnder("", 1, 2, 3), advice: "Do not stop", command: "connect backup",
 			then: func(d *drill) {
 				kill(1, 2, 3)(d)
 				deleteUnder("", 1, 2, 3)(d)
@@ -44,12 +44,12 @@ func fileRows() []row {
 				}
 				d.StartAll()
 			}},
-		{situation: overview.SnapshotsDenied, says: "not a directory", byHand: deleteUnder("snap", 3), cause: func(d *drill) {
+		{situation: overview.SnapshotsDenied, advice: "not a directory", manualFix: deleteUnder("snap", 3), cause: func(d *drill) {
 			deleteUnder("snap", 3)(d)
 			d.must(os.WriteFile(filepath.Join(d.Nodes[2].Dir, "snap"), nil, 0o600)) // unlike permissions, this also blocks root
 			d.try("connect snapshot 3" + d.flags)
 		}},
-		{situation: overview.LearnerDown, says: "remove it", command: "connect member remove 4", cause: func(d *drill) {
+		{situation: overview.LearnerDown, advice: "remove it", command: "connect member remove 4", cause: func(d *drill) {
 			learner := d.Add(1)[0]
 			d.Start(learner)
 			d.connect("member add --learner " + learner.Admin)

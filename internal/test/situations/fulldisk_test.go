@@ -15,8 +15,8 @@ func fullDiskRows() []row {
 	const config = "[log]\nsegment = \"1MiB\"\n[limits]\nentry = \"64KiB\"\ncommand = \"64KiB\"\n"
 	freeSpace := func(d *drill) { d.must(os.RemoveAll(fillerOf(d.Nodes[2]))) }
 	return []row{
-		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), says: "free up space", byHand: freeSpace},
-		{situation: overview.NoInodes, config: config, cause: fillDisk(0), says: "delete unrelated files", byHand: freeSpace},
+		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), advice: "free up space", manualFix: freeSpace},
+		{situation: overview.NoInodes, config: config, cause: fillDisk(0), advice: "delete unrelated files", manualFix: freeSpace},
 	}
 }
 
@@ -30,7 +30,7 @@ func fillDisk(size int) func(*drill) {
 		d.Ready()
 		d.must(os.Mkdir(fillerOf(n), 0o700))
 		files := 0
-		d.meanwhile = func() { // the node deletes its own files, which must not resolve the situation before it is reported
+		d.beforePoll = func() { // the node deletes its own files, which must not resolve the situation before it is reported
 			for end := files + 256; os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil; {
 				if files++; files > end {
 					d.t.Skip("this system ignores the limits of a tmpfs")

@@ -11,12 +11,12 @@ import (
 
 func generationRows() []row {
 	return []row{
-		{situation: overview.EarlierGeneration, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.EarlierGeneration, advice: "start it with an empty directory", manualFix: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.EarlierGeneration, variant: "without its log", says: "start it with an empty directory", byHand: emptyDisk(3),
+		{situation: overview.EarlierGeneration, variant: "without its log", advice: "start it with an empty directory", manualFix: emptyDisk(3),
 			cause: func(d *drill) {
 				d.backUp()
 				d.connect("snapshot 3")
@@ -24,23 +24,23 @@ func generationRows() []row {
 				deleteUnder("wal", 3)(d)
 				d.startMajorityFirst()
 			}},
-		{situation: overview.LaterGeneration, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.LaterGeneration, advice: "start it with an empty directory", manualFix: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 3)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.GenerationMismatch, says: "restore all of them from the newest backup",
+		{situation: overview.GenerationMismatch, advice: "restore all of them from the newest backup",
 			cause: func(d *drill) {
 				d.backUp()
 				d.restore(1, 2)
 				d.restore(2, 3)
 				d.StartAll()
 			},
-			byHand: func(d *drill) {
+			manualFix: func(d *drill) {
 				d.restore(1, 1, 2, 3)
 				d.StartAll()
 			}},
-		{situation: overview.RestoredAgain, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.RestoredAgain, advice: "start it with an empty directory", manualFix: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 1, 2, 3)
 			d.StartAll()
@@ -49,7 +49,7 @@ func generationRows() []row {
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.SplitBrain, says: "Send all clients to members 1 2", command: "connect backup",
+		{situation: overview.SplitBrain, advice: "Send all clients to members 1 2", command: "connect backup",
 			cause: func(d *drill) {
 				kill(1, 2, 3)(d)
 				d.connect("recover --apply " + overview.ShellQuote(d.Nodes[2].Dir))
@@ -64,7 +64,7 @@ func generationRows() []row {
 				}
 				emptyDisk(3)(d)
 			}},
-		{situation: overview.AheadOfLeader, cause: rollBackMajority, says: "start it with an empty directory", byHand: emptyDisk(3)},
+		{situation: overview.AheadOfLeader, cause: rollBackMajority, advice: "start it with an empty directory", manualFix: emptyDisk(3)},
 	}
 }
 

@@ -47,25 +47,25 @@ func tableService() server.Service {
 
 func indexRows() []row {
 	return []row{
-		{situation: overview.IndexMismatch, hasTable: true, says: "index row of group 1", byHand: correct(editsKey), cause: func(d *drill) {
+		{situation: overview.IndexMismatch, hasTable: true, advice: "index row of group 1", manualFix: correct(editsKey), cause: func(d *drill) {
 			d.await("node 1 has applied a write", func() bool { return strings.HasPrefix(d.send(d.Nodes[0], "incr"), ":") })
 			d.connect("snapshot 1")
 			d.Kill(d.Nodes[0])
-			d.spoil(d.Nodes[0], editsKey)
+			d.enableBug(d.Nodes[0], editsKey)
 			d.StartAll()
 			d.connect("status --wait --may-differ")
 			d.wantFailure("status --wait")
 		}},
-		{situation: overview.IndexBlocked, hasTable: true, says: "duplicate keys",
+		{situation: overview.IndexBlocked, hasTable: true, advice: "duplicate keys",
 			cause: func(d *drill) {
 				d.write()
 				for _, n := range d.Nodes {
 					d.Kill(n)
-					d.spoil(n, addsUnique)
+					d.enableBug(n, addsUnique)
 				}
 				d.StartAll()
 			},
-			byHand: func(d *drill) {
+			manualFix: func(d *drill) {
 				d.connect("status --wait")
 				d.wantFailure("status")
 				d.await("the rows are deleted", func() bool { return strings.HasPrefix(d.send(d.Nodes[0], "clear"), ":") })

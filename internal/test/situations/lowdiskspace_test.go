@@ -9,8 +9,8 @@ import (
 func shortDiskRows() []row {
 	return []row{{situation: overview.DiskLow,
 		config: "[log]\nsegment = \"512KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n",
-		cause:  outgrowDisk, says: "another member is the leader", command: "connect snapshot 3 ",
-		byHand: func(d *drill) {
+		cause:  outgrowDisk, advice: "another member is the leader", command: "connect snapshot 3 ",
+		manualFix: func(d *drill) {
 			d.must(os.Remove(d.Nodes[2].Dir + bloats))
 			d.write()
 		}}}

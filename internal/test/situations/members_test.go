@@ -25,26 +25,26 @@ func kill(ids ...int) func(*drill) {
 
 func memberRows() []row {
 	return []row{
-		{situation: overview.MemberDown, secure: true, cause: kill(3), says: "start it with its data directory", byHand: startAll,
+		{situation: overview.MemberDown, secure: true, cause: kill(3), advice: "start it with its data directory", manualFix: startAll,
 			command: waits},
-		{situation: overview.NoQuorum, cause: kill(2, 3), says: "start the missing members", byHand: startAll},
-		{situation: overview.NoResponse, cause: kill(1, 2, 3), says: "start the missing members", byHand: startAll},
-		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
-		{situation: overview.Partitioned, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
-		{situation: overview.NotAdded, says: "Node 4 is waiting to be added", command: "connect member add ",
+		{situation: overview.NoQuorum, cause: kill(2, 3), advice: "start the missing members", manualFix: startAll},
+		{situation: overview.NoResponse, cause: kill(1, 2, 3), advice: "start the missing members", manualFix: startAll},
+		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), advice: "reach each other", manualFix: restoreFiles, command: waits},
+		{situation: overview.Partitioned, cause: cutOff, advice: "check the network", manualFix: restoreFiles, command: waits},
+		{situation: overview.NotAdded, advice: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
-		{situation: overview.Removed, says: "stop it", byHand: func(d *drill) { d.Forget(d.Nodes[2]) },
+		{situation: overview.Removed, advice: "stop it", manualFix: func(d *drill) { d.Forget(d.Nodes[2]) },
 			cause: func(d *drill) { d.connect("member remove 3") }},
-		{situation: overview.Removed, variant: "by mistake", says: "start it with an empty directory", byHand: emptyDisk(3),
+		{situation: overview.Removed, variant: "by mistake", advice: "start it with an empty directory", manualFix: emptyDisk(3),
 			cause: func(d *drill) {
 				d.connect("member remove 3")
 				d.advised(overview.Removed, "")
 				restartThird(d)
 			},
 			then: func(d *drill) { d.paste(d.advised(overview.NotAdded, "Node 3")) }},
-		{situation: overview.OtherCluster, says: "check the cluster ID", byHand: restoreFiles,
+		{situation: overview.OtherCluster, advice: "check the cluster ID", manualFix: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
-		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {
+		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, advice: "Check its addresses", manualFix: func(d *drill) {
 			d.flags = " --admin " + d.Nodes[0].Admin
 			restoreFiles(d)
 		}},

@@ -11,8 +11,8 @@ import (
 func memoryRows() []row {
 	return []row{{situation: overview.MemoryFull,
 		config: "[limits]\nmemory = \"1GiB\"\n",
-		cause:  fillMemory, says: "nearly full on member 3", command: "connect snapshot 3 ",
-		byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hoards)) },
+		cause:  fillMemory, advice: "nearly full on member 3", command: "connect snapshot 3 ",
+		manualFix: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hoards)) },
 		then: func(d *drill) {
 			d.write()
 			d.Await("the member has freed its memory", func() bool { return !d.Nodes[2].Report().Memory.Full })

@@ -11,12 +11,12 @@ import (
 func movedRows() []row {
 	var copied proctest.Node
 	return []row{
-		{situation: overview.MemberMoved, says: "update its addresses", command: "connect member readdress ", cause: func(d *drill) {
+		{situation: overview.MemberMoved, advice: "update its addresses", command: "connect member readdress ", cause: func(d *drill) {
 			kill(1, 2, 3)(d) // running members would pick up the new address automatically
 			d.move(d.Nodes[2])
 			d.StartAll()
 		}},
-		{situation: overview.DirectoryCopied, says: "stop the duplicate", cause: func(d *drill) {
+		{situation: overview.DirectoryCopied, advice: "stop the duplicate", cause: func(d *drill) {
 			d.Kill(d.Nodes[2])
 			copied = *d.Nodes[2]
 			copied.Dir += otherDir
@@ -26,7 +26,7 @@ func movedRows() []row {
 			d.move(&copied)
 			d.Start(&copied)
 			d.t.Cleanup(func() { d.Kill(&copied) })
-		}, byHand: func(d *drill) { d.Kill(&copied) }},
+		}, manualFix: func(d *drill) { d.Kill(&copied) }},
 	}
 }
 

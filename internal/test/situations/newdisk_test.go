@@ -18,23 +18,23 @@ func emptyDisk(ids ...int) func(*drill) {
 
 func newDiskRows() []row {
 	return []row{
-		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), says: "will rejoin automatically", command: waits,
-			byHand: func(d *drill) { // skips the hour; a short replace_after could expire before connect status runs
+		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), advice: "will rejoin automatically", command: waits,
+			manualFix: func(d *drill) { // skips the hour; a short replace_after could expire before connect status runs
 				d.Kill(d.Nodes[2])
 				d.edit(d.Nodes[2], `"1h"`, `"1s"`)
 				d.StartAll()
 			}},
-		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), says: "admit the new disk immediately",
+		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), advice: "admit the new disk immediately",
 			command: "connect member replace 3="},
 		{situation: overview.NewDiskWaiting, secure: true, replaceAfter: "never", cause: emptyDisk(3),
-			says: "its previous disk is permanently lost", command: "connect member replace 3="},
-		{situation: overview.NeedsNewID, cause: loseHighID, says: "a previously unused ID", command: "connect member replace 70000=",
-			byHand: func(d *drill) {
+			advice: "its previous disk is permanently lost", command: "connect member replace 3="},
+		{situation: overview.NeedsNewID, cause: loseHighID, advice: "a previously unused ID", command: "connect member replace 70000=",
+			manualFix: func(d *drill) {
 				d.Kill(d.Nodes[3])
 				d.Become(d.Nodes[3], 5)
 				d.StartAll()
 			}},
-		{situation: overview.LogsLost, cause: loseTwoLogs, says: "stop all nodes", byHand: kill(1, 2, 3), command: "connect recover /",
+		{situation: overview.LogsLost, cause: loseTwoLogs, advice: "stop all nodes", manualFix: kill(1, 2, 3), command: "connect recover /",
 			then: recoverAndAddMembers},
 	}
 }

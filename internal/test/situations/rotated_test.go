@@ -43,7 +43,7 @@ func restoreSegments(d *drill) {
 
 func rotatedRows() []row {
 	return []row{
-		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, says: "restore their original names", byHand: restoreSegments,
+		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, advice: "restore their original names", manualFix: restoreSegments,
 			command: waits},
 	}
 }

@@ -12,13 +12,13 @@ import (
 
 func serviceRows() []row {
 	return []row{
-		{situation: overview.ServiceStopped, variant: "on one", says: "Restart the node", byHand: correct(panics), cause: func(d *drill) {
-			d.spoil(d.Nodes[2], panics)
+		{situation: overview.ServiceStopped, variant: "on one", advice: "Restart the node", manualFix: correct(panics), cause: func(d *drill) {
+			d.enableBug(d.Nodes[2], panics)
 			d.write()
 		}},
-		{situation: overview.ServiceStopped, variant: "on all", says: "fix the program", byHand: correct(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "on all", advice: "fix the program", manualFix: correct(panics), cause: func(d *drill) {
 			for _, n := range d.Nodes {
-				d.spoil(n, panics)
+				d.enableBug(n, panics)
 			}
 			d.await("a write has stopped two nodes", func() bool {
 				stopped := 0
@@ -33,18 +33,18 @@ func serviceRows() []row {
 				return stopped >= 2
 			})
 		}},
-		{situation: overview.NotReady, says: "its status shows the reason", command: waits,
+		{situation: overview.NotReady, advice: "its status shows the reason", command: waits,
 			cause: func(d *drill) {
 				d.Kill(d.Nodes[2])
-				d.spoil(d.Nodes[2], hangs)
+				d.enableBug(d.Nodes[2], hangs)
 				d.write()
 				d.StartAll()
 			},
-			byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
-		{situation: overview.NotReady, variant: "all in one command", says: "is the leader but is not serving", command: waits,
+			manualFix: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
+		{situation: overview.NotReady, variant: "all in one command", advice: "is the leader but is not serving", command: waits,
 			cause: func(d *drill) {
 				for _, n := range d.Nodes {
-					d.spoil(n, hangs)
+					d.enableBug(n, hangs)
 				}
 				d.await("the members are blocked in a command", func() bool {
 					if conn, err := resptest.Dial(d.Nodes[0].Client); err == nil {
@@ -55,13 +55,13 @@ func serviceRows() []row {
 					return strings.Contains(d.shown, "in a write (incr); a restart runs it again")
 				})
 			},
-			byHand: func(d *drill) {
+			manualFix: func(d *drill) {
 				for _, n := range d.Nodes {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
-		{situation: overview.SnapshotsFail, says: "failed: a mistake", byHand: correct(failsSnapshots), cause: func(d *drill) {
-			d.spoil(d.Nodes[0], failsSnapshots)
+		{situation: overview.SnapshotsFail, advice: "failed: a mistake", manualFix: correct(failsSnapshots), cause: func(d *drill) {
+			d.enableBug(d.Nodes[0], failsSnapshots)
 			d.write()
 			for range 2 {
 				d.wantFailure("snapshot 1")
@@ -69,9 +69,9 @@ func serviceRows() []row {
 			d.wantFailure("status")
 			d.connect("status --wait")
 		}},
-		{situation: overview.PartlyRestored, says: "drain the reader", byHand: correct(stopsEarly), cause: func(d *drill) {
-			d.spoil(d.Nodes[0], bloats)
-			d.spoil(d.Nodes[0], stopsEarly)
+		{situation: overview.PartlyRestored, advice: "drain the reader", manualFix: correct(stopsEarly), cause: func(d *drill) {
+			d.enableBug(d.Nodes[0], bloats)
+			d.enableBug(d.Nodes[0], stopsEarly)
 			d.write()
 			d.connect("snapshot 1")
 			d.Kill(d.Nodes[0])
@@ -79,8 +79,8 @@ func serviceRows() []row {
 			d.connect("status --wait --may-differ")
 			d.wantFailure("status --wait")
 		}},
-		{situation: overview.MembersDiverged, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
-			d.spoil(d.Nodes[2], miscounts)
+		{situation: overview.MembersDiverged, advice: "Member 3 has diverged from the majority", manualFix: correct(miscounts), cause: func(d *drill) {
+			d.enableBug(d.Nodes[2], miscounts)
 			d.await("the members detect the divergence", func() bool {
 				d.write()
 				return len(d.Nodes[2].Report().Differing) > 0
@@ -95,9 +95,9 @@ func (d *drill) wantFailure(command string) {
 	}
 }
 
-// spoil enables a bug in a node's service.
-func (d *drill) spoil(n *proctest.Node, mistake string) {
-	d.must(os.WriteFile(n.Dir+mistake, nil, 0o600))
+// enableBug enables a bug in a node's service.
+func (d *drill) enableBug(n *proctest.Node, bug string) {
+	d.must(os.WriteFile(n.Dir+bug, nil, 0o600))
 }
 
 // correct disables a bug, and restarts the nodes that had it.

@@ -15,7 +15,7 @@ import (
 func slowRows() []row {
 	var lift func()
 	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { lift = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
-		says: "CPU scheduling delay", byHand: func(*drill) { lift() }}}
+		advice: "CPU scheduling delay", manualFix: func(*drill) { lift() }}}
 }
 
 // throttle limits a process to 10 % of the time, like a container's CPU quota. The periods are far longer than those of a

@@ -22,11 +22,11 @@ type row struct {
 	secure       bool   // enables TLS and users; proctest's admin requests then do not work
 	hasTable     bool   // the nodes run tableService
 
-	cause   func(*drill)
-	says    string       // a substring of the expected advice
-	byHand  func(*drill) // optional manual steps that the advice describes
-	command string       // prefix of the suggested command, if any; it runs after byHand, and must succeed
-	then    func(*drill) // optional follow-up steps that the command or connect status prints
+	cause     func(*drill)
+	advice    string       // a substring of the expected advice
+	manualFix func(*drill) // optional manual steps that the advice describes
+	command   string       // prefix of the suggested command, if any; it runs after manualFix, and must succeed
+	then      func(*drill) // optional follow-up steps that the command or connect status prints
 }
 
 func table() []row {
@@ -88,12 +88,12 @@ func runRows(t *testing.T, rows []row) {
 			t.Parallel()
 			d := newDrill(t, &r)
 			r.cause(d)
-			command := d.advised(r.situation, r.says)
+			command := d.advised(r.situation, r.advice)
 			if !strings.HasPrefix(command, r.command) || (command == "") != (r.command == "") {
 				t.Fatalf("command = %q, want %q", command, r.command)
 			}
-			if r.byHand != nil {
-				r.byHand(d)
+			if r.manualFix != nil {
+				r.manualFix(d)
 			}
 			if command != "" {
 				d.paste(command)
