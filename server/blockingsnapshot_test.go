@@ -74,10 +74,10 @@ func testBlockingSnapshots(t *testing.T, pause time.Duration) {
 		}
 		group := openClient(t, addresses...).Group(1)
 		repeat(func() {
-			begun := time.Now()
+			start := time.Now()
 			_, err := group.Read(t.Context(), client.Command("get"), client.Stale(0))
-			if err != nil || time.Since(begun) > slowSnapshot/2 {
-				t.Errorf("stale read: %v after %v, while snapshots took %v", err, time.Since(begun), slowSnapshot)
+			if err != nil || time.Since(start) > slowSnapshot/2 {
+				t.Errorf("stale read: %v after %v, while snapshots took %v", err, time.Since(start), slowSnapshot)
 			}
 		})
 		repeat(func() {

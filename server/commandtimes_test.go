@@ -15,11 +15,11 @@ func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
 	_, cfg := open(t, counterService, "")
 	c := dial(t, cfg)
 	c.expect("incr\r\nget\r\nGET\r\n", ":1", ":1", ":1")
-	before := figuresOf(metricsText(t, cfg, "/metrics"))
+	before := parseMetrics(metricsText(t, cfg, "/metrics"))
 	for i := range 200 {
 		c.expect(fmt.Sprintf("made-up-%d\r\n", i), fmt.Sprintf("-ERR unknown command 'made-up-%d', with args beginning with: ", i))
 	}
-	for name := range figuresOf(metricsText(t, cfg, "/metrics")) {
+	for name := range parseMetrics(metricsText(t, cfg, "/metrics")) {
 		if _, there := before[name]; !there && strings.HasPrefix(name, "connect_") {
 			t.Errorf("unknown commands created the series %s", name)
 		}
@@ -46,7 +46,7 @@ func TestErrorsAreCountedByCommand(t *testing.T) {
 		c.expect("pin b x\r\nnote a\r\npin a panic\r\n", ":1", blank, ":1") // the last two share a log entry
 		u.get().expect(400, "panicked")
 
-		got := figuresOf(metricsText(t, cfg, "/metrics"))
+		got := parseMetrics(metricsText(t, cfg, "/metrics"))
 		for labels, want := range map[string]float64{
 			`{command="note",outcome="applied"}`:     5,
 			`{command="note",outcome="not_applied"}`: 1,

@@ -21,6 +21,6 @@ func TestWriteOfDisconnectedClientIsWithdrawn(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the write ends as not applied", func() bool {
-		return figuresOf(metricsText(t, cfg, "/metrics"))[`connect_commands_total{kind="write",outcome="not_applied"}`] == 1
+		return parseMetrics(metricsText(t, cfg, "/metrics"))[`connect_commands_total{kind="write",outcome="not_applied"}`] == 1
 	})
 }

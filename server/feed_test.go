@@ -159,7 +159,7 @@ func TestFeedReevaluatesAuthorization(t *testing.T) {
 		banned.expectArticle(1, "one")
 		removed.expectArticle(1, "one")
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, User: "web", Password: "pass of web"})
-		inGo := startFollowing(t, newsFeed.Events(t.Context(), c, statemachine.FeedArgs{User: "ignored"}))
+		inGo := startConsumer(t, newsFeed.Events(t.Context(), c, statemachine.FeedArgs{User: "ignored"}))
 		if event, err := inGo.next(); err != nil || event.Data != "one" {
 			t.Fatalf("got %+v, %v", event, err)
 		}
@@ -212,7 +212,7 @@ func TestFeedWaitsForAQuorum(t *testing.T) {
 		cluster.Kill(1)
 		cluster.Kill(2)
 		cluster.Restart(0)
-		second := startFollowing(t, func(yield func(string, error) bool) {
+		second := startConsumer(t, func(yield func(string, error) bool) {
 			event, err, _ := next()
 			yield(event.Data, err)
 		})
@@ -243,7 +243,7 @@ func TestFeedPagesNeedNoReadIndexRound(t *testing.T) {
 		}
 		for i, s := range servers {
 			topic := fmt.Sprint("local", i)
-			pages := startFollowing(t, newsFeed.Pages(t.Context(), s, statemachine.FeedArgs{Topic: topic}))
+			pages := startConsumer(t, newsFeed.Pages(t.Context(), s, statemachine.FeedArgs{Topic: topic}))
 			if _, err := pages.next(); err != nil {
 				t.Fatal(err)
 			}

@@ -124,7 +124,7 @@ func (test leaderChange) run(t *testing.T) {
 	if _, err := b.note.Call(t.Context(), reader, "a"); err != nil {
 		t.Fatal(err)
 	}
-	watch := startFollowing(t, b.note.Watch(t.Context(), open(), "a"))
+	watch := startConsumer(t, b.note.Watch(t.Context(), open(), "a"))
 	watch.expect("one", nil)
 	time.Sleep(time.Second)
 

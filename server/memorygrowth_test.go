@@ -169,27 +169,27 @@ func TestResultsThatGrowTheStateArePaused(t *testing.T) {
 	})
 }
 
-// hoarder grows whenever it is woken.
-type hoarder struct {
+// growingWaker grows whenever it is woken.
+type growingWaker struct {
 	Next  time.Time
-	Hoard statemachine.Map[int, string]
+	Items statemachine.Map[int, string]
 }
 
-func (h *hoarder) NextWake() time.Time { return h.Next }
+func (h *growingWaker) NextWake() time.Time { return h.Next }
 
-func (h *hoarder) Wake(m statemachine.Meta) {
-	h.Hoard.Set(h.Hoard.Len(), strings.Repeat("x", reportBytes))
+func (h *growingWaker) Wake(m statemachine.Meta) {
+	h.Items.Set(h.Items.Len(), strings.Repeat("x", reportBytes))
 	h.Next = m.Time.Add(time.Second)
 }
 
 func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
 	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
-		size := statemachine.Read("size", func(h *hoarder, _ struct{}) (int, error) { return h.Hoard.Len(), nil })
+		size := statemachine.Read("size", func(h *growingWaker, _ struct{}) (int, error) { return h.Items.Len(), nil })
 		cfg := anyPort(t)
 		cfg.Limits.Memory = 2*liveHeap() + 64<<20
 		s := serve(t, cfg, func() server.Service {
-			return server.Typed(func() *hoarder { return &hoarder{Next: time.Unix(1, 0)} }, size)
+			return server.Typed(func() *growingWaker { return &growingWaker{Next: time.Unix(1, 0)} }, size)
 		})
 		awaitReady(t, s)
 		awaitMemory(t, cfg, "ticks stop", func(m admin.Memory) bool { return m.EffectsPaused })

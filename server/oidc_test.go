@@ -212,7 +212,7 @@ func TestOIDCExpiryOnEveryPort(t *testing.T) {
 		}
 		overHTTP := getVisitor(t, s, token, acceptEvents)
 		overHTTP.expectAnswer(`"oidc:web[write]"`)
-		inGo := startFollowing(t, visits.Watch(t.Context(), tokenClient(t, s, func() (string, error) { return token, nil }), struct{}{}))
+		inGo := startConsumer(t, visits.Watch(t.Context(), tokenClient(t, s, func() (string, error) { return token, nil }), struct{}{}))
 		inGo.expect(0, nil)
 		browser := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(":"+token)))
 		browser.url = "http://" + s.AdminAddr().String()
@@ -245,7 +245,7 @@ func TestOIDCClientSurvivesExpiry(t *testing.T) {
 			}
 			return p.token(claims{"exp": time.Now().Add(3 * time.Second).Unix()}), nil
 		})
-		watched := startFollowing(t, visits.Watch(t.Context(), c, struct{}{}))
+		watched := startConsumer(t, visits.Watch(t.Context(), c, struct{}{}))
 		watched.expect(0, nil)
 		for want := 1; want <= 20; want++ {
 			time.Sleep(time.Duration(want) * 100 * time.Millisecond)
@@ -277,7 +277,7 @@ func TestOIDCKeysAndOutages(t *testing.T) {
 		if _, err := addVisit.Call(t.Context(), c, struct{}{}); err != nil {
 			t.Fatal(err)
 		}
-		watched := startFollowing(t, visits.Watch(t.Context(), c, struct{}{}))
+		watched := startConsumer(t, visits.Watch(t.Context(), c, struct{}{}))
 		watched.expect(1, nil)
 
 		p.isDown.Store(true)

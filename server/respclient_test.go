@@ -233,7 +233,7 @@ func TestCheckRunsBeforePropose(t *testing.T) {
 func TestCommandWithManyArguments(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
-	const words = 70_000
-	command := fmt.Sprintf("*%d\r\n$4\r\nsize\r\n%s", words+1, strings.Repeat("$2\r\nxx\r\n", words))
-	dial(t, cfg).expect(command, fmt.Sprint(":", 2*words))
+	const args = 70_000
+	command := fmt.Sprintf("*%d\r\n$4\r\nsize\r\n%s", args+1, strings.Repeat("$2\r\nxx\r\n", args))
+	dial(t, cfg).expect(command, fmt.Sprint(":", 2*args))
 }

@@ -49,7 +49,7 @@ func TestOpenStreamsEndWhenAccessIsRevoked(t *testing.T) {
 				overRESP.expectFlat(`auth ops "pass of ops"`, "+OK")
 				overRESP.subscribeToBlank("a")
 				c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, User: "ops", Password: "pass of ops"})
-				inGo := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
+				inGo := startConsumer(t, b.note.Watch(t.Context(), c, "a"))
 				inGo.expect("", errBlank)
 				saved := operator.start("POST", "/v1/backup", "{}", "Content-Type: application/json")()
 				events := operator.start("GET", "/v1/events", "")()

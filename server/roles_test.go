@@ -83,7 +83,7 @@ func expectForbidden(t *testing.T, web webUser, redis *rawClient, c *client.Clie
 			t.Errorf("%q in an encoded transaction: %v", r.Command, err)
 		}
 		if r.IsRead {
-			startFollowing(t, c.Stream(t.Context(), r, false)).expectLast(client.ErrRefused)
+			startConsumer(t, c.Stream(t.Context(), r, false)).expectLast(client.ErrRefused)
 		}
 	}
 }
@@ -152,8 +152,8 @@ func TestRolesChange(t *testing.T) {
 		subscriber.expectFlat("subscribe bills", "…", "*3|message|bills|7")
 		events := web.start("GET", "/myroles", "", acceptEvents)()
 		events.expectAnswer(`"billing,tenant"`)
-		startFollowing(t, myRoles.Watch(t.Context(), clientAs(t, s, "ops"), reportArgs{})).expect("admin", nil)
-		roles, restricted := startFollowing(t, myRoles.Watch(t.Context(), c, reportArgs{})), startFollowing(t, bills.Watch(t.Context(), c, struct{}{}))
+		startConsumer(t, myRoles.Watch(t.Context(), clientAs(t, s, "ops"), reportArgs{})).expect("admin", nil)
+		roles, restricted := startConsumer(t, myRoles.Watch(t.Context(), c, reportArgs{})), startConsumer(t, bills.Watch(t.Context(), c, struct{}{}))
 		roles.expect("billing,tenant", nil)
 		restricted.expect(7, nil)
 

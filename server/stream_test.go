@@ -77,7 +77,7 @@ type followedItem[R any] struct {
 	err   error
 }
 
-func startFollowing[R any](t *testing.T, sequence func(func(R, error) bool)) followed[R] {
+func startConsumer[R any](t *testing.T, sequence func(func(R, error) bool)) followed[R] {
 	f := followed[R]{t, make(chan followedItem[R])}
 	go func() {
 		defer close(f.items)
@@ -131,7 +131,7 @@ func TestInProcessWatch(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f := startFollowing(t, b.note.Watch(ctx, s, "a"))
+		f := startConsumer(t, b.note.Watch(ctx, s, "a"))
 		f.expect("", errBlank)
 		b.set(t, s, "a", "one")
 		f.expect("one", nil)
@@ -142,7 +142,7 @@ func TestInProcessWatch(t *testing.T) {
 		cancel()
 		f.expectLast(context.Canceled)
 
-		panics, closes := startFollowing(t, b.note.Watch(t.Context(), s, "a")), startFollowing(t, b.note.Watch(t.Context(), s, "b"))
+		panics, closes := startConsumer(t, b.note.Watch(t.Context(), s, "a")), startConsumer(t, b.note.Watch(t.Context(), s, "b"))
 		panics.expect("two", nil)
 		closes.expect("", errBlank)
 		b.set(t, s, "a", "panic")
@@ -153,7 +153,7 @@ func TestInProcessWatch(t *testing.T) {
 				t.Errorf("watching a write: got %v, want a rejection", err)
 			}
 		}
-		startFollowing(t, b.note.Watch(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
+		startConsumer(t, b.note.Watch(t.Context(), s.GroupStreamer(7), "a")).expectLast(statemachine.NewError("NOGROUP", ""))
 		closeServer(t, s)
 		closes.expectLast(node.ErrClosed)
 	})
@@ -166,7 +166,7 @@ func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		var all []followed[string]
 		for i := range 300 {
-			all = append(all, startFollowing(t, b.note.Watch(t.Context(), s, fmt.Sprint(i%100))))
+			all = append(all, startConsumer(t, b.note.Watch(t.Context(), s, fmt.Sprint(i%100))))
 		}
 		for _, f := range all {
 			f.expect("", errBlank)
@@ -191,7 +191,7 @@ func TestSlowWatcherSkipsResults(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "0")
-		slow := startFollowing(t, b.note.Watch(t.Context(), s, "a"))
+		slow := startConsumer(t, b.note.Watch(t.Context(), s, "a"))
 		time.Sleep(time.Second) // virtual time
 		begun := time.Now()
 		for i := range 2000 {
@@ -213,7 +213,7 @@ func TestUpdatesConfirmUnchangedResult(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "one")
-		f := startFollowing(t, b.note.Updates(t.Context(), s, "a"))
+		f := startConsumer(t, b.note.Updates(t.Context(), s, "a"))
 		first, err := f.next()
 		if err != nil || !first.IsChanged || first.Answer != "one" {
 			t.Fatalf("first: %+v, %v", first, err)
@@ -234,7 +234,7 @@ func TestWatchLimits(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
 		cfg.Limits.Subscribers, cfg.Limits.SubscribedBytes = 2, 8<<10
 		s := openWith(t, cfg, b.service(), server.Options{})
-		follow := func(key string) followed[string] { return startFollowing(t, b.note.Watch(t.Context(), s, key)) }
+		follow := func(key string) followed[string] { return startConsumer(t, b.note.Watch(t.Context(), s, key)) }
 		follow(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrWatchLimit)
 		grows, stays := follow("a"), follow("b")
 		grows.expect("", errBlank)
@@ -257,7 +257,7 @@ func TestWatchSurvivesElectionAndReportsQuorumLoss(t *testing.T) {
 		b.set(t, servers[0], "a", "one")
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
 		stays, other := servers[(leader+1)%3], servers[(leader+2)%3]
-		f := startFollowing(t, b.note.Watch(t.Context(), stays, "a"))
+		f := startConsumer(t, b.note.Watch(t.Context(), stays, "a"))
 		f.expect("one", nil)
 		closeServer(t, servers[leader])
 		b.set(t, other, "a", "two")
@@ -291,7 +291,7 @@ func TestWatchOnDiskState(t *testing.T) {
 	})
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, server.OnDisk(bolt.Buckets("b"), put, get), server.Options{})
-		f := startFollowing(t, get.Watch(t.Context(), s, struct{}{}))
+		f := startConsumer(t, get.Watch(t.Context(), s, struct{}{}))
 		f.expect("", nil)
 		for i := range 40 { // the first 32 reads use views, and the others count as quick
 			if _, err := put.Call(t.Context(), s, fmt.Sprint(i)); err != nil {
@@ -329,7 +329,7 @@ func TestWatchWrappedMachine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := startFollowing(t, s.Stream(t.Context(), request, false))
+		f := startConsumer(t, s.Stream(t.Context(), request, false))
 		for want := range byte(3) {
 			if n, err := f.next(); err != nil || n.Answer[0] != want {
 				t.Fatalf("%+v, %v, want %d", n, err, want)
@@ -345,7 +345,7 @@ func TestVolatileReadRunsWithoutAWrite(t *testing.T) {
 		due := time.Now().Add(5 * time.Second)
 		isDue := statemachine.Read("due", func(*board, struct{}) (bool, error) { return time.Now().After(due), nil }).Volatile()
 		s := openTyped(t, server.Typed(func() *board { return new(board) }, isDue), server.Options{})
-		f := startFollowing(t, isDue.Watch(t.Context(), s, struct{}{}))
+		f := startConsumer(t, isDue.Watch(t.Context(), s, struct{}{}))
 		f.expect(false, nil)
 		f.expect(true, nil)
 	})
@@ -358,7 +358,7 @@ func TestSingleWriteReachesWatcherOnFollowerImmediately(t *testing.T) {
 		b := newBoardService()
 		servers := serveAll(t, threeConfigs(t), b.service)
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
-		f := startFollowing(t, b.note.Watch(t.Context(), servers[(leader+1)%3], "a"))
+		f := startConsumer(t, b.note.Watch(t.Context(), servers[(leader+1)%3], "a"))
 		f.expect("", errBlank)
 		var delays []time.Duration
 		for i := range 9 {
@@ -383,7 +383,7 @@ func TestConsecutiveWritesReachWatchersAtOnce(t *testing.T) {
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
 		for i, s := range servers {
 			key := fmt.Sprint(i)
-			f := startFollowing(t, b.note.Watch(t.Context(), s, key))
+			f := startConsumer(t, b.note.Watch(t.Context(), s, key))
 			f.expect("", errBlank)
 			expectDelay(t, hops(i, leader), func(n int) { b.set(t, servers[leader], key, fmt.Sprint(n)) },
 				func(n int) { f.expect(fmt.Sprint(n), nil) })

@@ -47,7 +47,7 @@ func TestClientWatchesReads(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		f, inSession := startFollowing(t, b.note.Watch(ctx, c, "a")), startFollowing(t, b.note.Watch(t.Context(), session, "a"))
+		f, inSession := startConsumer(t, b.note.Watch(ctx, c, "a")), startConsumer(t, b.note.Watch(t.Context(), session, "a"))
 		f.expect("", errBlank)
 		inSession.expect("", errBlank)
 		time.Sleep(20 * time.Second) // virtual time; neither Options.Timeout nor idleness ends a watch
@@ -80,7 +80,7 @@ func TestSlowClientWatcherGetsNewestResult(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		c := openClient(t, s.ClientAddr().String())
 		b.set(t, c, "a", "0")
-		busy, quick := startFollowing(t, b.note.Updates(t.Context(), c, "a")), startFollowing(t, b.note.Watch(t.Context(), c, "a"))
+		busy, quick := startConsumer(t, b.note.Updates(t.Context(), c, "a")), startConsumer(t, b.note.Watch(t.Context(), c, "a"))
 		quick.expect("0", nil)
 		settle()
 		for _, text := range []string{"1", "2", "3"} {
@@ -105,7 +105,7 @@ func TestClientWatchTerminalErrors(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, ReplyBytes: 1 << 10, CommandBytes: 1 << 10})
-		follow := func(key string) followed[string] { return startFollowing(t, b.note.Watch(t.Context(), c, key)) }
+		follow := func(key string) followed[string] { return startConsumer(t, b.note.Watch(t.Context(), c, key)) }
 		grows, panics, stays := follow("a"), follow("b"), follow("c")
 		for _, f := range []followed[string]{grows, panics, stays} {
 			f.expect("", errBlank)
@@ -116,9 +116,9 @@ func TestClientWatchTerminalErrors(t *testing.T) {
 		panics.expectLast(client.ErrRefused)
 		follow(strings.Repeat("k", 2<<10)).expectLast(client.ErrTooLarge)
 		unknown := statemachine.Read("unknown", func(*board, string) (string, error) { return "", nil })
-		startFollowing(t, unknown.Watch(t.Context(), c, "a")).expectLast(client.ErrRefused)
-		startFollowing(t, c.Stream(t.Context(), statemachine.Request{Command: client.Command("pin")}, false)).expectLast(client.ErrRefused)
-		startFollowing(t, b.note.Watch(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
+		startConsumer(t, unknown.Watch(t.Context(), c, "a")).expectLast(client.ErrRefused)
+		startConsumer(t, c.Stream(t.Context(), statemachine.Request{Command: client.Command("pin")}, false)).expectLast(client.ErrRefused)
+		startConsumer(t, b.note.Watch(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
 		b.set(t, s, "c", "still")
 		stays.expect("still", nil)
 		expectSubscribers(t, s, 1)
@@ -130,7 +130,7 @@ func TestClientWatchesRESPCommands(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.StreamEvent] {
-			return startFollowing(t, streamer.Stream(t.Context(), statemachine.Request{Command: query, IsRead: true}, false))
+			return startConsumer(t, streamer.Stream(t.Context(), statemachine.Request{Command: query, IsRead: true}, false))
 		}
 		expect := func(f followed[statemachine.StreamEvent], want string) {
 			t.Helper()
@@ -156,7 +156,7 @@ func TestClientWatchesRESPCommands(t *testing.T) {
 		b.set(t, c, "a", "one")
 		b.set(t, c, "b", "two")
 		first, second, other := follow(c, client.Command("note", "a")), follow(c, client.Command("note", "a")), follow(c, client.Command("note", "b"))
-		typed := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
+		typed := startConsumer(t, b.note.Watch(t.Context(), c, "a"))
 		expect(first, "$3\r\none\r\n")
 		expect(second, "$3\r\none\r\n")
 		expect(other, "$3\r\ntwo\r\n")
@@ -178,7 +178,7 @@ func TestClientWatchSurvivesNodeFailure(t *testing.T) {
 				b.set(t, servers[0], "a", "one")
 				leader := int(servers[0].Node().Group(1).Leader()) - 1
 				c := openClient(t, clientAddresses(configs, leader+test.connectedTo)...)
-				f := startFollowing(t, b.note.Watch(t.Context(), c, "a"))
+				f := startConsumer(t, b.note.Watch(t.Context(), c, "a"))
 				f.expect("one", nil)
 				expectSubscribers(t, servers[(leader+test.connectedTo)%3], 1)
 				writer, err := openClient(t, configs[(leader+2)%3].Self().Client).OpenSession(t.Context())
@@ -244,7 +244,7 @@ func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 		c := openClientWith(t, client.Options{Addresses: clientAddresses(configs, 0), Dialer: dialer})
 		var all []followed[string]
 		for range 100 {
-			all = append(all, startFollowing(t, b.note.Watch(t.Context(), c, "a")))
+			all = append(all, startConsumer(t, b.note.Watch(t.Context(), c, "a")))
 		}
 		for _, f := range all {
 			f.expect("", errBlank)
@@ -268,7 +268,7 @@ func TestClientWatchReportsEachOutageOnce(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
 		servers := serveAll(t, configs, b.service)
 		b.set(t, servers[0], "a", "one")
-		f := startFollowing(t, b.note.Watch(t.Context(), openClient(t, clientAddresses(configs, 0)...), "a"))
+		f := startConsumer(t, b.note.Watch(t.Context(), openClient(t, clientAddresses(configs, 0)...), "a"))
 		f.expect("one", nil)
 		raft := configs[0].Raft
 		for _, outage := range []struct {
@@ -308,9 +308,9 @@ func TestClientTriesAllNodesBeforeWatchLimit(t *testing.T) {
 		serveAll(t, configs, b.service)
 		c := openClient(t, clientAddresses(configs, 0)...)
 		for range configs {
-			startFollowing(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
+			startConsumer(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		}
-		startFollowing(t, b.note.Watch(t.Context(), c, "a")).expectLast(statemachine.ErrWatchLimit)
+		startConsumer(t, b.note.Watch(t.Context(), c, "a")).expectLast(statemachine.ErrWatchLimit)
 	})
 }
 
@@ -323,7 +323,7 @@ func TestRemovedUserLosesIdleWatches(t *testing.T) {
 		s := openWith(t, cfg, b.service(), server.Options{})
 		follow := func(user, password, key string) followed[string] {
 			c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: user, Password: password})
-			return startFollowing(t, b.note.Watch(t.Context(), c, key))
+			return startConsumer(t, b.note.Watch(t.Context(), c, key))
 		}
 		follow("", "", "a").expectLast(client.ErrRefused)
 		follow("web", "wrong", "a").expectLast(client.ErrRefused)
@@ -387,13 +387,13 @@ func TestWatchersSkipOldNodes(t *testing.T) {
 		b := newBoardService()
 		c := openClient(t, old, openTyped(t, b.service(), server.Options{}).ClientAddr().String())
 		for range 3 {
-			startFollowing(t, b.note.Watch(t.Context(), c.Group(1), "a")).expect("", errBlank)
+			startConsumer(t, b.note.Watch(t.Context(), c.Group(1), "a")).expect("", errBlank)
 		}
 		if n := requests.Load(); n != 1 {
 			t.Errorf("the old node got %d requests on one connection, want 1", n)
 		}
 		for _, addresses := range [][]string{{old}, {old, nettest.Address(t)}} {
-			_, err := startFollowing(t, b.note.Watch(t.Context(), openClient(t, addresses...), "a")).next()
+			_, err := startConsumer(t, b.note.Watch(t.Context(), openClient(t, addresses...), "a")).next()
 			if !errors.Is(err, client.ErrRefused) || !strings.Contains(err.Error(), "upgrade") {
 				t.Errorf("with %d addresses: %v", len(addresses), err)
 			}
@@ -419,7 +419,7 @@ func TestClientWatchReportsHistoryReset(t *testing.T) {
 			}
 			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: answer}), answer...)
 		})
-		f := startFollowing(t, b.note.Watch(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
+		f := startConsumer(t, b.note.Watch(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
 		f.expect("one", nil)
 		closeServer(t, s)
 		f.expect("", statemachine.ErrHistoryReset)
@@ -516,7 +516,7 @@ func TestWatchThroughProxy(t *testing.T) {
 		servers, configs := loseLog(t, -1)
 		await(t, "the node waits for an operator", func() bool { return strings.Contains(statusOf(t, configs[2]).NotReady, "replace") })
 		get := statemachine.Request{Command: client.Command("get"), IsRead: true}
-		f := startFollowing(t, openClient(t, configs[2].Self().Client).Stream(t.Context(), get, false))
+		f := startConsumer(t, openClient(t, configs[2].Self().Client).Stream(t.Context(), get, false))
 		if notice, err := f.next(); string(notice.Answer) != ":1\r\n" || err != nil || servers[2].Subscribers() != 0 {
 			t.Fatalf("got %q, %v", notice.Answer, err)
 		}
@@ -590,7 +590,7 @@ func TestWatchWaitsForItsGroupToStart(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, groupsService, "")
 		g := createGroup(t, s, openClient(t, cfg.Self().Client), 2)
-		f := startFollowing(t, g.Stream(t.Context(), statemachine.Request{Command: client.Command("get"), IsRead: true}, false))
+		f := startConsumer(t, g.Stream(t.Context(), statemachine.Request{Command: client.Command("get"), IsRead: true}, false))
 		for _, want := range []error{nil, statemachine.ErrUnconfirmed} {
 			if _, err := f.next(); !errors.Is(err, want) {
 				t.Fatalf("%v, want %v", err, want)
@@ -619,7 +619,7 @@ func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 		c, b := openClientWith(t, client.Options{Addresses: []string{address}, Dialer: dialer}), newBoardService()
 		var all []followed[string]
 		for range 200 {
-			all = append(all, startFollowing(t, b.note.Watch(t.Context(), c, "a")))
+			all = append(all, startConsumer(t, b.note.Watch(t.Context(), c, "a")))
 		}
 		begun := time.Now()
 		for _, f := range all {
@@ -662,7 +662,7 @@ func TestIdleWatchDoesNotShortenWriteTimeout(t *testing.T) {
 		b := newBoardService()
 		s, dialer := openTyped(t, b.service(), server.Options{}), &delayingDialer{Dialer: nettest.Dialer(t)}
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Dialer: dialer})
-		startFollowing(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
+		startConsumer(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		for phase := range time.Duration(10) {
 			b.set(t, c, "b", "before")
 			time.Sleep(phase * 100 * time.Millisecond) // virtual time

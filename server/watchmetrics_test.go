@@ -28,11 +28,11 @@ func TestWatchMetrics(t *testing.T) {
 		time.Sleep(time.Second) // virtual time; the history has its first sample
 		var all []followed[string]
 		for _, key := range []string{"a", "a", "a", "b", "b"} {
-			f := startFollowing(t, b.note.Watch(t.Context(), s, key))
+			f := startConsumer(t, b.note.Watch(t.Context(), s, key))
 			f.expect("", errBlank)
 			all = append(all, f)
 		}
-		startFollowing(t, b.note.Watch(t.Context(), s, "c")).expectLast(statemachine.ErrWatchLimit)
+		startConsumer(t, b.note.Watch(t.Context(), s, "c")).expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "a", "new")
 		for _, f := range all[:3] {
 			f.expect("new", nil)

@@ -25,7 +25,7 @@ func TestStagesOfAWriteAreTimed(t *testing.T) {
 		}
 		timed := map[string]float64{}
 		for i, cfg := range configs {
-			samples := figuresOf(metricsText(t, cfg, "/metrics"))
+			samples := parseMetrics(metricsText(t, cfg, "/metrics"))
 			if samples[`connect_write_stage_seconds_count{stage="answer"}`] == 0 {
 				t.Errorf("node %d: the answer stage has no samples", i+1)
 			}
@@ -45,8 +45,8 @@ func TestStagesOfAWriteAreTimed(t *testing.T) {
 	})
 }
 
-// figuresOf returns the samples of a /metrics response, by name and labels.
-func figuresOf(text string) map[string]float64 {
+// parseMetrics returns the samples of a /metrics response, by name and labels.
+func parseMetrics(text string) map[string]float64 {
 	samples := map[string]float64{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
