@@ -103,12 +103,12 @@ func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		staging, production := newSite(t), newSite(t)
-		staging.begin(1, 2, 3)
+		staging.bootstrap(1, 2, 3)
 		staging.stop(1, 2, 3)
-		production.begin(1)
+		production.bootstrap(1)
 		production.stop(1)
 		time.Sleep(time.Hour)
-		production.begin(1)
+		production.bootstrap(1)
 		staging.addresses[1] = production.addresses[1]
 		staging.start(2, []uint64{1, 2, 3})
 		time.Sleep(longEnough)
@@ -120,11 +120,11 @@ func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 func TestBootstrapWithoutTheVolumes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
-		s.begin(all...)
+		s.bootstrap(all...)
 		s.stop(all...)
 		volumes, uuid := s.dir, s.nodes[1].Cluster().UUID
 		s.dir = t.TempDir()
-		s.begin(all...)
+		s.bootstrap(all...)
 		s.dir = volumes
 		s.start(1, all)
 		time.Sleep(longEnough)

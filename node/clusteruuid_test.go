@@ -65,7 +65,7 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 					s.age(all, 1, 2)
 					s.stop(1, 2)
 				}
-				if s.begin(other...); otherIsAhead {
+				if s.bootstrap(other...); otherIsAhead {
 					s.age(other, other...)
 				}
 				time.Sleep(longEnough)
@@ -108,9 +108,9 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 func TestBootstrappedNodeCannotBeAdded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
-		s.begin(1, 2, 3)
+		s.bootstrap(1, 2, 3)
 		s.age([]uint64{1, 2, 3}, 1, 2, 3)
-		s.begin(4)
+		s.bootstrap(4)
 		before := s.positions(4)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*longEnough)
 		defer cancel()
@@ -128,14 +128,14 @@ func TestBootstrappedNodeCannotBeAdded(t *testing.T) {
 func TestGrownClusterKeepsUUIDWithSharedConfig(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
-		s.begin(1)
+		s.bootstrap(1)
 		uuid := s.nodes[1].Cluster().UUID
 		for _, id := range all[1:] {
 			s.start(id, []uint64{1}, 2, 3)
 			changeMembers(t, s.nodes[1].Group(1), node.Change{Add: []node.Member{{ID: id, Address: s.addresses[id]}}})
 		}
 		s.stop(all...)
-		s.begin(all...)
+		s.bootstrap(all...)
 		for _, id := range all {
 			if got := s.nodes[id].Cluster().UUID; got != uuid {
 				t.Errorf("node %d has the UUID %q, want %s", id, got, uuid)
@@ -173,6 +173,6 @@ func TestDifferentInitialMembersDoNotBootstrap(t *testing.T) {
 		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "nodes 1 3 have not accepted the same initial members") {
 			t.Errorf("node 2: Ready = %v, want an initial member mismatch", err)
 		}
-		s.begin(1, 2, 3)
+		s.bootstrap(1, 2, 3)
 	})
 }

@@ -71,8 +71,8 @@ func (s *site) wipe(id uint64) {
 	}
 }
 
-// begin bootstraps a cluster whose config lists only the given nodes.
-func (s *site) begin(ids ...uint64) {
+// bootstrap starts a new cluster whose config lists only the given nodes.
+func (s *site) bootstrap(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
 		s.start(id, ids)
@@ -131,7 +131,7 @@ func TestSeparateClustersWithSharedConfig(t *testing.T) {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), slices.Concat(test.clusters...)
 			for _, cluster := range test.clusters {
-				s.begin(cluster...)
+				s.bootstrap(cluster...)
 			}
 			s.stop(all...)
 			for _, id := range all {
@@ -148,8 +148,8 @@ func TestSeparateClustersWithSharedConfig(t *testing.T) {
 func TestOneOfTwoClustersIsKept(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
-		s.begin(1)
-		s.begin(2)
+		s.bootstrap(1)
+		s.bootstrap(2)
 		s.stop(1, 2)
 		s.start(1, []uint64{1, 2})
 		s.start(2, []uint64{1, 2})
@@ -177,8 +177,8 @@ func TestNonMembersDoNotStopCluster(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(test), virtually(func(t *testing.T) {
 			s := newSite(t)
-			s.begin(test.cluster...)
-			s.begin(test.outsiders...)
+			s.bootstrap(test.cluster...)
+			s.bootstrap(test.outsiders...)
 			for _, id := range test.outsiders {
 				s.start(id, slices.Concat(test.cluster, test.outsiders))
 			}
@@ -195,15 +195,15 @@ func TestNonMembersDoNotStopCluster(t *testing.T) {
 func TestMisconfiguredLeaderDoesNotStopFollowers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
-		s.begin(1, 2, 3)
-		s.begin(4, 5)
+		s.bootstrap(1, 2, 3)
+		s.bootstrap(4, 5)
 		s.stop(4, 5)
 		s.start(1, []uint64{1, 4, 5})
 		time.Sleep(longEnough)
 		if err := s.nodes[2].Group(1).TransferLeadership(background(t), 1); err != nil {
 			t.Fatal(err)
 		}
-		s.begin(4, 5)
+		s.bootstrap(4, 5)
 		s.refuse("two clusters", 1)
 		s.serve(2, 3)
 	})
@@ -213,10 +213,10 @@ func TestMisconfiguredLeaderDoesNotStopFollowers(t *testing.T) {
 func TestMemberThatBootstrappedAgainDoesNotServe(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
-		s.begin(1, 2, 3)
+		s.bootstrap(1, 2, 3)
 		s.stop(1, 2)
 		s.wipe(3)
-		s.begin(3)
+		s.bootstrap(3)
 		s.stop(3)
 		for id := range uint64(3) {
 			s.start(id+1, []uint64{1, 2, 3})
@@ -233,7 +233,7 @@ func TestOnlyNodeAtMemberAddressRejoins(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		all := []uint64{1, 2, 3}
 		production, staging := newSite(t), newSite(t)
-		production.begin(all...)
+		production.bootstrap(all...)
 		staging.start(3, all)
 		staging.addresses[3] = production.addresses[3]
 		staging.start(1, all)

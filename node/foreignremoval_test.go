@@ -16,12 +16,12 @@ func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 	for name, joining := range map[string][]uint64{"its file names the node": {3}, "only the change names it": nil} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}
-			s.begin(all...)
+			s.bootstrap(all...)
 			s.age(all, all...)
 			if err := s.nodes[3].Group(1).TransferLeadership(background(t), 3); err != nil {
 				t.Fatal(err)
 			}
-			s.begin(4, 5)
+			s.bootstrap(4, 5)
 			s.age([]uint64{4, 5}, 4, 5)
 			s.start(4, []uint64{4, 5}, joining...)
 			s.start(5, []uint64{4, 5}, joining...)

@@ -32,17 +32,17 @@ func TestMemberVotesOnlyWhenItsStateIsComplete(t *testing.T) {
 			t.Fatal(err)
 		}
 		pauses := []struct {
-			goOn      chan struct{}
+			release   chan struct{}
 			isReached func(node.MemberProgress) bool
 		}{
 			{restores, func(m node.MemberProgress) bool { return m.Restoring }},
 			{applies, func(m node.MemberProgress) bool { return !m.Restoring && m.Bytes > 4<<20 }},
 		}
-		goOn := func() {
-			close(pauses[0].goOn)
+		releaseNext := func() {
+			close(pauses[0].release)
 			pauses = pauses[1:]
 		}
-		const pollsMax = 60 // far longer than a member must stay caught up before promotion
+		const maxPolls = 60 // far longer than a member must stay caught up before promotion
 		polls, written := 0, false
 		m, err := c.groups[1].ChangeMembership(background(t), node.Change{Add: []node.Member{two}}, func(p node.ChangeProgress) {
 			switch {
@@ -50,7 +50,7 @@ func TestMemberVotesOnlyWhenItsStateIsComplete(t *testing.T) {
 			case p.Phase == node.PhaseSwitching:
 				t.Errorf("phase = %s while the new member has %d steps left", p.Phase, len(pauses))
 				for len(pauses) > 0 {
-					goOn()
+					releaseNext()
 				}
 			case len(p.Members) == 1 && pauses[0].isReached(p.Members[0]):
 				for i := 0; i < 12 && !written; i++ {
@@ -59,13 +59,13 @@ func TestMemberVotesOnlyWhenItsStateIsComplete(t *testing.T) {
 					}
 				}
 				written = true
-				if polls++; polls%pollsMax == 0 {
-					goOn()
+				if polls++; polls%maxPolls == 0 {
+					releaseNext()
 				}
 			}
 		})
 		for len(pauses) > 0 {
-			goOn()
+			releaseNext()
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -93,7 +93,7 @@ func TestSingleNodeServesWithoutItsSuperblocks(t *testing.T) {
 func TestEmptyNodeOfAnEarlierReleaseStopsNoCluster(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
-		s.begin(1, 2, 3)
+		s.bootstrap(1, 2, 3)
 		s.stop(3)
 		listener, err := network.Listen(s.addresses[3])
 		if err != nil {

@@ -13,12 +13,12 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
-		s.begin(1, 2, 3, 4)
+		s.bootstrap(1, 2, 3, 4)
 		s.stop(1, 2, 3, 4)
 		for _, id := range all {
 			s.wipe(id)
 		}
-		s.begin(all...)
+		s.bootstrap(all...)
 		s.age(all, all...) // after a restart the cluster is no longer watched as a new one
 
 		s.start(4, []uint64{1, 2, 3, 4})
