@@ -70,7 +70,7 @@ func (c *testMember) follow() {
 func (c *testMember) asks() bool {
 	notes := c.notes
 	c.notes = nil
-	return slices.ContainsFunc(notes, func(n told) bool { return n.to == 2 && n.Kind == permitRequest })
+	return slices.ContainsFunc(notes, func(n sent) bool { return n.to == 2 && n.Kind == permitRequest })
 }
 
 // A leader of an earlier release ignores permit requests, so the snapshot is written once the log reaches twice its limit.
@@ -89,7 +89,7 @@ func TestBlockingSnapshotWithoutPermitResponse(t *testing.T) {
 	if len(c.store.list) != 0 {
 		t.Error("a snapshot was written before the log reached twice its limit")
 	}
-	if !slices.Contains(c.told(), SnapshotDeferred) {
+	if !slices.Contains(c.takeEvents(), SnapshotDeferred) {
 		t.Error("no SnapshotDeferred event was emitted")
 	}
 	c.apply(10)
@@ -129,7 +129,7 @@ func TestBlockingSnapshotWithPermit(t *testing.T) {
 	}
 	c.notes = nil
 	c.tick(1)
-	if !slices.ContainsFunc(c.notes, func(n told) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
+	if !slices.ContainsFunc(c.notes, func(n sent) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
 		t.Errorf("sent %v, want a permit release", c.notes)
 	}
 }

@@ -36,8 +36,8 @@ func TestLogIsRetainedForCatchUp(t *testing.T) {
 			d.Node.Peers.recordHeartbeat(3, 1)
 			d.Applier.stateCommits.minMatch = 300
 		}, 300},
-		{"limit of bytes", func(_ *Driver, s *largeStage) { s.bytes /= 2 }, 501},
-		{"limit of entries", func(_ *Driver, s *largeStage) { s.entries = 200 }, 801},
+		{"byte limit", func(_ *Driver, s *largeStage) { s.bytes /= 2 }, 501},
+		{"entry limit", func(_ *Driver, s *largeStage) { s.entries = 200 }, 801},
 		{"small state", func(_ *Driver, s *largeStage) { s.bytes = 0 }, 900},
 		{"full WAL", func(d *Driver, _ *largeStage) { d.Node.Disk.full.Store(true) }, 900},
 		{"full memory", func(d *Driver, _ *largeStage) { d.Node.Memory.Pressure = func() uint8 { return 1 } }, 900},

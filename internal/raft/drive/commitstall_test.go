@@ -25,9 +25,9 @@ func TestStepDownAfterACommitStall(t *testing.T) {
 			for _, id := range test.alive {
 				c.Node.Peers.recordHeartbeat(id, 1)
 			}
-			c.Group.Propose(&Call{Group: c.Group, Payload: []byte("x"), Waiter: &ended{}})
+			c.Group.Propose(&Call{Group: c.Group, Payload: []byte("x"), Waiter: &recordingWaiter{}})
 			for range (commitStallTimeouts + 1) * timeout {
-				c.hear(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &term})
+				c.receiveMessage(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &term})
 				c.tick(1)
 			}
 			if c.IsLeader() == test.stepsDown || c.Term.Load() != term {

@@ -42,9 +42,9 @@ func startDeferred(f *fake, d *Driver) *startingGroup {
 }
 
 // newStartingGroup starts node 1 with an empty log.
-func newStartingGroup(t *testing.T, first ...uint64) *startingGroup {
+func newStartingGroup(t *testing.T, initial ...uint64) *startingGroup {
 	t.Helper()
-	return startDeferred(newFake(t, first...))
+	return startDeferred(newFake(t, initial...))
 }
 
 func (a *startingGroup) receiveFrame(from uint64, kind transport.Kind, payload []byte) {
@@ -54,8 +54,8 @@ func (a *startingGroup) receiveFrame(from uint64, kind transport.Kind, payload [
 	}
 }
 
-// hear delivers position p from each of the given peers.
-func (a *startingGroup) hear(p PeerPosition, from ...uint64) {
+// receivePosition delivers position p from each of the given peers.
+func (a *startingGroup) receivePosition(p PeerPosition, from ...uint64) {
 	a.t.Helper()
 	payload := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.Term), p.Last)
 	for _, peer := range from {
@@ -111,12 +111,12 @@ func TestStartOfGroupWithEmptyLog(t *testing.T) {
 		"one has not started the group":        {func(a *startingGroup) { a.propose(own, 2); a.propose(nil, 3) }, hasStarted, own},
 		"one proposes other voters":            {func(a *startingGroup) { a.propose(own, 2); a.propose(other, 3) }, waiting, nil},
 		"one is silent":                        {func(a *startingGroup) { a.propose(own, 2, 9) }, waiting, nil},
-		"one runs an earlier release":          {func(a *startingGroup) { a.propose(own, 2); a.hear(PeerPosition{}, 2, 3) }, waiting, nil},
-		"one has bootstrapped":                 {func(a *startingGroup) { a.hear(PeerPosition{1, 1, voters(own...)}, 2) }, hasStarted, own},
-		"bootstrapped with other voters":       {func(a *startingGroup) { a.hear(PeerPosition{1, 1, voters(other...)}, 2) }, hasStarted, other},
-		"bootstrapped without this replica":    {func(a *startingGroup) { a.hear(PeerPosition{1, 1, voters(2, 3)}, 2) }, hasStarted, nil},
-		"one has had an election":              {func(a *startingGroup) { a.hear(elected, 3) }, hasStarted, nil},
-		"the election came after the proposal": {func(a *startingGroup) { a.propose(own, 2, 3); a.hear(elected, 2) }, hasStarted, nil},
+		"one runs an earlier release":          {func(a *startingGroup) { a.propose(own, 2); a.receivePosition(PeerPosition{}, 2, 3) }, waiting, nil},
+		"one has bootstrapped":                 {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(own...)}, 2) }, hasStarted, own},
+		"bootstrapped with other voters":       {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(other...)}, 2) }, hasStarted, other},
+		"bootstrapped without this replica":    {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(2, 3)}, 2) }, hasStarted, nil},
+		"one has had an election":              {func(a *startingGroup) { a.receivePosition(elected, 3) }, hasStarted, nil},
+		"the election came after the proposal": {func(a *startingGroup) { a.propose(own, 2, 3); a.receivePosition(elected, 2) }, hasStarted, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newStartingGroup(t, own...)
@@ -160,7 +160,7 @@ func TestReplicaWithLostDataReportsNoPosition(t *testing.T) {
 func TestGroupBootstrappedElsewhereStartsEmpty(t *testing.T) {
 	a := newStartingGroup(t, 1, 2, 3)
 	a.group.CreatedAtRuntime = true
-	a.hear(elected, 2)
+	a.receivePosition(elected, 2)
 	if got := a.wait(1); got != hasStarted || !a.inbox.Close().start.Status().Empty {
 		t.Errorf("got %s, want it to start with an empty replica", got)
 	}
@@ -179,17 +179,17 @@ func (f *initialMember) SendRaft(to, _ uint64, messages []*pb.Message) {
 }
 
 // votesFor delivers some peers' positions to member 1, and reports whether it then votes for candidate in term 2.
-func votesFor(t *testing.T, candidate uint64, first []uint64, positions map[uint64]PeerPosition) bool {
+func votesFor(t *testing.T, candidate uint64, initial []uint64, positions map[uint64]PeerPosition) bool {
 	t.Helper()
-	f, d := newFake(t, first...)
+	f, d := newFake(t, initial...)
 	member := &initialMember{fake: f}
 	d.Node.Network = member
 	a := startDeferred(f, d)
 	a.wait(1)
 	for id, p := range positions {
-		a.hear(p, id)
+		a.receivePosition(p, id)
 		if p.Last == 0 {
-			a.propose(first, id)
+			a.propose(initial, id)
 		}
 	}
 	a.wait(100)
@@ -208,13 +208,13 @@ func TestInitialMemberThatLostItsVoteDoesNotVoteAgain(t *testing.T) {
 	if !votesFor(t, 5, five, map[uint64]PeerPosition{2: {}, 3: {}, 4: {}, 5: {}}) {
 		t.Error("a member of a new cluster does not vote")
 	}
-	for _, first := range [][]uint64{five, five[:4]} {
+	for _, initial := range [][]uint64{five, five[:4]} {
 		positions := map[uint64]PeerPosition{}
-		for _, id := range first[1 : len(first)-1] {
+		for _, id := range initial[1 : len(initial)-1] {
 			positions[id] = bootstrapped
 		}
-		if votesFor(t, 2, first, positions) {
-			t.Errorf("a member of %d votes again in the same term", len(first))
+		if votesFor(t, 2, initial, positions) {
+			t.Errorf("a member of %d votes again in the same term", len(initial))
 		}
 	}
 }

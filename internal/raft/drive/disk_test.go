@@ -31,7 +31,7 @@ func TestDiskEventsAreReportedOnce(t *testing.T) {
 	} {
 		d.Node.SetWaitingForSpace(step.stopped)
 		d.Node.watchDisk(step.full, step.syncing)
-		if got := f.told(); !slices.Equal(got, step.want) {
+		if got := f.takeEvents(); !slices.Equal(got, step.want) {
 			t.Errorf("%s: events = %v, want %v", step.name, got, step.want)
 		}
 		if strings.Count(log.String(), "\n") != len(step.want) {

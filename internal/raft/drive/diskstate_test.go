@@ -58,7 +58,7 @@ func TestNewReplicaStartsFromPreviousState(t *testing.T) {
 		t.Fatalf("Start() = %t, %v, Retirement() = %v; want false, nil, nil", deferred, err, d.Node.Retirement())
 	}
 	if mark := d.RaftLog().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
-		t.Errorf("the log starts after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
+		t.Errorf("the log starts after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.takeEvents())
 	}
 }
 

@@ -59,7 +59,7 @@ func TestElectionTimeoutAllowsForSlowDisks(t *testing.T) {
 	} {
 		c := newTestMember(t)
 		c.follow()
-		c.hear(2, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), Term: new(c.Term.Load())})
+		c.receiveMessage(2, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), Term: new(c.Term.Load())})
 		if c.core.Status().Role != raft.StateCandidate {
 			t.Fatalf("%s: status = %+v, want a candidate", name, c.core.Status())
 		}

@@ -38,13 +38,14 @@ type fake struct {
 	onSend func()
 	onPost func() // called after an event is added to the inbox
 	peers  []uint64
-	notes  []told
+	notes  []sent
 	others []*Group        // the node's other groups
 	fails  bool            // a node failure is expected and has not happened yet
 	delays []time.Duration // the arguments of FlushAfter
 }
 
-type told struct {
+// sent is a permit message and its recipient.
+type sent struct {
 	to uint64
 	PermitMessage
 }
@@ -118,7 +119,7 @@ func (f *fake) Enqueue(t Task) bool                           { f.tasks = append
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
-func (f *fake) SendPermitMessage(to uint64, n PermitMessage)  { f.notes = append(f.notes, told{to, n}) }
+func (f *fake) SendPermitMessage(to uint64, n PermitMessage)  { f.notes = append(f.notes, sent{to, n}) }
 func (f *fake) OnMembershipChange(*apply.Membership, bool)    {}
 func (f *fake) OnStart()                                      {}
 func (f *fake) OnStartupResponse()                            {}
@@ -176,8 +177,8 @@ func (f *fake) Send(_, _ uint64, kind transport.Kind, _ []byte) error {
 	return nil
 }
 
-// told returns the events since the last call.
-func (f *fake) told() []string {
+// takeEvents returns the events since the last call.
+func (f *fake) takeEvents() []string {
 	events := slices.Clone(f.events)
 	f.events = nil
 	return events
@@ -199,10 +200,10 @@ func (silent) Query([]byte) ([]byte, error)                    { return nil, nil
 func (silent) Snapshot(io.Writer) error                        { return nil }
 func (silent) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
 
-// ended is a Waiter that records the completions of a call.
-type ended struct {
+// recordingWaiter is a Waiter that records the completions of a call.
+type recordingWaiter struct {
 	call *Call
 	n    int
 }
 
-func (e *ended) Notify(c *Call) { e.call, e.n = c, e.n+1 }
+func (e *recordingWaiter) Notify(c *Call) { e.call, e.n = c, e.n+1 }

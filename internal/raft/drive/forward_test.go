@@ -33,8 +33,8 @@ func TestRepliesKeepTheClassOfAnError(t *testing.T) {
 }
 
 // forwardOne forwards a command to node 2.
-func forwardOne(f *fake, d *Driver) (*Call, *ended) {
-	e := &ended{}
+func forwardOne(f *fake, d *Driver) (*Call, *recordingWaiter) {
+	e := &recordingWaiter{}
 	c := &Call{Group: d.Group, Payload: []byte("command"), Waiter: e}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 0 {
 		f.t.Fatal("the command was not sent")
@@ -89,7 +89,7 @@ func TestForwardTimeoutWithSilentLeader(t *testing.T) {
 func TestCommandThatCannotBeForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.refuse = true
-	c := &Call{Group: d.Group, Waiter: &ended{}}
+	c := &Call{Group: d.Group, Waiter: &recordingWaiter{}}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 1 || unsent[0] != c {
 		t.Errorf("unsent = %v, want the command", unsent)
 	}
@@ -99,7 +99,7 @@ func TestCommandThatCannotBeForwarded(t *testing.T) {
 func TestCommandCompletesWhileBeingForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	f.refuse = true
-	e := &ended{}
+	e := &recordingWaiter{}
 	c := &Call{Group: d.Group, Payload: []byte("command"), Waiter: e}
 	f.onSend = func() {
 		d.Node.FailForwards(2)

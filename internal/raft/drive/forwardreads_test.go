@@ -25,7 +25,7 @@ func TestReadsAreNotForwardedToDisconnectedLeader(t *testing.T) {
 func TestRejectedReadIsRequeued(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	d.readForwardTarget.Store(3)
-	e := &ended{}
+	e := &recordingWaiter{}
 	if unsent := d.sendCalls(3, KindQuery, []*Call{{Group: d.Group, Waiter: e}}); len(unsent) != 0 {
 		t.Fatal("the read was not sent")
 	}

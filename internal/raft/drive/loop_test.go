@@ -30,7 +30,7 @@ func TestStalledFollowerForwardsCommands(t *testing.T) {
 	c.follow()
 	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
 	c.sent = nil
-	c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &ended{}})
+	c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &recordingWaiter{}})
 	c.work()
 	if !slices.Contains(c.sent, KindForward) {
 		t.Error("the command was not forwarded while the follower's WAL was stalled")
@@ -38,11 +38,11 @@ func TestStalledFollowerForwardsCommands(t *testing.T) {
 }
 
 // commandForNewLeader makes node 3 the leader of the next term, and proposes a command that this member forwards to it.
-func (c *testMember) commandForNewLeader() *ended {
+func (c *testMember) commandForNewLeader() *recordingWaiter {
 	c.Post(Event{Kind: EventMessages, From: 3, Messages: []*pb.Message{{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)),
 		To: new(uint64(1)), Term: new(uint64(6)), Commit: new(uint64(1))}}})
 	c.work()
-	command := &ended{}
+	command := &recordingWaiter{}
 	c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: command})
 	c.work()
 	return command

@@ -140,8 +140,8 @@ func (s *sender) SendSnapshot(_ uint64, _ *pb.Message, ended func(error)) {
 	s.callbacks = append(s.callbacks, ended)
 }
 
-// hear delivers a raft message from a peer.
-func (c *testMember) hear(from uint64, m *pb.Message) {
+// receiveMessage delivers a raft message from a peer.
+func (c *testMember) receiveMessage(from uint64, m *pb.Message) {
 	m.From, m.To = &from, new(uint64(1))
 	c.Post(Event{Kind: EventMessages, From: from, Messages: []*pb.Message{m}})
 	c.work()
@@ -154,7 +154,7 @@ func (c *testMember) leadWithEmptyFollower() {
 	status := c.core.Status()
 	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Group: 1, Index: c.Applier.Applied(), Term: status.Term,
 		ConfState: c.core.Members()}})
-	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: new(status.Term), Index: new(status.LastIndex - 1),
+	c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: new(status.Term), Index: new(status.LastIndex - 1),
 		Reject: new(true), RejectHint: new(uint64(0))})
 }
 
@@ -170,8 +170,8 @@ func TestFailedTransfersBackOff(t *testing.T) {
 			s.callbacks[ended](errors.New("the disk is full"))
 			c.work()
 		}
-		c.hear(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
-		c.hear(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
+		c.receiveMessage(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
+		c.receiveMessage(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
 		c.tick(1)
 	}
 	if ended < 5 || ended > 12 {
@@ -189,7 +189,7 @@ func TestResultOfEarlierTransferIsIgnored(t *testing.T) {
 	if len(s.callbacks) != 1 {
 		t.Fatalf("%d snapshots are sent, want 1", len(s.callbacks))
 	}
-	c.hear(2, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(c.core.Status().Term + 1)})
+	c.receiveMessage(2, &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(c.core.Status().Term + 1)})
 	if c.IsLeader() {
 		t.Fatal("the node is still the leader")
 	}
@@ -201,7 +201,7 @@ func TestResultOfEarlierTransferIsIgnored(t *testing.T) {
 	s.callbacks[0](errors.New("the connection broke"))
 	c.work()
 	for range 3 {
-		c.hear(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
+		c.receiveMessage(3, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(c.core.Status().Term)})
 		c.tick(1)
 	}
 	if len(s.callbacks) != 2 {
@@ -243,12 +243,12 @@ func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 	c.Snapshots.compactUpTo.Store(100) // the peer is far behind
 	c.sendSnapshot(3, &pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(status.LastIndex - 1)}}})
 	s.callbacks[0](nil)
-	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+	c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 	c.peers = []uint64{2}
 	c.PeerDisconnected(3)
 	c.work()
 	for range (lostPinTimeouts + 1) * c.Node.ElectionTicks {
-		c.hear(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+		c.receiveMessage(2, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 		c.tick(1)
 	}
 	if !c.IsLeader() || len(c.pins) != 0 {

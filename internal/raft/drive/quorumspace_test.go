@@ -25,7 +25,7 @@ func TestLeaderAppliesTheShortageOfItsQuorum(t *testing.T) {
 		follower.Node.Disk.SetShortage(step.level)
 		follower.Node.Disk.Exhausted.Store(step.isExhausted)
 		follower.Node.SendHeartbeat(1)
-		if err := c.Node.handleHeartbeat(step.peer, w.beat); err != nil {
+		if err := c.Node.handleHeartbeat(step.peer, w.heartbeat); err != nil {
 			t.Fatal(err)
 		}
 		accepted := ""

@@ -18,7 +18,7 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	last, lastTerm := uint64(1), uint64(1)
 	commit := func(e *pb.Entry) {
 		e.Index, e.Term = new(last+1), new(uint64(5))
-		c.hear(2, &pb.Message{Type: pb.MsgApp.Enum(), Term: e.Term, Index: new(last), LogTerm: new(lastTerm),
+		c.receiveMessage(2, &pb.Message{Type: pb.MsgApp.Enum(), Term: e.Term, Index: new(last), LogTerm: new(lastTerm),
 			Entries: []*pb.Entry{e}, Commit: e.Index})
 		last, lastTerm = e.GetIndex(), e.GetTerm()
 	}

@@ -36,7 +36,7 @@ func TestLateEntriesAreDropped(t *testing.T) {
 	}
 	receive(3)
 	if n := len(r.entries.Get()); n != 0 {
-		t.Errorf("%d responses are retained, want 0 (events: %v)", n, f.told())
+		t.Errorf("%d responses are retained, want 0 (events: %v)", n, f.takeEvents())
 	}
 }
 
@@ -144,7 +144,7 @@ func TestResponsesDoNotTriggerRetries(t *testing.T) {
 func TestGroupStartWaitsForDiskSpace(t *testing.T) {
 	a := newStartingGroup(t, 1, 2, 3)
 	a.full = true
-	a.hear(PeerPosition{1, 1, voters(1, 2, 3)}, 2)
+	a.receivePosition(PeerPosition{1, 1, voters(1, 2, 3)}, 2)
 	if a.wait(3*retryTicks) != waiting {
 		t.Fatal("the group does not wait while the disk is full")
 	}
@@ -194,8 +194,8 @@ func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 // Node 2 led an earlier term, and still has uncommitted entries. Its log is longer than node 3's, but its membership is outdated.
 func TestLongerLogDoesNotImplyNewerMembership(t *testing.T) {
 	a := startDeferred(newCorrupted(t, 4))
-	a.hear(PeerPosition{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
-	a.hear(PeerPosition{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
+	a.receivePosition(PeerPosition{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
+	a.receivePosition(PeerPosition{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
 	if w := a.repair.Awaited(); !slices.Equal(w.Missing, []uint64{4, 5}) {
 		t.Errorf("the group waits for %v, want 4 and 5", w.Missing)
 	}

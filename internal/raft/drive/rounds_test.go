@@ -12,13 +12,13 @@ func TestBusyLeadersProposeInRounds(t *testing.T) {
 		"flush": func(c *testMember) { c.loop.Flush() },
 		"flush, then another command for the stalled group": func(c *testMember) {
 			c.loop.Flush()
-			c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &ended{}})
+			c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &recordingWaiter{}})
 			c.work()
 		},
 		"apply": func(c *testMember) {
 			c.persist()
 			s := c.core.Status()
-			c.hear(2, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &s.Term, Index: &s.LastIndex})
+			c.receiveMessage(2, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &s.Term, Index: &s.LastIndex})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestBusyLeadersProposeInRounds(t *testing.T) {
 			loop := first.loop
 			second.loop, loop.busy, first.Node.BusyGroups = loop, true, 1
 			for _, c := range []*testMember{first, second} {
-				c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &ended{}})
+				c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &recordingWaiter{}})
 				c.work()
 				loop.Finish()
 			}

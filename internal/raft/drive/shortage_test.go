@@ -12,8 +12,8 @@ import (
 // A leader that is low on space transfers leadership only to a member that rejects fewer commands, so transfers cannot cycle.
 func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 	for name, test := range map[string]struct {
-		levels [3]Shortage // of the leader, and of nodes 2 and 3
-		heir   uint64      // the expected transfer target, or 0 for none
+		levels     [3]Shortage // of the leader, and of nodes 2 and 3
+		transferee uint64      // the expected transfer target, or 0 for none
 	}{
 		"all reject large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
 		"the others reject more":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
@@ -25,7 +25,7 @@ func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 			c := newTestMember(t)
 			c.lead()
 			status, own := c.core.Status(), &wire{fake: c.fake}
-			c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+			c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 			c.Node.Network = own
 			for id := uint64(2); id <= 3; id++ {
 				f, d := newFake(t, 1, 2, 3)
@@ -33,13 +33,13 @@ func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 				d.Node.Network = w
 				d.Node.Disk.SetShortage(test.levels[id-1])
 				d.Node.SendHeartbeat(1)
-				if err := c.Node.handleHeartbeat(id, w.beat); err != nil {
+				if err := c.Node.handleHeartbeat(id, w.heartbeat); err != nil {
 					t.Fatal(err)
 				}
 			}
 			c.Node.Disk.SetShortage(test.levels[0])
-			if c.Driver.tick(false); own.heir != test.heir {
-				t.Errorf("transfer target = %d, want %d", own.heir, test.heir)
+			if c.Driver.tick(false); own.transferee != test.transferee {
+				t.Errorf("transfer target = %d, want %d", own.transferee, test.transferee)
 			}
 		})
 	}

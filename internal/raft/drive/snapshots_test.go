@@ -92,11 +92,11 @@ func TestFailedSnapshotsBackOff(t *testing.T) {
 	c.work()
 	c.lead()
 	status := c.core.Status()
-	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: new(status.Term), Index: new(status.LastIndex - 1),
+	c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: new(status.Term), Index: new(status.LastIndex - 1),
 		Reject: new(true), RejectHint: new(uint64(0))})
 	for range 10 * c.Node.ElectionTicks {
 		for _, id := range []uint64{2, 3} {
-			c.hear(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(status.Term)})
+			c.receiveMessage(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: new(status.Term)})
 		}
 		c.tick(1)
 	}

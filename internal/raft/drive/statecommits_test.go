@@ -84,7 +84,7 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 	a := d.Applier
 	read := func() string {
 		t.Helper()
-		w := &ended{}
+		w := &recordingWaiter{}
 		call := &Call{Group: d.Group, Waiter: w}
 		if err := a.serveConcurrently(call, s.index); err != nil || w.n != 1 {
 			t.Fatalf("the read completed %d times, error %v; want once", w.n, err)

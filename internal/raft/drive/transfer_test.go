@@ -32,21 +32,21 @@ func TestTransferBackoff(t *testing.T) {
 // wire is a network that records the last node heartbeat and the first leadership transfer target.
 type wire struct {
 	*fake
-	beat []byte
-	heir uint64
+	heartbeat  []byte
+	transferee uint64
 }
 
 func (w *wire) SendUrgent(_, _ uint64, kind transport.Kind, payload []byte) error {
 	if kind == KindHeartbeat {
-		w.beat = payload
+		w.heartbeat = payload
 	}
 	return nil
 }
 
 func (w *wire) SendRaft(to, _ uint64, messages []*pb.Message) {
 	for _, m := range messages {
-		if m.GetType() == pb.MsgTimeoutNow && w.heir == 0 {
-			w.heir = to
+		if m.GetType() == pb.MsgTimeoutNow && w.transferee == 0 {
+			w.transferee = to
 		}
 	}
 }
@@ -61,9 +61,9 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 		earlier = -2 // the node's release does not report fsync times
 	)
 	for name, test := range map[string]struct {
-		syncs [3]int // of the leader, and of nodes 2 and 3
-		heir  uint64 // the expected transfer target, or 0 for none
-		at    int    // the expected tick of the transfer
+		syncs      [3]int // of the leader, and of nodes 2 and 3
+		transferee uint64 // the expected transfer target, or 0 for none
+		at         int    // the expected tick of the transfer
 	}{
 		"the others are healthy":       {[3]int{hung, fast, fast}, 2, 11},
 		"the others do not report":     {[3]int{hung, earlier, earlier}, 2, 11},
@@ -80,40 +80,40 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 			c := newTestMember(t)
 			c.lead()
 			status := c.core.Status()
-			c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+			c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 			own := &wire{fake: c.fake}
 			c.Node.Network = own
-			var beats [3]func(syncing time.Duration) []byte
-			for i := 1; i < len(beats); i++ {
+			var heartbeats [3]func(syncing time.Duration) []byte
+			for i := 1; i < len(heartbeats); i++ {
 				f, d := newFake(t, 1, 2, 3)
 				w := &wire{fake: f}
 				f.peers, d.Node.Network = []uint64{1}, w
-				beats[i] = func(syncing time.Duration) []byte {
+				heartbeats[i] = func(syncing time.Duration) []byte {
 					d.Node.OnTick(false, syncing)
-					return w.beat
+					return w.heartbeat
 				}
 			}
 			now := 0
-			for own.heir == 0 && now < 300 {
+			for own.transferee == 0 && now < 300 {
 				now++
 				syncing := func(i int) time.Duration { return time.Duration(now%test.syncs[i]) * c.Node.Tick }
-				for i := 1; i < len(beats); i++ {
-					beat := binary.LittleEndian.AppendUint64(nil, 1)
+				for i := 1; i < len(heartbeats); i++ {
+					heartbeat := binary.LittleEndian.AppendUint64(nil, 1)
 					if test.syncs[i] == down {
 						continue
 					} else if test.syncs[i] != earlier {
-						beat = beats[i](syncing(i))
+						heartbeat = heartbeats[i](syncing(i))
 					}
-					if err := c.Node.handleHeartbeat(uint64(i+1), beat); err != nil {
+					if err := c.Node.handleHeartbeat(uint64(i+1), heartbeat); err != nil {
 						t.Fatal(err)
 					}
-					c.hear(uint64(i+1), &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+					c.receiveMessage(uint64(i+1), &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 				}
 				c.Node.OnTick(false, syncing(0))
 				c.Driver.tick(c.Node.Disk.Stalled.Load())
 			}
-			if own.heir != test.heir || own.heir != 0 && now != test.at {
-				t.Errorf("after %d ticks: transfer target = %d, want %d after %d", now, own.heir, test.heir, test.at)
+			if own.transferee != test.transferee || own.transferee != 0 && now != test.at {
+				t.Errorf("after %d ticks: transfer target = %d, want %d after %d", now, own.transferee, test.transferee, test.at)
 			}
 		})
 	}
@@ -136,20 +136,20 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 	for name, test := range map[string]struct {
 		reason                 func(*testMember)
 		lags, avoids, declines bool // of node 3
-		heir                   uint64
+		transferee             uint64
 	}{
-		"a full disk":            {reason: full, heir: 3},
-		"a snapshot":             {reason: snapshot, heir: 3},
-		"the other one lags":     {reason: full, lags: true, heir: 2},
-		"the other one declines": {reason: full, declines: true, heir: 2},
-		"both avoid leading":     {reason: full, avoids: true, heir: 2},
+		"a full disk":            {reason: full, transferee: 3},
+		"a snapshot":             {reason: snapshot, transferee: 3},
+		"the other one lags":     {reason: full, lags: true, transferee: 2},
+		"the other one declines": {reason: full, declines: true, transferee: 2},
+		"both avoid leading":     {reason: full, avoids: true, transferee: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)
 			c.lead()
 			status := c.core.Status()
 			if !test.lags {
-				c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
+				c.receiveMessage(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})
 			}
 			own := &wire{fake: c.fake}
 			c.Node.Network = own
@@ -159,19 +159,19 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 					if err := c.Node.handleHeartbeat(id, report.Append(make([]byte, 3*8+1))); err != nil {
 						t.Fatal(err)
 					}
-					c.hear(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
+					c.receiveMessage(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 				}
 			}
 			hearPeers()
 			test.reason(c)
 			for range 10 * c.Node.ElectionTicks {
-				if hearPeers(); own.heir == 3 && test.declines {
-					own.heir = 0
+				if hearPeers(); own.transferee == 3 && test.declines {
+					own.transferee = 0
 				}
 				c.tick(1)
 			}
-			if own.heir != test.heir {
-				t.Errorf("transfer target = %d, want %d", own.heir, test.heir)
+			if own.transferee != test.transferee {
+				t.Errorf("transfer target = %d, want %d", own.transferee, test.transferee)
 			}
 		})
 	}
