@@ -75,7 +75,7 @@ func TestPeerEvictionKeepsInflightRequests(t *testing.T) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: id, Kind: wire.Reply, Status: status}))
 		}
 		more := make(chan struct{})
-		address := answerOne(t, func(conn net.Conn, f wire.Frame) {
+		address := serveOneConn(t, func(conn net.Conn, f wire.Frame) {
 			if firstID == 0 {
 				firstID = f.ID
 				return
@@ -141,7 +141,7 @@ func TestReauthenticationDoesNotFailOver(t *testing.T) {
 			}
 		})
 		near := l.Addr().String()
-		far := answerOne(t, func(conn net.Conn, f wire.Frame) {
+		far := serveOneConn(t, func(conn net.Conn, f wire.Frame) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		})
 		c := open(t, Options{Addresses: []string{near, far}, Password: "x"})

@@ -25,8 +25,8 @@ func open(t *testing.T, o Options) *Client {
 	return c
 }
 
-// answerOne accepts one connection and calls answer for each request that is not a probe.
-func answerOne(t *testing.T, answer func(conn net.Conn, request wire.Frame)) (address string) {
+// serveOneConn accepts one connection and calls handle for each request that is not a probe.
+func serveOneConn(t *testing.T, handle func(conn net.Conn, request wire.Frame)) (address string) {
 	t.Helper()
 	l := nettest.Listen(t)
 	ended := make(chan struct{})
@@ -50,7 +50,7 @@ func answerOne(t *testing.T, answer func(conn net.Conn, request wire.Frame)) (ad
 				return
 			}
 			if f.Group != wire.ProbeGroup {
-				answer(conn, f)
+				handle(conn, f)
 			}
 		}
 	}()
@@ -65,7 +65,7 @@ func TestRejectedHedgedWriteHasUnknownOutcome(t *testing.T) {
 		reply := func(conn net.Conn, f wire.Frame, status wire.Status) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status}))
 		}
-		first := answerOne(t, func(conn net.Conn, f wire.Frame) {
+		first := serveOneConn(t, func(conn net.Conn, f wire.Frame) {
 			if f.Kind == wire.Read {
 				reply(conn, f, wire.OK)
 				return
@@ -73,7 +73,7 @@ func TestRejectedHedgedWriteHasUnknownOutcome(t *testing.T) {
 			<-second
 			reply(conn, f, wire.Refused)
 		})
-		other := answerOne(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, but the response is lost
+		other := serveOneConn(t, func(net.Conn, wire.Frame) { close(second) }) // applies the write, but the response is lost
 		c := open(t, Options{Addresses: []string{first, other}})
 		c.hedges = deadline.Between(0, time.Millisecond)
 		if _, err := c.Read(t.Context(), nil); err != nil { // opens the connection to the first node
@@ -93,7 +93,7 @@ func TestRejectedHedgedWriteHasUnknownOutcome(t *testing.T) {
 func TestHedgedStartKeepsItsSequenceNumber(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		hedged, isRejected := make(chan wire.Frame, 1), false
-		first := answerOne(t, func(conn net.Conn, f wire.Frame) {
+		first := serveOneConn(t, func(conn net.Conn, f wire.Frame) {
 			reply := wire.Frame{ID: f.ID, Kind: wire.Reply, Payload: wire.AppendSession(nil, 1)}
 			switch {
 			case f.Kind != wire.Write:
@@ -109,7 +109,7 @@ func TestHedgedStartKeepsItsSequenceNumber(t *testing.T) {
 			}
 			_, _ = conn.Write(wire.AppendFrame(nil, reply))
 		})
-		second := answerOne(t, func(_ net.Conn, f wire.Frame) { hedged <- f })
+		second := serveOneConn(t, func(_ net.Conn, f wire.Frame) { hedged <- f })
 		c := open(t, Options{Addresses: []string{first, second}})
 		c.hedges = deadline.Between(0, 3*time.Millisecond)
 		if _, err := c.Start(t.Context(), statemachine.Request{Command: []byte("x")}).Wait(t.Context()); err != nil {

@@ -18,7 +18,7 @@ func TestPickerFailsBackToNearestNode(t *testing.T) {
 		respond := func(conn net.Conn, f wire.Frame) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		}
-		first, second := answerOne(t, respond), answerOne(t, respond)
+		first, second := serveOneConn(t, respond), serveOneConn(t, respond)
 		c := open(t, Options{Addresses: []string{first, second, nettest.Address(t)}})
 		near, leader := &c.first.near, &c.first.leader
 		for _, r := range []*picker{near, leader} {
@@ -48,7 +48,7 @@ func TestFailbackDoesNotDelayReads(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		silent := nettest.Listen(t) // accepts connections but never responds
 		defer silent.Close()
-		other := answerOne(t, func(conn net.Conn, f wire.Frame) {
+		other := serveOneConn(t, func(conn net.Conn, f wire.Frame) {
 			_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 		})
 		c := open(t, Options{Addresses: []string{silent.Addr().String(), other}})
