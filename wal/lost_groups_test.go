@@ -10,27 +10,27 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// unreadFS fails reads beyond a given offset in some files.
-type unreadFS struct {
+// unreadableFS fails reads beyond a given offset in some files.
+type unreadableFS struct {
 	vfs.FS
 	from map[string]int64 // the first unreadable offset, by file name
 }
 
-func (u unreadFS) OpenFile(name string, flag int) (vfs.File, error) {
+func (u unreadableFS) OpenFile(name string, flag int) (vfs.File, error) {
 	f, err := u.FS.OpenFile(name, flag)
 	from, isFaulty := u.from[filepath.Base(name)]
 	if err != nil || !isFaulty {
 		return f, err
 	}
-	return unreadFile{f, from}, nil
+	return unreadableFile{f, from}, nil
 }
 
-type unreadFile struct {
+type unreadableFile struct {
 	vfs.File
 	from int64
 }
 
-func (u unreadFile) ReadAt(p []byte, off int64) (int, error) {
+func (u unreadableFile) ReadAt(p []byte, off int64) (int, error) {
 	if off+int64(len(p)) > u.from {
 		return 0, crashfs.ErrIO
 	}
@@ -58,7 +58,7 @@ func TestOpenFailsIfGroupsMayBeLost(t *testing.T) {
 	superblocks := []string{"superblock.a", "superblock.b"}
 	for name, corrupt := range map[string]func(o *wal.Options, segment string){
 		"only the segment header is readable": func(o *wal.Options, segment string) {
-			o.FS = unreadFS{o.FS, map[string]int64{superblocks[0]: 0, superblocks[1]: 0, segment: 4 << 10}}
+			o.FS = unreadableFS{o.FS, map[string]int64{superblocks[0]: 0, superblocks[1]: 0, segment: 4 << 10}}
 		},
 		"a checkpoint is corrupt": func(o *wal.Options, segment string) {
 			for _, name := range superblocks {

@@ -180,7 +180,7 @@ func TestInspectionAndLoneLogAgree(t *testing.T) {
 		case "segment":
 			truncate(t, o, newest, 1024)
 		case "unread":
-			o.FS = unreadFS{o.FS, map[string]int64{newest: 0}}
+			o.FS = unreadableFS{o.FS, map[string]int64{newest: 0}}
 		default:
 			if err := o.FS.Remove(filepath.Join(o.Dir, name)); err != nil {
 				t.Fatal(err)
