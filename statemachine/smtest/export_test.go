@@ -10,13 +10,13 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// ImpatientVariable shortens the waits of a process whose test is known to hang.
-const ImpatientVariable = "SMTEST_IMPATIENT"
+// ShortTimeoutsVariable shortens the waits of a process whose test is known to hang.
+const ShortTimeoutsVariable = "SMTEST_IMPATIENT"
 
 func init() {
 	disktest.PreferMemory()
 	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
-	if os.Getenv(ImpatientVariable) != "" {
+	if os.Getenv(ShortTimeoutsVariable) != "" {
 		patience = 2 * time.Second
 	}
 }

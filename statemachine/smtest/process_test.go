@@ -135,7 +135,7 @@ func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
 	c := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=^TestUserProcess$/^"+subtest+"$")
 	c.Dir, c.Env = dir, append(os.Environ(), userVariable+"="+file)
 	if subtest == "locked" || strings.HasPrefix(subtest, "endless") {
-		c.Env = append(c.Env, smtest.ImpatientVariable+"=1")
+		c.Env = append(c.Env, smtest.ShortTimeoutsVariable+"=1")
 	}
 	text, _ := c.CombinedOutput() // callers check the output
 	marks, _ := os.ReadFile(file)
