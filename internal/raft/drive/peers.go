@@ -20,8 +20,8 @@ type Peers struct {
 	known atomic.Pointer[map[uint64]*peer] // replaced as a whole when a peer is heard for the first time
 	// shortageUntil is the tick until which some peer may lack disk space. After it, commands skip Group.needsFullPeer.
 	shortageUntil atomic.Int64
-	// hasCutOffLeader is set if View.CutOff is set in any group. Only the first event loop uses it.
-	hasCutOffLeader bool
+	// mayBeCutOff is set if View.CutOff is set in any group, or a peer has just been marked silent. Only the first event loop uses it.
+	mayBeCutOff bool
 }
 
 type peer struct {
@@ -179,6 +179,7 @@ func (n *Node) tickHeartbeats() {
 	n.compareClocks()
 	for _, peer := range n.Peers.markSilent(int64(n.ElectionTicks)) {
 		n.Logger.Debug("peer silent", "peer", peer)
+		n.Peers.mayBeCutOff = true // the silence limit may exceed the election timeout
 		n.wakeFor(peer)
 	}
 }
@@ -237,6 +238,7 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 		n.recordGap(known, time.Duration(gap))
 	}
 	known.wasSuspected.Store(false)
+	known.isMissed.Store(false)
 	known.isFirstRelease.Store(!hasClock)
 	known.slowest.Store(slowest)
 	known.rejectionLevel.Store(uint32(refusal & heartbeatDiskMask &^ heartbeatExhausted))

@@ -22,7 +22,7 @@ type peerSilence struct {
 	silence            slow.Silence
 	// limit is the last result of silence.Tick. Only the first event loop uses it.
 	limit time.Duration
-	// isMissed is the slow.Report.CutOff to send to the peer.
+	// isMissed is the slow.Report.CutOff to send to the peer. The peer stays missed until its next heartbeat, even if the limit rises.
 	isMissed atomic.Bool
 	// wasSuspected is set if the peer was suspected as a leader since its last heartbeat.
 	wasSuspected atomic.Bool
@@ -57,7 +57,7 @@ func (n *Node) SuspectSilentLeaders() (suspecting []*Group) {
 			shortestLimit = min(shortestLimit, p.limit)
 		}
 	}
-	if !hasLatePeer && !n.Peers.hasCutOffLeader {
+	if !hasLatePeer && !n.Peers.mayBeCutOff {
 		return nil
 	}
 	n.markCutOffLeaders(now, shortestLimit)
@@ -93,16 +93,17 @@ func (n *Node) markCutOffLeaders(now int64, limit time.Duration) {
 	peers := *n.Peers.known.Load()
 	isHeard := func(id uint64) bool {
 		p := peers[id]
-		return id == n.ID() || p != nil && p.alive.Load() && time.Duration(now-p.heardAt.Load()) < limit
+		isRecent := p != nil && p.alive.Load() && !p.isMissed.Load() && time.Duration(now-p.heardAt.Load()) < limit
+		return id == n.ID() || isRecent
 	}
-	n.Peers.hasCutOffLeader = false
+	n.Peers.mayBeCutOff = false
 	n.Process.Each(func(g *Group) {
 		isCutOff := g.IsLeader() && !IsQuorum(g.conf.Load(), isHeard)
 		g.CutOff.Store(isCutOff)
-		n.Peers.hasCutOffLeader = n.Peers.hasCutOffLeader || isCutOff
+		n.Peers.mayBeCutOff = n.Peers.mayBeCutOff || isCutOff
 	})
 	for id, p := range peers {
-		p.isMissed.Store(n.Peers.hasCutOffLeader && !isHeard(id))
+		p.isMissed.Store(n.Peers.mayBeCutOff && !isHeard(id))
 	}
 }
 
