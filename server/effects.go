@@ -14,7 +14,8 @@ import (
 
 // WhileLeader returns a copy of the service that calls run in a new goroutine whenever the node becomes the leader of group 1.
 // ctx is canceled when [Server.IsLeader] becomes false, and caller sends commands to group 1. If run panics, it is called again
-// after a second. Otherwise it is called again in the same term only if the quorum falls silent and returns.
+// after a second. Otherwise it is called again in the same term only if the quorum falls silent and returns, and not before the
+// previous call has returned.
 //
 // An in-process write to group 1 with ctx, or a context derived from it, is never applied after a write of a later leader. It fails
 // with a node.NotLeaderError instead. This does not hold for writes to shards.

@@ -29,6 +29,8 @@ type faultyCluster struct {
 	fault   atomic.Value // a linkFault
 	// calls receives the context of each call of the WhileLeader function.
 	calls chan context.Context
+	// cleanupTime is how long such a call continues after its cancellation, in nanoseconds.
+	cleanupTime atomic.Int64
 }
 
 type faultyDialer struct {
@@ -75,7 +77,11 @@ func withFaultyCluster(t *testing.T, size uint64, test func(*faultyCluster)) {
 		c := &faultyCluster{T: t, servers: map[uint64]*server.Server{}, ids: map[string]uint64{}, calls: make(chan context.Context, 100)}
 		c.heal()
 		service := server.Typed(func() *byteCount { return new(byteCount) }, countBytes).
-			WhileLeader(func(ctx context.Context, _ statemachine.Caller) { c.calls <- ctx })
+			WhileLeader(func(ctx context.Context, _ statemachine.Caller) {
+				c.calls <- ctx
+				<-ctx.Done()
+				time.Sleep(time.Duration(c.cleanupTime.Load()))
+			})
 		var members []config.Member
 		for i := range size {
 			members = append(members, config.Member{ID: i + 1, Peer: nettest.Address(t), Client: nettest.Address(t), Admin: nettest.Address(t)})
@@ -196,6 +202,22 @@ func TestWhileLeaderRestartsWhenTheQuorumReturns(t *testing.T) {
 		c.must(c.servers[1].Node().Close())
 		if c.servers[1].IsLeader() {
 			c.Error("a stopped group leads")
+		}
+	})
+}
+
+func TestWhileLeaderCallsOfOneTermDoNotOverlap(t *testing.T) {
+	withFaultyCluster(t, 3, func(c *faultyCluster) {
+		ctx := <-c.calls
+		c.cleanupTime.Store(int64(time.Second))
+		defer c.cleanupTime.Store(0)
+		c.inject(func(_, _ uint64, _ int) bool { return true })
+		<-ctx.Done()
+		canceledAt := time.Now()
+		c.heal()
+		c.within(2*time.Second, "the next call starts", func() bool { return len(c.calls) == 1 })
+		if after := time.Since(canceledAt); after < time.Second {
+			c.Errorf("the next call started after %v, before the previous one returned", after)
 		}
 	})
 }

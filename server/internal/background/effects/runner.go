@@ -210,9 +210,11 @@ func (r *Runner) superviseWhileLeader(ctx context.Context, g *node.Group) {
 	}
 	for await(true) {
 		acting, cancel := context.WithCancel(ctx)
-		r.wg.Go(func() { r.runWhileLeader(acting) })
+		var call sync.WaitGroup
+		call.Go(func() { r.runWhileLeader(acting) })
 		await(false)
 		cancel()
+		call.Wait() // the calls of one term must not overlap, because the term does not order their writes
 	}
 }
 
