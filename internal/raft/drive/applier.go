@@ -105,8 +105,10 @@ type Applier struct {
 	equivalentVersion atomic.Uint64 // see EquivalentVersion
 	// learner is set if this node is a learner in the applied membership.
 	learner atomic.Bool
-	// busySince is the tick at which the current task started or last made progress, or 0 if the stage is idle.
+	// busySince is the tick at which the current task started, or 0 if the stage is idle.
 	busySince atomic.Int64
+	// progressAt is the latest tick at which a task was seen to move on to another command or read.
+	progressAt atomic.Int64
 	// sessions is nil until the first session is opened.
 	sessions atomic.Pointer[sessionCounts]
 	// version is nil until the state is loaded.
@@ -497,9 +499,9 @@ func (a *Applier) Close() {
 // to transfer leadership away again.
 const stallTimeouts = 5
 
-// StalledFor returns busyTicks as a duration if it exceeds stallTimeouts, and 0 otherwise.
+// StalledFor returns stalledTicks as a duration if it exceeds stallTimeouts, and 0 otherwise.
 func (a *Applier) StalledFor() time.Duration {
-	ticks, options := a.busyTicks(), &a.group.Node.Options
+	ticks, options := a.stalledTicks(), &a.group.Node.Options
 	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
 		return 0
 	}
@@ -509,7 +511,12 @@ func (a *Applier) StalledFor() time.Duration {
 // BusyFor returns busyTicks as a duration.
 func (a *Applier) BusyFor() time.Duration { return time.Duration(a.busyTicks()) * a.group.Node.Tick }
 
-// busyTicks returns for how many ticks the current task has made no progress.
+// stalledTicks returns for how many ticks the current task has made no progress.
+func (a *Applier) stalledTicks() int64 {
+	return min(a.busyTicks(), a.group.Node.Peers.Ticks()-a.progressAt.Load())
+}
+
+// busyTicks returns the running time of the current task in ticks.
 func (a *Applier) busyTicks() int64 {
 	busy := a.busySince.Load()
 	if busy == 0 {

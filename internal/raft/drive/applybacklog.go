@@ -70,8 +70,8 @@ func (d *Driver) tickBacklog() {
 	if done > b.lastDone {
 		copy(b.samples[1:], b.samples[:])
 		b.samples[0], b.waited = applySample{b.waited, done - b.lastDone}, 0
-		if since := a.busySince.Load(); since != 0 && isBehind {
-			a.busySince.CompareAndSwap(since, now) // a long task that makes progress is not stalled
+		if isBehind {
+			a.progressAt.Store(now) // a long task that makes progress is not stalled
 		}
 	}
 	b.lastQueued, b.lastDone = b.queued, done

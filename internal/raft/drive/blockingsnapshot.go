@@ -65,7 +65,7 @@ func (g *Group) BlockedBySnapshotFor() time.Duration {
 	case phaseDraining, phaseStarting:
 		return 1
 	case phaseWriting:
-		paused := time.Duration(g.Applier.busyTicks()) * g.Node.Tick
+		paused := time.Duration(g.Applier.stalledTicks()) * g.Node.Tick
 		if !g.hasShortPause() || paused >= g.Node.shortPause() {
 			return max(paused, 1)
 		}
@@ -125,7 +125,7 @@ func (s *blockingSnapshot) cancelPending() {
 func (a *Applier) finishBlocking(paused time.Duration) {
 	g, s := a.group, &a.group.blockingSnapshot
 	// Limit the measurement by the tick count, which excludes time during which the host was suspended.
-	pause := min(paused, time.Duration(a.busyTicks()+1)*g.Node.Tick)
+	pause := min(paused, time.Duration(a.stalledTicks()+1)*g.Node.Tick)
 	s.duration.Store(max(1, int64(pause)))
 	s.measured.Store(true)
 	s.newest.Store(a.Applied())

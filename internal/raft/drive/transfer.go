@@ -114,7 +114,7 @@ func (d *Driver) transferToFasterDisk() (to uint64) {
 // being rebuilt, is waiting for disk space, or may hang too.
 func (d *Driver) declinesTransfer(m *pb.Message) bool {
 	return m.GetType() == pb.MsgTimeoutNow &&
-		(d.isUnfitToLead() || d.Applier.IsPaused() || d.Applier.busyTicks() > int64(stallTimeouts*d.Node.ElectionTicks/2))
+		(d.isUnfitToLead() || d.Applier.IsPaused() || d.Applier.stalledTicks() > int64(stallTimeouts*d.Node.ElectionTicks/2))
 }
 
 // transferWaiter is a caller that waits for the end of a leadership transfer.
