@@ -274,8 +274,8 @@ func (g *Group) apply(t drive.Task) {
 	g.node.reportIfSlow(StageApply, g.id, start)
 }
 
-// BusyFor returns the running time of the apply stage's current task.
-func (g *privateGroup) BusyFor() time.Duration { return g.drive.Applier.BusyFor() }
+// ApplyBacklog returns the estimated time to apply the committed entries.
+func (g *privateGroup) ApplyBacklog() time.Duration { return g.drive.ApplyBacklog() }
 
 // closeApply stops the apply stage, rejects its queued tasks, and waits for reads in progress.
 func (g *Group) closeApply() {

@@ -23,8 +23,8 @@ func TestGraceCoversStallsUnderTraffic(t *testing.T) {
 		s.Due.Set(id, m.Time.Add(lease))
 		return true, nil
 	})
-	stall := statemachine.Write("stall", func(_ *numberTable, _ statemachine.Meta, seconds int) (bool, error) {
-		time.Sleep(time.Duration(seconds) * time.Second)
+	stall := statemachine.Write("stall", func(_ *numberTable, _ statemachine.Meta, d time.Duration) (bool, error) {
+		time.Sleep(d)
 		return true, nil
 	})
 	nettest.Virtual(t, func(t *testing.T) {
@@ -41,15 +41,18 @@ func TestGraceCoversStallsUnderTraffic(t *testing.T) {
 				traffic.Go(func() { _, _ = countFired.Call(ctx, s, true) })
 			}
 		})
-		for before, seconds := range []int{4, 9, 30} {
+		for before, test := range []struct{ seconds, commands int }{{4, 1}, {9, 1}, {30, 1}, {4, 80}} {
+			total := time.Duration(test.seconds) * time.Second
 			if _, err := renew.Call(ctx, s, 1); err != nil {
 				t.Fatal(err)
 			}
-			traffic.Go(func() { _, _ = stall.Call(ctx, s, seconds) }) // it may time out
-			time.Sleep(time.Duration(seconds)*time.Second + lease - time.Second/2)
+			for range test.commands {
+				traffic.Go(func() { _, _ = stall.Call(ctx, s, total/time.Duration(test.commands)) }) // it may time out
+			}
+			time.Sleep(total + lease - time.Second/2)
 			for _, want := range []int{before, before + 1} { // within the grace period, and after it
 				if got, err := countFired.Call(ctx, s, true); got != want || err != nil {
-					t.Fatalf("after a stall of %d s: %d leases have expired, want %d: %v", seconds, got, want, err)
+					t.Fatalf("after the stall %+v: %d leases have expired, want %d: %v", test, got, want, err)
 				}
 				time.Sleep(lease)
 			}

@@ -69,7 +69,7 @@ func Temporary[S any](err *Error) *Rule[S] {
 //
 // An outage is a gap in the log of more than a fifth of the period, and at least 0.6 s. To distinguish it from idleness, the leader
 // proposes an entry every tenth of the period while a deadline is within the period. Later outages pause the grace period of an
-// overdue timer, but do not restart it. A stall of the leader's state machine counts as a gap, except for its first 0.3 s.
+// overdue timer, but do not restart it. A stall of the leader's state machine counts as a gap, except for its first 0.4 s.
 func Grace[S any](timer On[S], period time.Duration) *Rule[S] {
 	name := timer.Declaration().Name
 	r := newRule[S](fmt.Sprintf("grace of %v for timer %s", period, name), &rule{timer: name, grace: period})

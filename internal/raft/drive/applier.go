@@ -508,9 +508,6 @@ func (a *Applier) StalledFor() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
-// BusyFor returns busyTicks as a duration.
-func (a *Applier) BusyFor() time.Duration { return time.Duration(a.busyTicks()) * a.group.Node.Tick }
-
 // stalledTicks returns for how many ticks the current task has made no progress.
 func (a *Applier) stalledTicks() int64 {
 	return min(a.busyTicks(), a.group.Node.Peers.Ticks()-a.progressAt.Load())

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// stallMin is how long one task of the apply stage must run to count as a stall.
+// stallMin is the apply backlog that counts as a stall. Its cause may be one long task or many short ones.
 const stallMin = 200 * time.Millisecond
 
 // watchStalls suspends the timers of a group with a grace period while its state machine is stalled. Clients get no responses then, but
@@ -30,7 +30,7 @@ func (c *Clock) watchStalls(ctx context.Context) {
 			}
 			active, _ := c.backend.Rollout.Node.Active(g.ID())
 			hasGrace := slices.ContainsFunc(graces, func(d *typed.Declaration) bool { return d.AppliesIn(active) })
-			if !hasGrace || private.Of(g).BusyFor() < stallMin {
+			if !hasGrace || private.Of(g).ApplyBacklog() < stallMin {
 				b.stalledAt.Store(nil)
 			} else if at := b.stalledAt.Load(); at == nil || time.Since(*at) >= suspendedTickInterval { // another member may have resumed them
 				b.stalledAt.Store(new(time.Now()))
