@@ -40,11 +40,14 @@ func (g *Group) isAwaitingServiceVersion() bool {
 func (g *Group) delaysActivation(version int) bool {
 	link := g.node.options.Rollout
 	active, _ := g.drive.Applier.ServiceVersion() // first, so that the builds are at least as new
-	// A group that awaits its first version accepts no ticks, so a build would never finish.
-	if link.Rules == nil || version <= active || g.isAwaitingServiceVersion() {
+	if link.Rules == nil || version <= active {
 		return false
 	}
-	return version > active+1 || link.DelaysActivation(g.id)
+	if version > active+1 { // the replica is behind, so it may also mistake the group for a new one
+		return true
+	}
+	// A group that awaits its first version accepts no ticks, so a build would never finish.
+	return !g.isAwaitingServiceVersion() && link.DelaysActivation(g.id)
 }
 
 // IndexMismatch describes an index that does not match its key function, or returns "".

@@ -1,0 +1,18 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// A replica that has applied nothing resembles one of a new group, although its log may contain a running index build.
+func TestReplicaThatIsBehindDelaysActivation(t *testing.T) {
+	g := &Group{id: 2, node: new(Node), drive: &drive.Driver{Group: &drive.Group{Applier: new(drive.Applier)}}}
+	g.node.options.Rollout = &rollout.Link{Supported: typed.Versions{Oldest: 1, Newest: 3}, Rules: []string{"", "index", "index"}}
+	if !g.delaysActivation(3) {
+		t.Error("version 3 can be proposed before the replica has applied version 2")
+	}
+}
