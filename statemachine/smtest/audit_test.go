@@ -76,7 +76,7 @@ func TestScanIsReadOnly(t *testing.T) {
 	}
 	inPlace := scan(func(_ *roster, _ int, p player) { p.Scores[0]++ })
 	wantReport(t, "in place", modifies, checkRoster(inPlace, index, atomic))
-	wantReport(t, "not atomic", "warning: Scan had yielded it", checkRoster(inPlace, index))
+	wantReport(t, "not atomic", "Scan had yielded it", checkRoster(inPlace, index))
 	wantReport(t, "before Get", modifies, checkRoster(scan(func(r *roster, id int, p player) {
 		p.Scores[0]++
 		r.Players.Get(id)

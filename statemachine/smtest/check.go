@@ -53,7 +53,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - an [Invariant] does not hold, or an index does not match its table;
 //   - an upgrade function changes the initial state. Use [Declare] to add versions, timers, effects, indexes and rules;
 //   - a write changes only a copy of the state, because it has a value receiver;
-//   - an atomic write modifies an element that [statemachine.Map.Scan] has yielded;
+//   - a write modifies an element that [statemachine.Map.Scan] has yielded;
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
 //   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
 //     number or the order of a map. [statemachine.Command.Volatile] exempts a read;

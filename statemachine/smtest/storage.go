@@ -43,7 +43,7 @@ func (c *check) checkDiskStorage() error {
 	}
 	defer func() { _ = errors.Join(disk.durable.Close(), os.RemoveAll(disk.dir)) }()
 	err = guarded(func() error { return disk.run(memory) })
-	if errors.Is(err, backing.ErrLostChange) {
+	if errors.Is(err, backing.ErrLostChange) || errors.Is(err, backing.ErrModifiedScanned) {
 		return fmt.Errorf("%w\nKeep the key instead of the element, and look it up again", err)
 	}
 	if err != nil {

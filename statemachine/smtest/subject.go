@@ -1,6 +1,7 @@
 package smtest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -103,7 +105,11 @@ func (s *subject) run(test func(*check) error) {
 	}
 	// This runs last, because many mistakes also cause a difference on disk, and the checks above explain them better.
 	for _, c := range onDisk {
-		if err := c.advise("disk storage", c.orRareDifference(c.checkDiskStorage())); err != nil {
+		err := c.orRareDifference(c.checkDiskStorage())
+		if !errors.Is(err, backing.ErrModifiedScanned) { // no test of release 0.6 uses Scan, so that can always fail
+			err = c.advise("disk storage", err)
+		}
+		if err != nil {
 			s.fail(c.seed, err)
 			return
 		}
