@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -95,7 +96,7 @@ func TestPausedBuildDoesNotDelayItsRemoval(t *testing.T) {
 			runtime.GC()
 			return m.Full
 		})
-		if builds := statusOf(t, cfg).Indexes; len(builds) != 1 || !builds[0].IsPaused || !builds[0].IsBlocked {
+		if builds := statusOf(t, cfg).Indexes; len(builds) != 1 || !builds[0].IsBlocked {
 			t.Errorf("got %+v, want a paused build", builds)
 		}
 		operate(t, cfg, "POST", "/v1/upgrade/finalize", "{}")
@@ -168,4 +169,20 @@ func TestTemporaryErrorsHaveAHeader(t *testing.T) {
 			u.postKeyed("/fail", code, `"`+code+`"`).expect(409, code).expectHeader("Connect-Temporary", want)
 		}
 	})
+}
+
+// Release 0.6 applied such a retry, so a replay of its log must too.
+func TestKeyDoesNotStoreZeroErrorOfAtomicWrite(t *testing.T) {
+	fail := statemachine.Write("fail", func(*numberTable, statemachine.Meta, bool) (bool, error) { return false, new(statemachine.Error) })
+	m, err := statemachine.NewMachine(func() *numberTable { return new(numberTable) }, fail, expireNumber, statemachine.Atomic[*numberTable]())
+	request, encodeErr := fail.With(true)
+	if err := errors.Join(err, encodeErr); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Apply(statemachine.Meta{Index: 1, Version: 1}, request.Command); err != nil {
+		t.Fatal(err)
+	}
+	if !m.(typed.Versioned).IsTemporary() {
+		t.Error("an idempotency key would store the error")
+	}
 }

@@ -62,7 +62,8 @@ func (c *commandTable) applyVersioned(b *bound, state any, meta Meta, args []byt
 	c.undo.end(d.Name, b.hasFailed) // after encoding, because the result may refer to the state
 	if b.hasFailed {
 		code := typed.ErrorCode(response)
-		c.isTemporary = slices.ContainsFunc(c.rules, func(r *rule) bool {
+		// Release 0.6 did not store a zero Error, whose code is empty, and its logs must replay unchanged.
+		c.isTemporary = code == "" || slices.ContainsFunc(c.rules, func(r *rule) bool {
 			return r.declaration.TemporaryCode == code && r.declaration.AppliesIn(meta.Version)
 		})
 	}
