@@ -110,8 +110,7 @@ type IndexBuild struct {
 	IsRunning bool `json:"running"`
 	// Duplicates is the number of keys of a unique index that have several rows, up to 1,000.
 	Duplicates int `json:"duplicates"`
-	// IsPaused is set while the build lacks memory or disk space, and IsBlocked also if it has duplicates. Only the leader sets them.
-	IsPaused  bool `json:"paused,omitempty"`
+	// IsBlocked is set while the build has duplicates, or lacks memory or disk space. Only the leader sets it.
 	IsBlocked bool `json:"blocked,omitempty"`
 }
 

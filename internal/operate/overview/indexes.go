@@ -21,15 +21,16 @@ func (r Row) blockedIndex() int {
 func (r Row) hasIndexMismatch() bool { return r.member && r.indexMismatch != "" }
 
 func indexAdvice(rows []Row) (list []Advice) {
+	if i := slices.IndexFunc(rows, Row.hasIndexMismatch); i >= 0 {
+		list = append(list, Advice{Situation: IndexMismatch, Member: rows[i].ID, Text: fmt.Sprintf("On member %d, %s, so queries can miss rows. "+
+			"If the function was edited, roll back. If all members run the edit, first stop writes and take a snapshot on each, or the replay "+
+			"can undo acknowledged writes. If rows were written meanwhile or the mismatch remains, also replace the index. Run \"connect "+
+			"status --wait --may-differ\" after each restart. See \"Replace an index\" in docs/tables.md.", rows[i].ID, rows[i].indexMismatch)})
+	}
 	for _, r := range rows {
-		if r.hasIndexMismatch() {
-			list = append(list, Advice{Situation: IndexMismatch, Member: r.ID, Text: fmt.Sprintf("On member %d, %s, so queries can miss rows. "+
-				"If the function was edited, roll back. If the mismatch remains, replace the index with one of another name. Run \"connect "+
-				"status --wait --may-differ\" after each restart. See \"Replace an index\" in docs/tables.md.", r.ID, r.indexMismatch)})
-		}
 		if i := r.blockedIndex(); i >= 0 {
 			b, remedy := r.Indexes[i], "Change or delete the rows with duplicate keys"
-			if b.IsPaused {
+			if b.Duplicates == 0 {
 				remedy = "Free or add memory or disk space"
 			}
 			list = append(list, Advice{Situation: IndexBlocked, Member: r.ID, Text: fmt.Sprintf("The build of index %s in group %d is blocked, "+

@@ -52,8 +52,8 @@ func (c *Clock) IndexBuilds() (list []admin.IndexBuild) {
 		for _, build := range b.indexBuilds() {
 			report := admin.IndexBuild{Group: g.ID(), Name: build.Name, IsRunning: build.IsRunning, Duplicates: build.Duplicates}
 			if g.Leader() == c.backend.Config.Node.ID && !build.IsRemoving {
-				report.IsPaused = build.IsRunning && c.lacksSpace(g.ID())
-				report.IsBlocked = report.IsPaused || build.Duplicates > 0
+				isPaused := build.IsRunning && c.lacksSpace(g.ID())
+				report.IsBlocked = isPaused || build.Duplicates > 0
 			}
 			list = append(list, report)
 		}
