@@ -32,6 +32,8 @@ func TestReadMovesUnlessItIsExecuting(t *testing.T) {
 		executing.executing[id] = uint64(id)
 	}
 	healthy := mockState{term: 1, leader: 3}
+	pausing := executing
+	pausing.probeDelay = 800 * time.Millisecond
 	for name, test := range map[string]struct {
 		first, firstLater, second mockState
 		received                  string
@@ -39,6 +41,7 @@ func TestReadMovesUnlessItIsExecuting(t *testing.T) {
 	}{
 		"executing":                    {executing, executing, healthy, "[1]", client.ErrUnavailable},
 		"queued behind another read":   {executingAnother, executingAnother, healthy, "[1 2]", nil},
+		"the node pauses":              {executing, pausing, healthy, "[1]", client.ErrUnavailable},
 		"the node falls silent":        {executing, mockState{isSilent: true}, healthy, "[1 2]", nil},
 		"the hedged copy is executing": {waiting, waiting, executing, "[1 2]", client.ErrUnavailable},
 	} {
