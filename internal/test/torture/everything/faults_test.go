@@ -69,12 +69,20 @@ func (r *run) killOne() {
 	r.start(n)
 }
 
-// freezeLeader stops the process that leads group 1 until another node leads it. The requests in flight must survive that.
+// freezeLeader stops the process that leads group 1 until another node leads it. The requests in flight must survive that,
+// and the successor must run WhileLeader.
 func (r *run) freezeLeader() {
-	n := r.cluster.AwaitLeader()
+	leaderWrites := func() (count int) {
+		for _, n := range r.members {
+			count += r.timesLogged(n, ledger.LeaderWrote)
+		}
+		return count
+	}
+	before, n := leaderWrites(), r.cluster.AwaitLeader()
 	must(r.t, n.Signal(harness.SIGSTOP))
 	r.cluster.AwaitLeader()
 	must(r.t, n.Signal(harness.SIGCONT))
+	r.await("WhileLeader writes to a shard", func() bool { return leaderWrites() > before })
 }
 
 func (r *run) killAll() {

@@ -4,6 +4,7 @@ package ledger
 
 import (
 	"context"
+	"log"
 	"maps"
 	"time"
 
@@ -93,6 +94,20 @@ func (s *State) visit(_ statemachine.Meta, counter string) (int, error) {
 
 // now returns the replicated time of an account's shard.
 func (*State) now(m statemachine.Meta, _ string) (time.Time, error) { return m.Time, nil }
+
+// LeaderWrote is the message that Lead logs after its write.
+const LeaderWrote = "ledger: the leader's write was applied"
+
+// Lead is the WhileLeader function. It makes one write without effect. Its context is bound to a term of group 1, which must not
+// restrict writes to shards.
+func Lead(ctx context.Context, caller statemachine.Caller) {
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		if _, err := Free.Call(ctx, caller, -1); err == nil {
+			log.Print(LeaderWrote)
+			<-ctx.Done()
+		}
+	}
+}
 
 // Commands that the upgrade adds. New commands need no new version, so they work while version 2 is on hold.
 var (

@@ -15,5 +15,5 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	server.Main(server.Typed(ledger.New, ledger.Version2()...).WithTracing(provider))
+	server.Main(server.Typed(ledger.New, ledger.Version2()...).WithTracing(provider).WhileLeader(ledger.Lead))
 }
