@@ -23,6 +23,9 @@ const (
 	steadyAfter = time.Second
 	// blockedAfter exceeds the time between the acceptor's pings on a working lane, even an idle one.
 	blockedAfter = 2*pingInterval + refreshInterval
+	// stalledAfterPings is the number of pings on the urgent lane, at most one per refreshInterval, within which a working bulk
+	// lane gets two.
+	stalledAfterPings = int64(2 * blockedAfter / refreshInterval)
 	// spareItems is the largest list of items that is kept for reuse.
 	spareItems = 4096
 )
@@ -240,7 +243,7 @@ func (l *lane) logDrop(group uint64, err error) {
 // readPings reads the acceptor's pings, and fails when none arrives for hungTimeout.
 func (l *lane) readPings(conn net.Conn) error {
 	r := newFrameReader(conn, 0, 16*frameHeaderBytes)
-	for {
+	for isFirst := true; ; isFirst = false {
 		h, _, err := r.next()
 		if err != nil {
 			return err
@@ -249,6 +252,13 @@ func (l *lane) readPings(conn net.Conn) error {
 			return fmt.Errorf("%w: unexpected frame type %d on an outbound connection", errCorruptFrame, h.frameType)
 		}
 		l.pingedAt.Store(new(time.Now()))
+		switch {
+		case l.number == laneUrgent && !isFirst:
+			l.peer.urgentOnlyPings.Add(1)
+		case l.number == laneBulk && isFirst: // no evidence: a new connection works until its first large packet
+		default:
+			l.peer.urgentOnlyPings.Store(0)
+		}
 	}
 }
 

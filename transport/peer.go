@@ -30,6 +30,8 @@ type peer struct {
 	receivedFrames, receivedBytes atomic.Uint64
 	drops, damaged                atomic.Uint64
 	dialledBy, refusedBy          atomic.Uint64 // see PeerStats
+	// urgentOnlyPings counts the pings on the urgent lane since it connected, or the bulk lane last made progress.
+	urgentOnlyPings atomic.Int64
 
 	mu struct {
 		sync.Mutex
@@ -300,6 +302,7 @@ func (p *peer) stats() PeerStats {
 		Damaged:        p.damaged.Load(),
 		DialledBy:      p.dialledBy.Load(),
 		RefusedBy:      p.refusedBy.Load(),
+		Stalled:        p.urgentOnlyPings.Load() > stalledAfterPings,
 	}
 	for _, l := range p.lanes {
 		s.QueueBytes += l.queue.bytes()

@@ -11,6 +11,8 @@ type PeerStats struct {
 	Connected bool
 	// Heard is true if there is an inbound connection from the peer.
 	Heard bool
+	// Stalled is true if the peer has received only urgent frames for about ten seconds, for example because large packets are lost.
+	Stalled bool
 	// Incarnation is the peer's incarnation in the last handshake, or zero.
 	Incarnation uint64
 	// QueueBytes is the number of bytes waiting to be sent to the peer.

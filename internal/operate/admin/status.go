@@ -225,6 +225,7 @@ type Peer struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	QueueBytes  int64  `json:"queue_bytes"`
 	Dropped     uint64 `json:"dropped_frames"`
+	Stalled     bool   `json:"stalled,omitempty"`
 	LastError   string `json:"last_error,omitempty"`
 }
 

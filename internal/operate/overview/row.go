@@ -69,7 +69,7 @@ type Row struct {
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
-	onlyDegraded   bool   // slowness, overload, failing snapshots or blocked index builds are the member's only problems
+	onlyDegraded   bool   // slowness, overload, stalled links, failing snapshots or blocked index builds are the member's only problems
 
 	snapshotError, partialRestore, indexMismatch string // as in admin.Status
 
@@ -201,6 +201,7 @@ func Rows(responses []Response, group uint64) []Row {
 	markShards(rows, PlacementOf(responses))
 	addHelp(rows, membership)
 	markDiverged(rows, responses, group, membership)
+	markStalledLinks(rows, responses)
 	markDegraded(rows)
 	markSlow(rows)
 	markBacklogs(rows)

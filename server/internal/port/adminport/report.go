@@ -132,7 +132,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	st.Namesake, st.BeganApart = st.Conflict != "", a.backend.Node.BeganApart()
 	st.Manual = st.NewDisk && a.backend.Config.Raft.ReplaceAfter < 0
 	for _, p := range a.backend.Node.Peers() {
-		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,
+		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected, Stalled: p.Stalled,
 			Incarnation: p.Incarnation, QueueBytes: p.QueueBytes, Dropped: p.Drops}
 		if p.LastError != "" {
 			report.LastError = p.LastErrorAt.UTC().Format(time.RFC3339) + ": " + p.LastError
