@@ -182,6 +182,9 @@ func TestMistakesInWrites(t *testing.T) {
 			if !slices.Contains([]string{"clock in a window", "random", "rare tie in a map", "always rejected"}, name) {
 				t.Setenv("CONNECT_SEED", "1") // the others need all seeds
 			}
+			if c.warning != "" {
+				t.Setenv("CONNECT_ADVICE", "") // the default, which CI overrides
+			}
 			r := &recorder{TB: t}
 			smtest.Check(r, newDesk, drawOrders(statemachine.Write("do", c.write)))
 			wantFailure(t, r, c.want...)

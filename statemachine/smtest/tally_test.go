@@ -2,6 +2,7 @@ package smtest_test
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"regexp"
 	"testing"
@@ -50,8 +51,9 @@ func TestReservedErrorCodeIsReported(t *testing.T) {
 func TestEarlier(t *testing.T) {
 	fulltest.Only(t)
 	issue := statemachine.Write("issue", func(d *desk, m meta, _ struct{}) (string, error) {
-		d.Counts[m.Time.String()]++
-		return m.Time.String(), nil
+		token := fmt.Sprint(m.Time, len(d.Counts)) // the commands of a batch have the same time
+		d.Counts[token]++
+		return token, nil
 	})
 	redeem := statemachine.Write("redeem", func(d *desk, _ meta, token string) (bool, error) {
 		if d.Counts[token] == 0 {
