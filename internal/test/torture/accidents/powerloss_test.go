@@ -122,6 +122,9 @@ func (e *experiment) record(s scenario) []crashPoint {
 	c := e.newCluster(crashPoint{image: &inode{isDir: true}})
 	defer c.close()
 	s.run(c)
+	// Until the last compaction is durable, the log can replace a lost state. The random samples may all precede that.
+	c.write(change{End: 1, Step: 1})
+	c.locked(func() { c.sample("the end") })
 	return c.shuffledPoints()
 }
 
