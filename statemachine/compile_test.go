@@ -32,11 +32,11 @@ func TestSmallServiceCompilesFewFunctions(t *testing.T) {
 		functionsMax int
 	}{
 		{"bank/bank", 1100},
-		{"bank", 2175},
+		{"bank", 2150},
 		{"orders/orders", 1000}, // with Timers
 		{"orders", 1975},
 		{"webhooks/webhooks", 1425}, // with Feeds
-		{"webhooks", 2400},
+		{"webhooks", 2375},
 	} {
 		archive := run("list", "-export", "-f", "{{.Export}}", "../example/"+example.path)
 		if count := strings.Count(run("tool", "nm", archive), " T "); count == 0 || count > example.functionsMax {

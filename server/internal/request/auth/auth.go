@@ -26,7 +26,7 @@ import (
 // Nodes trust each other: only the node that receives a command from a client checks it.
 type Authorizer struct {
 	users    *access.Users
-	provider *oidc.Verifier // nil without [access.oidc]
+	provider tokenVerifier // nil without [access.oidc]
 	logger   *slog.Logger
 	metrics  *metrics.Metrics
 	token    string // authenticates this node to other admin ports; may be empty
@@ -36,6 +36,13 @@ type Authorizer struct {
 
 	loggedAt atomic.Int64 // time of the last logged denial, in Unix nanoseconds
 	unlogged atomic.Int64 // denials since then
+}
+
+// tokenVerifier is an [oidc.Verifier]. The interface keeps that type's generic fields from being compiled into each main package.
+type tokenVerifier interface {
+	Run(ctx context.Context)
+	IsIssuerOf(secret string) bool
+	Verify(ctx context.Context, token string) (access.Grant, error)
 }
 
 // These errors are used for all protocols. Their texts match Redis where it has an equivalent.

@@ -1,7 +1,7 @@
 package metrics
 
 import (
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,7 +16,7 @@ import (
 type commandMetrics struct {
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
-	byName  map[string]*atomic.Pointer[commandSeries]
+	byName  map[string]func() *commandSeries
 }
 
 // commandSeries caches the series of one command, so that observing it needs no label lookup.
@@ -38,14 +38,23 @@ func newCommandMetrics(table commands.Table) commandMetrics {
 		Name: "connect_service_command_errors_total",
 		Help: "Commands that ended with an error, by command name and outcome. Errors returned by the service have the outcome applied.",
 	}, []string{"command", "outcome"})
-	t := commandMetrics{seconds: seconds, errors: errors, byName: make(map[string]*atomic.Pointer[commandSeries], len(table))}
+	t := commandMetrics{seconds: seconds, errors: errors, byName: make(map[string]func() *commandSeries, len(table))}
 	for name := range table {
-		t.byName[name] = new(atomic.Pointer[commandSeries])
+		t.add(name)
 	}
-	if t.byName[transactionLabel] == nil {
-		t.byName[transactionLabel] = new(atomic.Pointer[commandSeries])
-	}
+	t.add(transactionLabel)
 	return t
+}
+
+// add registers a command, without creating its series.
+func (t *commandMetrics) add(name string) {
+	t.byName[name] = sync.OnceValue(func() *commandSeries {
+		series := &commandSeries{seconds: t.seconds.WithLabelValues(name)}
+		for i, label := range outcomeLabels() {
+			series.errors[i] = t.errors.WithLabelValues(name, label)
+		}
+		return series
+	})
 }
 
 // observe records one command. spec is nil for a transaction.
@@ -58,14 +67,7 @@ func (t *commandMetrics) observe(spec *commands.Spec, outcome node.Outcome, resp
 	if cached == nil {
 		return
 	}
-	series := cached.Load()
-	if series == nil {
-		series = &commandSeries{seconds: t.seconds.WithLabelValues(name)}
-		for i, label := range outcomeLabels() {
-			series.errors[i] = t.errors.WithLabelValues(name, label)
-		}
-		cached.Store(series)
-	}
+	series := cached()
 	series.seconds.Observe(took.Seconds())
 	if outcome != node.Applied || typed.IsError(response) {
 		series.errors[outcome].Inc()
