@@ -26,7 +26,7 @@ var templates embed.FS
 func newNew() *cobra.Command {
 	var source string
 	command := &cobra.Command{Use: "new NAME", Short: "Create a new service from a template",
-		Long: `Create a Go module in the directory NAME. The module contains a job queue implemented as a typed state machine,
+		Long: `Create a Go module in the directory NAME. The module contains a job queue implemented as a typed service,
 a worker, tests, a Dockerfile, and a cluster file for three local nodes. NAME may be a module path, such as
 example.com/queue; the directory is then queue. A package or module name that builds would skip, such as data
 or vendor, gets the suffix "service".
