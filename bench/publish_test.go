@@ -30,7 +30,7 @@ func TestPublishSavedResults(t *testing.T) {
 	expect := func(wantError bool, text string, count int) {
 		t.Helper()
 		if err := o.run(t.Context()); (err != nil) != wantError {
-			t.Fatalf("the error is %v, want one: %v", err, wantError)
+			t.Fatalf("run() error = %v, wantError %v", err, wantError)
 		}
 		got, err := os.ReadFile(page)
 		if err != nil || strings.Count(string(got), text) != count {

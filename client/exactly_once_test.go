@@ -35,12 +35,12 @@ func newTable(fault func(g *table, request wire.Frame, reply *wire.Frame)) *tabl
 		g.fault = func(request wire.Frame, reply *wire.Frame) { fault(g, request, reply) }
 	}
 	g.stage = apply.New(&g.machine)
-	g.forget()
+	g.dropSessions()
 	return g
 }
 
-// forget drops all sessions, as a restore may. Their IDs are then reused.
-func (g *table) forget() {
+// dropSessions drops all sessions, as a restore may. Their IDs are then reused.
+func (g *table) dropSessions() {
 	g.stage.Init(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 
@@ -172,7 +172,7 @@ func TestLostSessionIsReplaced(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(func(g *table, request wire.Frame, _ *wire.Frame) {
 			if strings.HasPrefix(string(request.Payload), "forget") && len(g.machine.applied) < 3 && request.Session == 1 {
-				g.forget()
+				g.dropSessions()
 			}
 		})
 		n := serve(t, g.serve)
@@ -213,7 +213,7 @@ func TestUnknownOutcomeMatchesNoOtherError(t *testing.T) {
 
 func TestWriteSucceedsWhenEverySessionIsEvicted(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		g := newTable(func(g *table, _ wire.Frame, _ *wire.Frame) { g.forget() })
+		g := newTable(func(g *table, _ wire.Frame, _ *wire.Frame) { g.dropSessions() })
 		mustCall(t, open(t, serve(t, g.serve)), command("x"))
 		g.want(t, 1, 3, 0)
 	})

@@ -104,7 +104,7 @@ func TestHedgedStartKeepsItsSequenceNumber(t *testing.T) {
 				t.Error("the write was not hedged")
 			default:
 				if sent := <-hedged; f.Sequence != sent.Sequence || f.Acked >= f.Sequence {
-					t.Errorf("the retry is %+v, after %+v", f.Request, sent.Request)
+					t.Errorf("retry = %+v, want the unacknowledged sequence number of %+v", f.Request, sent.Request)
 				}
 			}
 			_, _ = conn.Write(wire.AppendFrame(nil, reply))

@@ -40,7 +40,7 @@ type mockState struct {
 	isSilent     bool          // the node sends nothing
 	isStuck      bool          // the node responds only to probes
 	isOld        bool          // the node does not support leader probes
-	delay        time.Duration // of reads and writes
+	delay        time.Duration // latency of reads and writes
 	probeDelay   time.Duration
 	dropsReplies bool     // the node applies requests, but responds only to probes
 	executing    []uint64 // for wire.View
@@ -57,7 +57,7 @@ func newMockCluster(t *testing.T) *mockCluster {
 		m.addresses, m.nodes[id] = append(m.addresses, l.Addr().String()), mockState{term: 1, leader: 1}
 		m.served.Go(func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-				m.served.Go(func() { m.converse(id, conn) })
+				m.served.Go(func() { m.serveConn(id, conn) })
 			}
 		})
 	}
@@ -95,7 +95,7 @@ func (m *mockCluster) received() (commands string) {
 	return commands
 }
 
-func (m *mockCluster) converse(id uint64, conn net.Conn) {
+func (m *mockCluster) serveConn(id uint64, conn net.Conn) {
 	defer conn.Close()
 	if wire.ReadPreamble(conn) != nil {
 		return
@@ -135,8 +135,8 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 	case state.leader == 0:
 		reply.Status = wire.NoLeader
 	case request.Kind == wire.Watch:
-		answer := fmt.Append(nil, id)
-		return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Answer: answer}), answer...)
+		response := fmt.Append(nil, id)
+		return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Answer: response}), response...)
 	default:
 		if request.Kind <= wire.Read {
 			time.Sleep(state.delay)
@@ -231,7 +231,7 @@ func TestRequestsMoveToANewLeader(t *testing.T) {
 }
 
 // The old leader's disk has stalled. It reports the new leader, but does not complete the write.
-func TestWriteLeavesAFormerLeader(t *testing.T) {
+func TestWriteFailsOverFromFormerLeader(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
 		c := m.open(m.addresses...)
@@ -244,7 +244,7 @@ func TestWriteLeavesAFormerLeader(t *testing.T) {
 	})
 }
 
-func TestWatchLeavesAFailedNode(t *testing.T) {
+func TestWatchFailsOverToHealthyNode(t *testing.T) {
 	for name, fail := range map[string]func(*mockCluster){
 		"silent leader":     func(m *mockCluster) { m.replaceLeader(mockState{isSilent: true}) },
 		"leaderless leader": func(m *mockCluster) { m.replaceLeader(mockState{term: 1, isStuck: true}) },
@@ -284,7 +284,7 @@ func TestWatchLeavesAFailedNode(t *testing.T) {
 }
 
 // The write in flight is not resent, but later writes do not wait for it.
-func TestWriteWithoutASessionDoesNotMove(t *testing.T) {
+func TestWriteWithoutSessionIsNotResent(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
 		c := m.open(m.addresses...)
@@ -399,7 +399,7 @@ func TestUnreachableLeaderAddressStallsNoRequest(t *testing.T) {
 }
 
 // A node without a leader rejects requests immediately, so none is late. Only a new connection can reach another node.
-func TestLeaderlessNodeBehindABalancerIsLeft(t *testing.T) {
+func TestRedialsBalancerWhenNodeHasNoLeader(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
 		m.backends, m.nodes[2].leader = []int{2, 1}, 0

@@ -87,7 +87,7 @@ func TestOneNameForSeveralNodes(t *testing.T) {
 	}
 }
 
-// Each lookup takes twice as long as a dial may, and there are more nodes than a request has time to dial.
+// Each lookup takes twice as long as the dial timeout, and there are more nodes than a request has time to dial.
 func TestSlowLookups(t *testing.T) {
 	_, _ = (&net.Resolver{PreferGo: true}).LookupHost(t.Context(), "localhost") // package net must create its channels outside the bubble
 	synctest.Test(t, func(t *testing.T) {

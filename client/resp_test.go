@@ -11,9 +11,9 @@ import (
 func TestValue(t *testing.T) {
 	taken := statemachine.NewError("TAKEN", "too late")
 	for _, test := range []struct {
-		answer string
-		want   any
-		err    error
+		response string
+		want     any
+		err      error
 	}{
 		{":12\r\n", int64(12), nil},
 		{":-1\r\n", int64(-1), nil},
@@ -26,10 +26,10 @@ func TestValue(t *testing.T) {
 		{"*3\r\n:1\r\n*1\r\n$-1\r\n-TAKEN too late\r\n", []any{int64(1), []any{nil}, taken}, nil},
 		{"-TAKEN too late\r\n", nil, taken},
 	} {
-		got, err := client.Result{Answer: []byte(test.answer)}.Value()
+		got, err := client.Result{Answer: []byte(test.response)}.Value()
 		if !reflect.DeepEqual(got, test.want) || !reflect.DeepEqual(err, test.err) && test.err != nil ||
 			(err == nil) != (test.err == nil) {
-			t.Errorf("%q: %v, %v, want %v, %v", test.answer, got, err, test.want, test.err)
+			t.Errorf("%q: %v, %v, want %v, %v", test.response, got, err, test.want, test.err)
 		}
 	}
 	for _, broken := range []string{"", ":1", ":1\r\n:2\r\n", "$5\r\nab\r\n", "\x00abc", ":99999999999999999999\r\n"} {

@@ -25,8 +25,8 @@ func TestOneGoroutineStartsMoreThanTheWindow(t *testing.T) {
 			started = append(started, c.Start(ctx, statemachine.Request{Command: []byte("x")}))
 		}
 		for i, p := range started {
-			if answer, err := p.Wait(ctx); err != nil || string(answer) != "x" {
-				t.Fatalf("request %d: %q, %v", i+1, answer, err)
+			if response, err := p.Wait(ctx); err != nil || string(response) != "x" {
+				t.Fatalf("request %d: %q, %v", i+1, response, err)
 			}
 		}
 	})

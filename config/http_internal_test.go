@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestOriginsAreSpelledAsBrowsersSendThem(t *testing.T) {
+func TestOriginsMustBeCanonical(t *testing.T) {
 	for origin, want := range map[any]bool{
 		"https://app.example.com": true, "http://localhost:5173": true, "http://[::1]:443": true, "capacitor://localhost": true,
 		"": false, "*": false, "null": false, "https://*.example.com": false, "example.com": false, "https://example.com/": false,

@@ -81,7 +81,7 @@ func TestPagesReferencedByCodeExist(t *testing.T) {
 	}
 }
 
-// Every page is in the index, except for the redirects whose paths releases name.
+// Every page is in the index, except for the redirects whose paths appear in released binaries.
 func TestEveryPageIsInTheIndex(t *testing.T) {
 	index, err := os.ReadFile("README.md")
 	if err != nil {

@@ -88,7 +88,7 @@ func TestTutorial(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max) // await has no limit of its own
 	defer cancel()
 	command := exec.CommandContext(ctx, "bash", "-c", script)
-	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that the trap ends the nodes
+	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that the trap stops the nodes
 	command.Dir = dir
 	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TERMINALS="+filepath.Join(dir, "terminals"))
 	command.WaitDelay = time.Second

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// This process plays the only server. The times are lower bounds, which a busy machine cannot violate.
+// This process acts as the only server. The times are lower bounds, which a busy machine cannot violate.
 func TestDelays(t *testing.T) {
 	const roundTrip, fsync = 40 * time.Millisecond, 30 * time.Millisecond
 	check := func(err error) {

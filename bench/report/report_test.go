@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// measured returns a report of two systems, one of which has no result for the second row.
-func measured() *report.Report {
+// sampleReport returns a report of two systems, one of which has no result for the second row.
+func sampleReport() *report.Report {
 	r := &report.Report{Repetitions: 3, Seconds: 1, Rows: []trial.Row{{Name: "write"}, {Name: "read & write"}},
 		Machine: machine.Info{Processor: "Abacus", Cores: 2, Commit: "c0ffee"},
 		Systems: []report.System{{Name: "connect", Title: "Connect", Kind: "servers"}, {Name: "x", Title: "X", Kind: "servers"}}}
@@ -35,7 +35,7 @@ func measured() *report.Report {
 
 func TestThroughputTables(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.json")
-	if err := measured().Write(file); err != nil {
+	if err := sampleReport().Write(file); err != nil {
 		t.Fatal(err)
 	}
 	r, err := report.Read(file)
@@ -71,7 +71,7 @@ func TestMixedRow(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
-	r := measured()
+	r := sampleReport()
 	row := report.FailoverRow(trial.Killed, report.GoWrites)
 	r.Rows = []trial.Row{{Name: row, Failure: trial.Killed}}
 	r.Systems[1] = report.System{Name: report.Etcd, Title: "etcd"}
@@ -93,7 +93,7 @@ func TestFailover(t *testing.T) {
 }
 
 func TestHeadlines(t *testing.T) {
-	text := measured().Headlines([]report.Comparison{
+	text := sampleReport().Headlines([]report.Comparison{
 		{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
 		{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
 	}, "p.svg")
@@ -141,7 +141,7 @@ func TestOverload(t *testing.T) {
 
 func TestWriteCharts(t *testing.T) {
 	dir := t.TempDir()
-	if err := measured().WriteCharts(dir, "servers", []string{"write"}); err != nil {
+	if err := sampleReport().WriteCharts(dir, "servers", []string{"write"}); err != nil {
 		t.Fatal(err)
 	}
 	for name, bars := range map[string]int{"servers.svg": 3, report.HeadlineChart: 2} {

@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// electing is a cluster with one probe for each election. A probe never responds to the attempts that start during its election.
-type electing struct {
+// electingCluster is a cluster with one probe for each election. A probe never responds to the attempts that start during its election.
+type electingCluster struct {
 	elections []time.Duration
 	failed    time.Time
 }
 
-func (*electing) Leader(context.Context) (int, error) { return 0, nil }
-func (*electing) Recover(int, Failure) error          { return nil }
+func (*electingCluster) Leader(context.Context) (int, error) { return 0, nil }
+func (*electingCluster) Recover(int, Failure) error          { return nil }
 
-func (e *electing) Fail(int, Failure) (time.Time, error) {
+func (e *electingCluster) Fail(int, Failure) (time.Time, error) {
 	e.failed = time.Now()
 	return e.failed, nil
 }
 
-func (e *electing) Probes(context.Context, Row, int) (probes []Probe, _ error) {
+func (e *electingCluster) Probes(context.Context, Row, int) (probes []Probe, _ error) {
 	for _, election := range e.elections {
 		probes = append(probes, func(ctx context.Context) error {
 			if time.Since(e.failed) < election {
@@ -35,11 +35,11 @@ func (e *electing) Probes(context.Context, Row, int) (probes []Probe, _ error) {
 
 func TestFailoverWaitsForEveryProbeButNotForLostAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pauses, err := failover(t.Context(), &electing{elections: []time.Duration{31 * time.Millisecond, 0}}, []Row{{}})
+		pauses, err := failover(t.Context(), &electingCluster{elections: []time.Duration{31 * time.Millisecond, 0}}, []Row{{}})
 		if err != nil || pauses[0] != 32*time.Millisecond {
 			t.Errorf("got %v, %v; want 32ms", pauses, err)
 		}
-		if _, err := failover(t.Context(), &electing{elections: []time.Duration{time.Hour}}, []Row{{}}); err == nil {
+		if _, err := failover(t.Context(), &electingCluster{elections: []time.Duration{time.Hour}}, []Row{{}}); err == nil {
 			t.Error("a cluster that stays unavailable caused no error")
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestMetricsOfAFault(t *testing.T) {
+func TestFaultMetrics(t *testing.T) {
 	const ms = time.Millisecond
 	requests := []request{
 		{start: -60 * ms, end: -50 * ms}, {start: -40 * ms, end: -30 * ms}, {start: -5 * ms, end: 5 * ms},

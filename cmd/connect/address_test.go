@@ -25,7 +25,7 @@ func TestAdminAddressesThatNodesAccept(t *testing.T) {
 	expect(t, 0, "member", "list", "--admin", "[::1%1]:"+port)
 }
 
-// The second run of cert checks that the certificates of the first fit the hosts.
+// The second run of cert checks that the certificates from the first run are valid for the hosts.
 func TestInitAndCertAcceptAllHosts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

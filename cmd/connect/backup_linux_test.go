@@ -36,7 +36,7 @@ func TestBackupDoesNotReplaceADevice(t *testing.T) {
 }
 
 // A restore is killed while it reads the backup, which may take minutes. The node must not then bootstrap an empty cluster.
-func TestNoNodeStartsWhileARestoreReads(t *testing.T) {
+func TestIncompleteRestorePreventsNodeStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	pipe, data, config := filepath.Join(dir, "pipe"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
@@ -58,7 +58,7 @@ func TestNoNodeStartsWhileARestoreReads(t *testing.T) {
 	_ = restore.Process.Kill()
 	_ = restore.Wait()
 	if _, err := generation.Read(data); !errors.Is(before, generation.ErrRestoring) || !errors.Is(err, generation.ErrRestoring) {
-		t.Errorf("a node may start on the directory: %v, then %v", before, err)
+		t.Errorf("generation.Read = %v before the kill and %v after it, want ErrRestoring", before, err)
 	}
 	content := filepath.Join(dir, "all.backup")
 	restorable(t, content)

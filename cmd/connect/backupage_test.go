@@ -34,7 +34,7 @@ func TestOldBackupsReportTheirAge(t *testing.T) {
 	}
 	restorable(t, file)
 	if printed := expect(t, 0, "backup", "verify", file, "--max-age", "2d").stdout; strings.Contains(printed, " old") {
-		t.Errorf("a new backup: %s", printed)
+		t.Errorf("a new backup is reported as old: %s", printed)
 	}
 	expect(t, 2, "restore", file, "--config", config, "--data", t.TempDir(), "--until", "2026-03-01T01:00Z")
 	expect(t, 2, "restore", dir, "--config", config, "--data", t.TempDir(), "--until", "")
@@ -99,7 +99,7 @@ func TestFollowFetchesLogBeforeFullBackup(t *testing.T) {
 		return len(files) > 1
 	})
 	if next := files[1]; next.Number != 2 || next.IsFull {
-		t.Errorf("want the log first: %v", files)
+		t.Errorf("files = %v, want a log backup before the next full backup", files)
 	}
 	if h, err := backup.ReadHeader(backup.Local{}, files[1].Path); err != nil || h.Previous != 1 {
 		t.Errorf("the log does not name its predecessor: %+v, %v", h, err)

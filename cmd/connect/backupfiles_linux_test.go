@@ -68,10 +68,10 @@ func servingFake(t *testing.T, content []byte) string {
 // stalledBackup starts a backup to a file, and returns when it waits for the member. resume lets the member respond.
 func stalledBackup(t *testing.T, path string, wrapper ...string) (cmd *exec.Cmd, resume func()) {
 	f, content := newFake(t, 1, 1), smallBackup(t)
-	asked, resumed := make(chan struct{}), make(chan struct{})
+	requested, resumed := make(chan struct{}), make(chan struct{})
 	f.set(func() {
 		f.backup = func(_ uint64, w io.Writer) {
-			close(asked)
+			close(requested)
 			<-resumed
 			_, _ = w.Write(content)
 		}
@@ -80,7 +80,7 @@ func stalledBackup(t *testing.T, path string, wrapper ...string) (cmd *exec.Cmd,
 	t.Cleanup(resume)
 	args := append(wrapper, proctest.Self(t), "backup", "--output", path, "--admin", f.address(1))
 	cmd = startCommand(t, exec.Command(args[0], args[1:]...))
-	<-asked
+	<-requested
 	return cmd, resume
 }
 
@@ -108,14 +108,14 @@ func TestFollowSurvivesDeletedFiles(t *testing.T) {
 			startCommand(t, follower)
 			awaitFile(t, dir, "0000000004.log")
 			must(os.Remove(filepath.Join(dir, "keep")))
-			must(os.Rename(filepath.Join(dir, deleted), filepath.Join(t.TempDir(), "deleted"))) // in one step, also for a directory
-			proctest.Within(t, waittest.Max, "there is a new whole backup, with a number that was not used", func() bool {
+			must(os.Rename(filepath.Join(dir, deleted), filepath.Join(t.TempDir(), "deleted"))) // atomic, even for a directory
+			proctest.Within(t, waittest.Max, "a new full backup with an unused number exists", func() bool {
 				files, _ := backup.ListAll(backup.Local{}, dir)
 				return slices.ContainsFunc(files, func(f backup.File) bool { return f.IsFull && f.Number > 4 })
 			})
 			expect(t, 0, "backup", "verify", dir)
 			if keep, err := os.ReadFile(filepath.Join(dir, "keep")); string(keep) != "1h0m0s\n" {
-				t.Errorf("keep has %q, %v", keep, err)
+				t.Errorf("keep file = %q, %v", keep, err)
 			}
 		})
 	}
@@ -136,13 +136,13 @@ func TestFollowSavesKeepOnlyForTheSameCluster(t *testing.T) {
 			}
 			r := expect(t, 1, "backup", "--follow", dir, "--keep", "1h", "--admin", servingFake(t, other.Bytes()))
 			if keep, _ := os.ReadFile(path); string(keep) != before || !strings.Contains(r.stderr, "was not modified") {
-				t.Errorf("keep has %q, want %q: %s", keep, before, r.stderr)
+				t.Errorf("keep file = %q, want %q: %s", keep, before, r.stderr)
 			}
 
 			startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--keep", "2h", "--admin", servingFake(t, content)))
 			awaitFile(t, dir, "*.log")
 			if keep, err := os.ReadFile(path); string(keep) != "2h0m0s\n" {
-				t.Errorf("after a backup of the same cluster, keep has %q, %v", keep, err)
+				t.Errorf("after a backup of the same cluster, keep file = %q, %v", keep, err)
 			}
 		})
 	}
@@ -262,7 +262,7 @@ func TestRestoreFromAPipe(t *testing.T) {
 		t.Errorf("interrupted: exit code %d, with %v left", code, left)
 	}
 	if _, err := generation.Read(filepath.Join(data, "1")); !errors.Is(err, generation.ErrRestoring) {
-		t.Errorf("a node may start after the interruption: %v", err)
+		t.Errorf("generation.Read after the interruption = %v, want ErrRestoring", err)
 	}
 
 	signalAndWait(stalled(), syscall.SIGKILL)

@@ -91,7 +91,7 @@ func TestCertIssuesAndRenews(t *testing.T) {
 	_, third := issue("--renew")
 	for name, text := range second {
 		if isCA := strings.HasPrefix(name, "ca."); isCA != (third[name] == text) {
-			t.Errorf("renewed: %s has changed: %v", name, third[name] != text)
+			t.Errorf("after --renew: %s changed = %v, want only the CA files unchanged", name, third[name] != text)
 		}
 	}
 }

@@ -88,7 +88,7 @@ func TestDevMovesToFreePorts(t *testing.T) {
 		if slices.ContainsFunc(nodes, func(m config.Member) bool {
 			return strings.Contains(out, m.Admin) || strings.Contains(out, m.Client) // the redirect address
 		}) {
-			t.Errorf("%v names the other service:\n%s", args, out)
+			t.Errorf("%v printed an address of the other service:\n%s", args, out)
 		}
 	}
 	f.call(moved[2], "push", "2")

@@ -46,7 +46,7 @@ func TestCommandsFsyncTheirFiles(t *testing.T) {
 		}
 		for path, ok := range synced {
 			if !ok {
-				t.Errorf("connect %s does not sync %s", command, path)
+				t.Errorf("connect %s did not fsync %s", command, path)
 			}
 		}
 	}

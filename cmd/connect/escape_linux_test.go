@@ -33,7 +33,7 @@ func TestReplayIsEscaped(t *testing.T) {
 		t.Errorf("stdout is %q, stderr %q", r.stdout, r.stderr)
 	}
 	if r := expect(t, 0, "replay", program, controlText, "get"); r.stdout != controlText+"\n" {
-		t.Errorf("a pipe gets the response to a read as %q", r.stdout)
+		t.Errorf("read response on a pipe = %q, want it unescaped", r.stdout)
 	}
 	tty, screen := terminal(t)
 	defer tty.Close()
@@ -43,6 +43,6 @@ func TestReplayIsEscaped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(screen).ReadString('\n'); strings.TrimSpace(line) != escapedText {
-		t.Errorf("a terminal gets the response to a read as %q, %v", line, err)
+		t.Errorf("read response on a terminal = %q, %v; want it escaped", line, err)
 	}
 }

@@ -114,11 +114,11 @@ func TestMangledInput(t *testing.T) {
 			return clusterFile(t, strings.Replace(fullConfig, `= "`+clean+`"`, "= "+strconv.Quote(v), 1))
 		}
 	}
-	wholeFile := linkTo(t, fullConfig)
+	configPath := linkTo(t, fullConfig)
 	variable := func(name string, then try) try {
 		return func(t *testing.T, v string) (bool, string) { t.Setenv(name, v); return then(t, v) }
 	}
-	node := func(*testing.T, string) (bool, string) { return load(wholeFile, config.Overrides{}) }
+	node := func(*testing.T, string) (bool, string) { return load(configPath, config.Overrides{}) }
 	// command runs connect with the value substituted for {}.
 	command := func(args ...string) try {
 		return func(t *testing.T, v string) (bool, string) {
@@ -177,10 +177,10 @@ func TestMangledInput(t *testing.T) {
 		{"member.peer", "127.0.0.1:7101", valueManglings, key("127.0.0.1:7101")},
 		{"tls.ca", "certs/ca.crt", valueManglings, key("certs/ca.crt")},
 		{"access.users", "users.toml", valueManglings, key("users.toml")},
-		{"-config", wholeFile, valueManglings, func(_ *testing.T, v string) (bool, string) { return load(v, config.Overrides{}) }},
-		{"-id", "1", valueManglings, func(_ *testing.T, v string) (bool, string) { return load(wholeFile, config.Overrides{ID: v}) }},
+		{"-config", configPath, valueManglings, func(_ *testing.T, v string) (bool, string) { return load(v, config.Overrides{}) }},
+		{"-id", "1", valueManglings, func(_ *testing.T, v string) (bool, string) { return load(configPath, config.Overrides{ID: v}) }},
 		{"-data", "data", append(slices.Clone(valueManglings), mangling{"the next flag", replacing("data", "-id=1"), "looks like a flag"}),
-			func(_ *testing.T, v string) (bool, string) { return load(wholeFile, config.Overrides{Data: v}) }},
+			func(_ *testing.T, v string) (bool, string) { return load(configPath, config.Overrides{Data: v}) }},
 		{"CONNECT_NODE_ID", "1", valueManglings, variable("CONNECT_NODE_ID", node)},
 		{"CONNECT_NODE_DATA", "data", append(slices.Clone(valueManglings), mangling{"nothing", replacing("data", ""), ""}),
 			variable("CONNECT_NODE_DATA", node)},
@@ -233,7 +233,7 @@ func TestMangledInput(t *testing.T) {
 	} {
 		t.Run(input.name, func(t *testing.T) {
 			if isSame, output := input.try(t, input.clean); !isSame {
-				t.Fatalf("the clean value: %s", output)
+				t.Fatalf("the clean value was rejected: %s", output)
 			}
 			before, _ := filepath.Glob("*")
 			for _, d := range input.manglings {
@@ -243,7 +243,7 @@ func TestMangledInput(t *testing.T) {
 				}
 			}
 			if after, _ := filepath.Glob("*"); !slices.Equal(before, after) {
-				t.Errorf("the working directory had %q, and has %q", before, after)
+				t.Errorf("files in the working directory changed from %q to %q", before, after)
 			}
 		})
 	}

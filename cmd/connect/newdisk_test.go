@@ -47,7 +47,7 @@ func newSite(t *testing.T, size uint64, replaceAfter string) *site {
 	s.head = fmt.Sprintf("[cluster]\nid = \"test\"\n[raft]\ntick = \"%v\"\nreplace_after = %q\nbalance = false\n"+
 		"[log]\nsegment = \"2MiB\"\n", disktest.Tick(50*time.Millisecond), replaceAfter)
 	for id := range size {
-		s.name(id+1, "")
+		s.addMember(id+1, "")
 	}
 	t.Cleanup(func() {
 		for id := range s.servers {
@@ -58,8 +58,8 @@ func newSite(t *testing.T, size uint64, replaceAfter string) *site {
 	return s
 }
 
-// name adds a member to the cluster file.
-func (s *site) name(id uint64, more string) {
+// addMember adds a member to the cluster file.
+func (s *site) addMember(id uint64, more string) {
 	a := porttest.Addresses(s.t, 3)
 	s.members[id] = fmt.Sprintf("[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n%s", id, a[0], a[1], a[2], more)
 	s.write()
@@ -335,13 +335,13 @@ func TestOperatorReplacesADisk(t *testing.T) {
 		s.checkServing(2)
 	}
 	s.stop(2)
-	s.name(4, "join = true\n")
+	s.addMember(4, "join = true\n")
 	s.start(4)
 	s.run("member", "replace", "2="+s.admin(4))
 	s.checkVoters("1 3 4")
 	s.checkServing(4)
 
-	s.name(5, "join = true\n")
+	s.addMember(5, "join = true\n")
 	s.start(5)
 	s.run("member", "add", "--learner", s.admin(5))
 	s.checkServing(5)
@@ -421,8 +421,8 @@ func TestMembershipChangesAreIdempotent(t *testing.T) {
 	s.checkServing(1)
 	twice("readdress", s.admin(1))
 
-	s.name(4, "join = true\n")
-	s.name(5, "join = true\n")
+	s.addMember(4, "join = true\n")
+	s.addMember(5, "join = true\n")
 	s.start(4, 5)
 	twice("add", "--learner", s.admin(4))
 	twice("promote", "4")
@@ -442,8 +442,8 @@ func TestOneNodeBecomesThree(t *testing.T) {
 	s := newSite(t, 1, "1s")
 	s.bootstrap(1)
 	s.stop(1)
-	s.name(2, "")
-	s.name(3, "")
+	s.addMember(2, "")
+	s.addMember(3, "")
 	s.start(1, 2, 3)
 	for _, id := range []uint64{2, 3} {
 		proctest.Within(t, waittest.Max, "the node waits to be added", func() bool {

@@ -53,8 +53,8 @@ func TestRecoverIsIdempotent(t *testing.T) {
 	f := newFake(t, 1)
 	f.nodes[1].server.Close()
 	one, three := filepath.Join(t.TempDir(), "1"), filepath.Join(t.TempDir(), "3")
-	leave(t, one, 1, 1)
-	leave(t, three, 3, 1)
+	writeDataDir(t, one, 1, 1)
+	writeDataDir(t, three, 3, 1)
 	command := []string{"recover", "--apply", "--abandon-living", "--admin=" + f.address(1), one, three + "/"}
 	for range 3 {
 		if r := expect(t, 0, command...); !strings.Contains(r.stdout, "member 1 is now the only member") {
@@ -71,7 +71,7 @@ func TestRecoverMustQueryAllMembers(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	dir := t.TempDir()
-	leave(t, dir, 3, 1)
+	writeDataDir(t, dir, 3, 1)
 	f.nodes[3].server.Close()
 	r := expect(t, 1, "recover", "--apply", "--timeout=1ns", "--admin="+f.address(1), dir)
 	if !strings.Contains(r.stderr, "nothing was changed") {
@@ -85,8 +85,8 @@ func TestRecoverDetectsUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	stopped, running := t.TempDir(), t.TempDir()
-	leave(t, stopped, 1, 1)
-	leave(t, running, 2, 1)
+	writeDataDir(t, stopped, 1, 1)
+	writeDataDir(t, running, 2, 1)
 	for _, n := range f.nodes {
 		n.server.Close()
 	}
@@ -103,8 +103,8 @@ func TestRecoverDetectsUnresponsiveNode(t *testing.T) {
 	}
 }
 
-// leave writes the data directory of a stopped member of a cluster of three. ends has the last log index of groups 1, 2, ….
-func leave(t *testing.T, dir string, id uint64, ends ...uint64) {
+// writeDataDir writes the data directory of a stopped member of a cluster of three. ends has the last index of groups 1, 2, ….
+func writeDataDir(t *testing.T, dir string, id uint64, ends ...uint64) {
 	t.Helper()
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: 64 << 10,
 		Identity: wal.Identity{ClusterID: "test", NodeID: id}})
@@ -129,12 +129,12 @@ func TestRecoverComparesABackup(t *testing.T) {
 		{Index: 13, Term: 7}: "ahead of all survivors in group 1: it ends at index 13, the survivors at 12",
 		{Index: 99, Term: 6}: "the survivors have everything",
 	} {
-		path := save(t, "test", backup.Group{ID: 1, Position: at})
+		path := saveBackup(t, "test", backup.Group{ID: 1, Position: at})
 		if r := expect(t, 1, "recover", "--backup", path, "--admin="+f.address(1)); !strings.Contains(r.stderr, want) {
 			t.Errorf("recover printed %q, want %q", r.stderr, want)
 		}
 	}
-	if r := expect(t, 1, "recover", "--backup", save(t, "other", backup.Group{ID: 1}),
+	if r := expect(t, 1, "recover", "--backup", saveBackup(t, "other", backup.Group{ID: 1}),
 		"--admin="+f.address(1)); !strings.Contains(r.stderr, `the backup is from cluster "other"`) {
 		t.Errorf("backup of another cluster: stderr = %q", r.stderr)
 	}
@@ -146,9 +146,9 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	f := newFake(t, 1)
 	f.nodes[1].server.Close()
 	dir, first := t.TempDir(), backup.Position{Index: 1, Term: 1}
-	leave(t, dir, 1, 1, 9)
+	writeDataDir(t, dir, 1, 1, 9)
 	path := filepath.Join(t.TempDir(), "last night")
-	if err := os.Rename(save(t, "test", backup.Group{ID: 2, Position: first}, backup.Group{ID: 1, Position: first}), path); err != nil {
+	if err := os.Rename(saveBackup(t, "test", backup.Group{ID: 2, Position: first}, backup.Group{ID: 1, Position: first}), path); err != nil {
 		t.Fatal(err)
 	}
 	r := expect(t, 0, "recover", "--backup", path, "--admin="+f.address(1), dir)
@@ -158,8 +158,8 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	}
 }
 
-// save writes a backup with the states of groups.
-func save(t *testing.T, cluster string, groups ...backup.Group) string {
+// saveBackup writes a backup with the states of groups.
+func saveBackup(t *testing.T, cluster string, groups ...backup.Group) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
 	file, err := os.Create(path)
@@ -196,7 +196,7 @@ func TestRecoverFindsTheDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"1", "2.before-20261222064845-4a32c3363236b4d3"} {
-		leave(t, filepath.Join(dir, "data", name), 1, 1)
+		writeDataDir(t, filepath.Join(dir, "data", name), 1, 1)
 	}
 	out := expect(t, 0, "recover", "--config", file).stdout
 	want := "connect recover --apply --config " + file + " " + filepath.Join(dir, "data", "1") + "\n"
@@ -212,7 +212,7 @@ func TestRecoverWithTLSFailure(t *testing.T) {
 	f := newFake(t, 3, 1)
 	f.nodes[1].server.Close()
 	dir := t.TempDir()
-	leave(t, filepath.Join(dir, "1"), 1, 1)
+	writeDataDir(t, filepath.Join(dir, "1"), 1, 1)
 	other := porttest.Addresses(t, 6)
 	text := "[cluster]\nid = \"test\"\n"
 	for i := range 3 {
@@ -242,7 +242,7 @@ func TestRecoverWithAWrongClusterFile(t *testing.T) {
 	f.set(func() { f.leader = 2 })
 	f.nodes[1].server.Close()
 	dir := t.TempDir()
-	leave(t, filepath.Join(dir, "1"), 1, 1)
+	writeDataDir(t, filepath.Join(dir, "1"), 1, 1)
 	other := porttest.Addresses(t, 6)
 	for _, test := range []struct {
 		cluster    string

@@ -31,7 +31,7 @@ func TestRecoverSuggestsNewestSource(t *testing.T) {
 		first, second      uint64 // the last index of each group in the backup
 		recovers, restores bool
 	}{{5, 4, true, false}, {6, 4, true, true}, {6, 5, false, true}} {
-		output := dryRun("--backup", save(t, "test", backup.Group{ID: 2, Position: backup.Position{Index: test.second, Term: 1}},
+		output := dryRun("--backup", saveBackup(t, "test", backup.Group{ID: 2, Position: backup.Position{Index: test.second, Term: 1}},
 			backup.Group{ID: 1, Position: backup.Position{Index: test.first, Term: 1}}))
 		if strings.Contains(output, "recover --apply") != test.recovers || strings.Contains(output, "connect restore") != test.restores {
 			t.Errorf("%+v: recover printed %q", test, output)
@@ -55,7 +55,7 @@ func TestRecoverSuggestsNewestSource(t *testing.T) {
 // writeIntactMember writes the data directory of member 3 of three, with entries up to 5 in groups 1 and 2.
 func writeIntactMember(t *testing.T, dir string) {
 	t.Helper()
-	leave(t, dir, 3, 1, 1)
+	writeDataDir(t, dir, 3, 1, 1)
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal"), SegmentBytes: 64 << 10,
 		Identity: wal.Identity{ClusterID: "test", NodeID: 3}})
 	must(err)

@@ -15,7 +15,7 @@ func TestRecoverSkipsDirectoriesWithoutALog(t *testing.T) {
 	f.nodes[1].server.Close()
 	root := t.TempDir()
 	survivor, unstarted, missing := filepath.Join(root, "1"), filepath.Join(root, "2"), filepath.Join(root, "3")
-	leave(t, survivor, 1, 1)
+	writeDataDir(t, survivor, 1, 1)
 	for _, dir := range []string{filepath.Join(unstarted, "wal"), filepath.Join(missing, "snap")} {
 		must(os.MkdirAll(dir, 0o700))
 	}

@@ -21,15 +21,15 @@ func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
 	var list func(*cobra.Command)
 	list = func(c *cobra.Command) {
 		have[c.CommandPath()] = true
-		note := func(f *pflag.Flag) {
+		addFlag := func(f *pflag.Flag) {
 			short := ""
 			if f.Shorthand != "" {
 				short = " -" + f.Shorthand
 			}
 			have[fmt.Sprintf("%s --%s%s %s", c.CommandPath(), f.Name, short, f.Value.Type())] = true
 		}
-		c.Flags().VisitAll(note)
-		c.InheritedFlags().VisitAll(note)
+		c.Flags().VisitAll(addFlag)
+		c.InheritedFlags().VisitAll(addFlag)
 		for _, sub := range c.Commands() {
 			list(sub)
 		}

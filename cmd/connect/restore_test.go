@@ -20,20 +20,20 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// nothing is a state machine without a state.
-type nothing struct{}
+// noopMachine is a state machine without a state.
+type noopMachine struct{}
 
-func (nothing) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (nothing) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (nothing) Snapshot(io.Writer) error                        { return nil }
-func (nothing) Restore(io.Reader) error                         { return nil }
+func (noopMachine) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (noopMachine) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (noopMachine) Snapshot(io.Writer) error                        { return nil }
+func (noopMachine) Restore(io.Reader) error                         { return nil }
 
 // restorable writes a backup from which a cluster can be restored.
 func restorable(t *testing.T, path string) {
 	t.Helper()
 	var file, state bytes.Buffer
 	at := backup.Position{Index: 9, Term: 2}
-	stage := apply.New(nothing{})
+	stage := apply.New(noopMachine{})
 	stage.Init(apply.Position{Index: at.Index, Term: at.Term, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
 	w, err := backup.NewWriter(&file, backup.Header{Cluster: "test", Member: 7, Taken: time.Now()})
 	if err == nil {

@@ -31,7 +31,7 @@ func followedFile(t *testing.T, dir string, number uint64, indexes map[uint64]ui
 			err = errors.Join(err, w.Begin(backup.Group{ID: group}))
 			continue
 		}
-		stage := apply.New(nothing{})
+		stage := apply.New(noopMachine{})
 		stage.Init(apply.Position{Index: index, Term: 2, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
 		err = errors.Join(err, w.Begin(backup.Group{ID: group, Position: backup.Position{Index: index, Term: 2}}), stage.Snapshot(w))
 	}

@@ -51,12 +51,12 @@ func TestReplayIsInterrupted(t *testing.T) {
 	if err := syscall.Mkfifo(marker, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	over := make(chan struct{})
+	ready := make(chan struct{})
 	go func() {
 		_, _ = os.ReadFile(marker) // returns when the program has written
-		close(over)
+		close(ready)
 	}()
-	if r := connectUntil(t, over, "replay", program, dir); r.code != 1 || !strings.HasSuffix(r.stderr, ": interrupted\n") {
+	if r := connectUntil(t, ready, "replay", program, dir); r.code != 1 || !strings.HasSuffix(r.stderr, ": interrupted\n") {
 		t.Errorf("exit code %d; stderr = %q", r.code, r.stderr)
 	}
 }

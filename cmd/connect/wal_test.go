@@ -265,7 +265,7 @@ func snapshotOf(t testing.TB, dir string) string {
 func TestDumpOfAWrongRange(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	leave(t, dir, 1, 1)
+	writeDataDir(t, dir, 1, 1)
 	if r := expect(t, 2, "wal", "dump", dir, "--from", "5", "--to", "2"); !strings.Contains(r.stderr, "--from 5 must not be greater than --to 2") || r.stdout != "" {
 		t.Errorf("it prints %q and says %q", r.stdout, r.stderr)
 	}

@@ -120,11 +120,11 @@ func (c *cluster) underLoad(change func()) {
 
 // whileCalling runs a change while workers call the bank. No call may fail.
 func (c *cluster) whileCalling(change func()) {
-	var isOver atomic.Bool
+	var isDone atomic.Bool
 	load, ctx := errgroup.WithContext(c.t.Context())
 	for range workers {
 		load.Go(func() (err error) {
-			for err == nil && !isOver.Load() {
+			for err == nil && !isDone.Load() {
 				if n := c.calls.Add(1); n%4 == 0 {
 					err = c.transfer(ctx, n)
 				} else {
@@ -135,7 +135,7 @@ func (c *cluster) whileCalling(change func()) {
 		})
 	}
 	change()
-	isOver.Store(true)
+	isDone.Store(true)
 	if err := load.Wait(); err != nil {
 		c.t.Fatal(err)
 	}

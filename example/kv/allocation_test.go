@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Each burst asks for twice the limit in keys of 4 MiB, and goes through a follower.
+// Each burst tries to write twice the memory limit in 4 MiB values, and is sent through a follower.
 func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -92,7 +92,7 @@ func TestRestoreAllocatesAValueOnce(t *testing.T) {
 	}
 }
 
-// TestLongArgumentsOfScriptsAreNotCopied puts a long word in each position of each read. One copy is within the documented memory.
+// TestLongArgumentsOfScriptsAreNotCopied passes a long argument at each position of each read. The documented limit allows one copy.
 func TestLongArgumentsOfScriptsAreNotCopied(t *testing.T) {
 	const size = 1 << 20
 	base, long := growthStore(t, 20, 2), strings.Repeat("X", size)
@@ -112,7 +112,7 @@ func TestLongArgumentsOfScriptsAreNotCopied(t *testing.T) {
 	})
 }
 
-func TestRemovalsOfScriptsAreCounted(t *testing.T) {
+func TestScriptsAreChargedForRemovals(t *testing.T) {
 	const n = 1000
 	base := growthStore(t, n, 1)
 	for _, line := range []string{"ltrim list 1 0", "zremrangebyrank zset 0 -1", "xtrim stream maxlen 0", "xadd stream maxlen 0 * f v",

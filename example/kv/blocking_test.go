@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// A blocked command is retried only if its key's version changes, so every command that fills a key must change the version.
-func TestFilledKeysGetAVersion(t *testing.T) {
+// A blocked command is retried only if its key's version changes, so every command that creates a key must change the version.
+func TestCreatingKeyChangesItsVersion(t *testing.T) {
 	for _, fill := range []string{"lpush k x", "rename list k", "copy list k", "rpoplpush list k", "blmove list k left left 0",
 		"zadd k 1 x", "zunionstore k 1 sorted", "zrangestore k sorted 0 -1"} {
 		s := newStore()
@@ -34,12 +34,12 @@ func TestFilledKeysGetAVersion(t *testing.T) {
 func TestBlockedCommandsSkipKeysOfWrongType(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		pop, move := start(1, "blpop a b 0"), start(2, "blmove a target left left 0")
-		timed, misled := start(1, "bzmpop 30 1 a min"), start(2, "brpoplpush c a 0")
+		timed, wrongTarget := start(1, "bzmpop 30 1 a min"), start(2, "brpoplpush c a 0")
 		next := start(2, "brpoplpush c d 0")
 		start(0, "set a text; blpop a b 0").expect("+OK -" + errWrongType.Error())
 		start(0, "rpush b x; rpush c y")
 		pop.expect("*2 $1 b $1 x")
-		misled.expect("-" + errWrongType.Error())
+		wrongTarget.expect("-" + errWrongType.Error())
 		next.expect("$1 y")
 		timed.expect("*-1")
 		start(0, "rename d a")
@@ -49,7 +49,7 @@ func TestBlockedCommandsSkipKeysOfWrongType(t *testing.T) {
 
 func TestLongTimeouts(t *testing.T) {
 	for timeout, want := range map[string]string{"1e15": "(nil array)", "1e100": "(error) ERR timeout is out of range"} {
-		if got := ask(t, newMachine(t), recorded, []string{"blpop", "k", timeout}); got != want {
+		if got := execCommand(t, newMachine(t), recorded, []string{"blpop", "k", timeout}); got != want {
 			t.Errorf("%s: got %s, want %s", timeout, got, want)
 		}
 	}
@@ -92,12 +92,12 @@ func measureWaiter(b *testing.B, cluster *smtest.Cluster, pushesOn, waitsOn uint
 	for b.Loop() {
 		send(waiter, "blpop jobs 0")
 		time.Sleep(20 * time.Millisecond) // let the command block
-		begun := time.Now()
+		sent := time.Now()
 		send(pusher, "lpush jobs x")
 		expect(pushed, ":1")
-		pushes = append(pushes, time.Since(begun))
+		pushes = append(pushes, time.Since(sent))
 		expect(popped, "*2", "$4", "jobs", "$1", "x")
-		pops = append(pops, time.Since(begun))
+		pops = append(pops, time.Since(sent))
 	}
 	slices.Sort(pushes)
 	slices.Sort(pops)

@@ -26,7 +26,7 @@ func draws(types ...string) smtest.Draw {
 			words = drawOf(r, "move K (1|15); copy K K db (1|15) replace; swapdb 0 (1|15)")
 		}
 		name := nameInLog(words)
-		if !fits(words) {
+		if !isValidCommand(words) {
 			return statemachine.Request{}, errArity(name)
 		}
 		return statemachine.Request{Command: client.Command(name, argsInLog(words)...), IsRead: commands[name].isRead}, nil

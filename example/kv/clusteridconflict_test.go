@@ -48,7 +48,7 @@ func awaitDirectories(t *testing.T, c *proctest.Cluster) {
 	})
 }
 
-// copyClusterConfig returns a cluster with the same ID as another. It has new addresses, except for those that keep copies.
+// copyClusterConfig returns a cluster with the same ID as another. It has new addresses, except for those copied by the keep callback.
 func copyClusterConfig(t *testing.T, of *proctest.Cluster, keep func(copied, original []harness.Member)) *proctest.Cluster {
 	t.Helper()
 	members := proctest.New(t, "", len(of.Nodes), "").Members() // only for their addresses
@@ -81,7 +81,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 				t.Errorf("/readyz suggests joining the other cluster: %s", reason)
 			}
 			if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
-				t.Errorf("the Redis protocol: %s", reply)
+				t.Errorf("SET over RESP = %s, want CLOSED", reply)
 			}
 			// This client retries until its timeout, so that is the only way it can fail.
 			binary, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: 300 * time.Millisecond})
@@ -90,7 +90,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 			}
 			defer binary.Close()
 			if r, err := binary.Write(t.Context(), client.Command("SET", "written", "here")); err == nil {
-				t.Errorf("the binary protocol: %q", r.Answer)
+				t.Errorf("SET over the binary protocol = %q, want an error", r.Answer)
 			}
 			code, output := o.Try("status --config", staging.Config)
 			if code != 1 || !strings.Contains(output, "Two clusters with one id") || strings.Contains(output, "connect member") {

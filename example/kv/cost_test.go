@@ -28,7 +28,7 @@ func TestStringValueEqualsBytes(t *testing.T) {
 			from := r.IntN(len(want) + 1)
 			to := from + r.IntN(len(want)-from+1)
 			if value.String() != string(want) || value.slice(from, to) != string(want[from:to]) || before.String() != wantBefore {
-				t.Fatalf("wrong after writing %d bytes at %d of %d", len(part), offset, len(wantBefore))
+				t.Fatalf("value mismatch after writing %d bytes at %d of %d", len(part), offset, len(wantBefore))
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func TestTransactionHasOneBudget(t *testing.T) {
 			start(node, "get n").expect("$1 2")
 		}
 		if got := show(t, start(0, budgetCommand+" begin").In, budgetCommand); !strings.Contains(got, "unknown command") {
-			t.Errorf("a client calls %s: %s", budgetCommand, got)
+			t.Errorf("%s from a client = %s, want an unknown command error", budgetCommand, got)
 		}
 	})
 }
@@ -139,7 +139,7 @@ func TestCostlyWritesAreCounted(t *testing.T) {
 	})
 	for _, name := range costlyWrites {
 		if !isCounted[name] {
-			t.Errorf("%s counts no work", name)
+			t.Errorf("%s was charged no steps", name)
 		}
 	}
 }

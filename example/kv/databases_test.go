@@ -16,31 +16,31 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// dialog is a connection to a node.
-type dialog struct {
+// nodeConn is a connection to a node.
+type nodeConn struct {
 	t *testing.T
 	*resptest.Conn
 }
 
-func newDialog(t *testing.T, n *proctest.Node) *dialog {
+func dialNode(t *testing.T, n *proctest.Node) *nodeConn {
 	t.Helper()
 	conn, err := resptest.Dial(n.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &dialog{t, conn}
+	return &nodeConn{t, conn}
 }
 
 // exchange runs steps such as `get k = "v"`: a command and the expected prefix of its response. Either part may be omitted.
-func (d *dialog) exchange(steps ...string) *dialog {
+func (d *nodeConn) exchange(steps ...string) *nodeConn {
 	d.t.Helper()
 	for _, step := range steps {
-		command, want, hasAnswer := strings.Cut(step, "= ")
+		command, want, hasResponse := strings.Cut(step, "= ")
 		if err := d.SendRaw(waittest.Timeout, command+"\r\n"); err != nil {
 			d.t.Fatal(err)
 		}
-		if !hasAnswer {
+		if !hasResponse {
 			continue
 		}
 		if got := show(d.t, d.In, ""); !strings.HasPrefix(got, want) {
@@ -51,7 +51,7 @@ func (d *dialog) exchange(steps ...string) *dialog {
 }
 
 // startWaiting sends a blocking command, and returns when its first attempt is in the log.
-func (d *dialog) startWaiting(n *proctest.Node, command string) *dialog {
+func (d *nodeConn) startWaiting(n *proctest.Node, command string) *nodeConn {
 	d.t.Helper()
 	d.exchange(command)
 	n.Await("the command waits", func() bool { return n.Report().Watchers.Count > 0 })
@@ -69,7 +69,7 @@ func startSteady(t *testing.T, size int) *proctest.Cluster {
 func TestDatabases(t *testing.T) {
 	t.Parallel()
 	n := startSteady(t, 1).Nodes[0]
-	d := newDialog(t, n).exchange(`config get databases = ["databases" "16"]`)
+	d := dialNode(t, n).exchange(`config get databases = ["databases" "16"]`)
 	for db := range databaseCount {
 		d.exchange(fmt.Sprintf("select %d = OK", db), "get k = (nil)", fmt.Sprintf("set k %d = OK", db))
 	}
@@ -87,25 +87,25 @@ func TestDatabases(t *testing.T) {
 		"flushall = OK", "select 14 = OK", "dbsize = (integer) 0", "set soon x px 1 = OK")
 	n.Await("the key is removed", func() bool { return afterSelect(t, n, 14, "dbsize")[0] == ":0" })
 
-	other := newDialog(t, n)
+	other := dialNode(t, n)
 	for _, db := range []int{0, 1, 5} {
 		chosen := fmt.Sprintf("select %d = OK", db)
 		for _, key := range []string{"k", `"\xff\x00db\x06k"`} { // the second is the internal name of key k in database 6
 			other.exchange("select 6 = OK", "flushall = OK")
-			newDialog(t, n).exchange(chosen, "watch "+key+" = OK").then(other, "set k x = OK", chosen, "set unwatched x = OK").
+			dialNode(t, n).exchange(chosen, "watch "+key+" = OK").then(other, "set k x = OK", chosen, "set unwatched x = OK").
 				exchange("multi = OK", "exec = []", "watch "+key+" = OK").then(other, "set "+key+" x = OK").
 				exchange("multi = OK", "exec = (nil array)", "watch "+key+" = OK").then(other, fmt.Sprintf("swapdb %d 7 = OK", db)).
 				exchange("multi = OK", "exec = (nil array)")
 		}
 		n.Await("no command waits", func() bool { return n.Report().Watchers.Count == 0 })
-		newDialog(t, n).exchange(chosen).startWaiting(n, "blpop jobs 0").
+		dialNode(t, n).exchange(chosen).startWaiting(n, "blpop jobs 0").
 			then(other, "select 8 = OK", "rpush jobs moved = (integer) 1", "select 9 = OK", "rpush jobs other = (integer) 1").
 			then(other, fmt.Sprintf("swapdb 8 %d = OK", db)).exchange(`= ["jobs" "moved"]`)
 	}
 }
 
 // then runs steps on another connection.
-func (d *dialog) then(other *dialog, steps ...string) *dialog {
+func (d *nodeConn) then(other *nodeConn, steps ...string) *nodeConn {
 	d.t.Helper()
 	other.exchange(steps...)
 	return d
@@ -118,12 +118,12 @@ func TestGroupIDsOverlapDatabaseNumbers(t *testing.T) {
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	c := startSteady(t, 1)
 	n := c.Nodes[0]
-	early := newDialog(t, n).exchange("select 2 = OK", "set k two = OK")
+	early := dialNode(t, n).exchange("select 2 = OK", "set k two = OK")
 	if code, output := o.Try("group create 2 --admin", n.Admin); code != 1 || !strings.Contains(output, "has keys") {
-		t.Fatalf("a group hides a database, exit code %d: %s", code, output)
+		t.Fatalf("creating a group with the ID of a non-empty database: exit code %d, want 1: %s", code, output)
 	}
 	early.exchange("move k 4 = (integer) 1")
-	waiter := newDialog(t, n).exchange("select 2 = OK").startWaiting(n, "blpop jobs 0")
+	waiter := dialNode(t, n).exchange("select 2 = OK").startWaiting(n, "blpop jobs 0")
 	o.Run("group create 2 3 --admin", n.Admin)
 	waiter.exchange("= (error) ERR number 2 has gone to a group")
 	afterSelect(t, n, 2, "set k group")
@@ -133,12 +133,12 @@ func TestGroupIDsOverlapDatabaseNumbers(t *testing.T) {
 		`eval "redis.call('select', 2)" 0 = (error) ERR that number is a group`, "select 2 = OK",
 		`eval "redis.call('select', 4)" 0 = (error) ERR there is only one database`)
 	o.Run("group remove 3 --admin", n.Admin)
-	newDialog(t, n).exchange("select 3 = (error) NOGROUP",
+	dialNode(t, n).exchange("select 3 = (error) NOGROUP",
 		"partdb 0 = OK the databases were already separate: no keys were moved. These numbers select groups: 2", "select 3 = OK")
 	if code, output := o.Try("group create 3 --admin", n.Admin); code != 1 || !strings.Contains(output, "removed") {
 		t.Fatalf("re-creating a removed group: exit code %d, want 1: %s", code, output)
 	}
-	newDialog(t, n).exchange("select 3 = OK", "set k three = OK")
+	dialNode(t, n).exchange("select 3 = OK", "set k three = OK")
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	o.Run("backup --output", backup, "--admin", n.Admin)
@@ -151,7 +151,7 @@ func TestGroupIDsOverlapDatabaseNumbers(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, n, 2, "get k")
-	newDialog(t, n).exchange("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
+	dialNode(t, n).exchange("select 2 = OK", `get k = "group"`, "select 3 = OK", `get k = "three"`, "move k 2 = (error) ERR that number",
 		"select 4 = OK", `get k = "two"`, "flushall = OK", "select 2 = OK", `get k = "group"`)
 }
 
@@ -163,7 +163,7 @@ func TestEarlyWritesKeepDatabasesSeparate(t *testing.T) {
 	first := c.Nodes[0]
 	c.Start(first)
 	first.AwaitNotReady("waiting for the bootstrap")
-	d := newDialog(t, first).exchange("select 1 = OK", "set k one")
+	d := dialNode(t, first).exchange("select 1 = OK", "set k one")
 	c.Start(c.Nodes[1])
 	d.exchange("= OK", "select 0 = OK", "get k = (nil)")
 }
@@ -174,7 +174,7 @@ func TestSelectWithoutALeader(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 2, "[limits]\nrequest_timeout = \"200ms\"\n")
 	c.Start(c.Nodes[0])
 	c.Nodes[0].AwaitNotReady("waiting for the bootstrap")
-	d := newDialog(t, c.Nodes[0]).exchange("select 3\r\nflushdb = (error) CLUSTERDOWN")
+	d := dialNode(t, c.Nodes[0]).exchange("select 3\r\nflushdb = (error) CLUSTERDOWN")
 	if rest, _ := io.ReadAll(d.In); len(rest) > 0 { // the connection may be reset
 		t.Errorf("FLUSHDB = %q, want no response", rest)
 	}
@@ -192,7 +192,7 @@ func TestPartDBRequiresAdmin(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 1, fmt.Sprintf("[access]\nusers = %q\n", users))
 	c.StartAll()
 	c.Ready()
-	newDialog(t, c.Nodes[0]).exchange("partdb 0 = (error) NOAUTH", `auth write "pass of web" = OK`, "partdb 0 = (error) NOPERM",
+	dialNode(t, c.Nodes[0]).exchange("partdb 0 = (error) NOAUTH", `auth write "pass of web" = OK`, "partdb 0 = (error) NOPERM",
 		`auth admin "pass of web" = OK`, "partdb 0 = OK")
 }
 
@@ -218,7 +218,7 @@ func TestDatabasesInSnapshots(t *testing.T) {
 	}
 	for n := range want {
 		if restored.Restore(bytes.NewReader(want[:n])) == nil {
-			t.Fatalf("%d of %d bytes restored", n, len(want))
+			t.Fatalf("Restore accepted a snapshot truncated to %d of %d bytes", n, len(want))
 		}
 	}
 }

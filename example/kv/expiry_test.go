@@ -112,7 +112,7 @@ func TestExpiryWithoutCommands(t *testing.T) {
 }
 
 func TestTimeReturnsCommandTimestamp(t *testing.T) {
-	got := ask(t, newMachine(t), time.UnixMicro(1893456000_000042), []string{"time"})
+	got := execCommand(t, newMachine(t), time.UnixMicro(1893456000_000042), []string{"time"})
 	if want := `["1893456000" "42"]`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -66,13 +66,13 @@ func TestFirstRelease(t *testing.T) {
 // separateDatabases runs PARTDB on a legacy cluster while clients are connected.
 func separateDatabases(t *testing.T, n *proctest.Node) {
 	t.Helper()
-	zero := newDialog(t, n).exchange(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
+	zero := dialNode(t, n).exchange(`config get databases = ["databases" "1"]`, "select 2 = (error) NOGROUP",
 		"move n 1 = (error) ERR there is only one database", "copy n m db 1 = (error) ERR syntax",
 		`eval "redis.call('select', 3)" 0 = (error) ERR there is only one database`)
-	one := newDialog(t, n).exchange("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
+	one := dialNode(t, n).exchange("select 1 = OK", "watch n = OK").then(zero, "incr hits = (integer) 14").
 		exchange("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
 		exchange("multi = OK", "exec = (nil array)", "watch none = OK")
-	waiter := newDialog(t, n).exchange("select 1 = OK").startWaiting(n, "blpop jobs 0")
+	waiter := dialNode(t, n).exchange("select 1 = OK").startWaiting(n, "blpop jobs 0")
 	zero.exchange("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are now separate: the keys are in database 1",
 		"dbsize = (integer) 0", "rpush jobs wrong = (integer) 1", "select 2 = OK")
 	one.exchange("multi = OK", "exec = (nil array)", "incr n = (integer) 44", "rpush jobs right = (integer) 1")

@@ -219,7 +219,7 @@ func BenchmarkGrowth(b *testing.B) {
 	})
 }
 
-// BenchmarkStepsOfCommands reports the time for each step that a script pays when it calls a command on large values.
+// BenchmarkStepsOfCommands reports the time per charged step when a script calls a command on large values.
 func BenchmarkStepsOfCommands(b *testing.B) {
 	const n, m = 20_000, 100
 	base := growthStore(b, n, m)

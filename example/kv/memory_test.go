@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-func TestMemoryUsageFollowsTheSize(t *testing.T) {
+func TestMemoryUsageReflectsValueSize(t *testing.T) {
 	const count, length = 1000, 200
 	for _, add := range []string{"append k %s", "hset k %s v", "rpush k %s", "sadd k %s", "zadd k 1 %s", "xadd k * f %s"} {
 		s, restored := newStore(), newStore()
@@ -44,7 +44,7 @@ func TestMemoryUsageChecksItsArguments(t *testing.T) {
 	}
 }
 
-// The queue statistics of asynq call it from a script.
+// asynq calls MEMORY USAGE from a script to compute queue statistics.
 func TestMemoryUsageInAScript(t *testing.T) {
 	s := newStore()
 	run(s, "hset task state pending")

@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/internal/test/servertest"
 )
 
-// ask sends a command, and returns its response in human-readable form.
-func (c *streamClient) ask(words ...string) string {
+// do sends a command, and returns its response in human-readable form.
+func (c *streamClient) do(words ...string) string {
 	c.t.Helper()
 	if err := c.Send(time.Minute, words); err != nil {
 		c.t.Fatal(err)
@@ -35,8 +35,8 @@ type cache struct {
 
 // dropInvalidated processes the invalidations of all commands that have completed so far.
 func (c *cache) dropInvalidated() {
-	c.reader.ask("ping") // flushes pending invalidations
-	for m := c.listener.ask("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.In, "") {
+	c.reader.do("ping") // flushes pending invalidations
+	for m := c.listener.do("ping"); !strings.HasPrefix(m, `["pong"`); m = show(c.reader.t, c.listener.In, "") {
 		for command := range c.responses {
 			words := unquote(c.reader.t, command)
 			isNamed := func(word string) bool { return strings.Contains(m, "["+strconv.QuoteToASCII(word)+"]") }
@@ -55,8 +55,8 @@ func TestTrackingInvalidatesStaleResponses(t *testing.T) {
 		c := cache{start(0, "ping"), start(0, "ping"), map[string]string{}}
 		c.reader.expect("+PONG")
 		c.listener.expect("+PONG")
-		c.reader.ask("client", "tracking", "on", "redirect", strings.TrimPrefix(c.listener.ask("client", "id"), "(integer) "))
-		c.listener.ask("subscribe", "__redis__:invalidate")
+		c.reader.do("client", "tracking", "on", "redirect", strings.TrimPrefix(c.listener.do("client", "id"), "(integer) "))
+		c.listener.do("subscribe", "__redis__:invalidate")
 		checked, newest := 0, []string(nil)
 		for valueType := range forms {
 			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && valueType != "waits"; left-- {
@@ -66,18 +66,18 @@ func TestTrackingInvalidatesStaleResponses(t *testing.T) {
 					continue
 				}
 				if command.isRead {
-					c.responses[quote(words)], newest = c.reader.ask(words...), append(newest, quote(words))
+					c.responses[quote(words)], newest = c.reader.do(words...), append(newest, quote(words))
 					continue
 				}
-				other.ask(words...)
-				other.ask("dbsize") // the node has applied the write now, even if it is a follower
+				other.do(words...)
+				other.do("dbsize") // the node has applied the write now, even if it is a follower
 				c.dropInvalidated()
 				for _, read := range newest[max(0, len(newest)-5):] {
 					cached, isCached := c.responses[read]
 					if !isCached {
 						continue
 					}
-					if now := other.ask(unquote(t, read)...); now != cached {
+					if now := other.do(unquote(t, read)...); now != cached {
 						t.Errorf("after %q, %s = %s, but the cache has %s", words, read, now, cached)
 						delete(c.responses, read)
 					}
@@ -119,15 +119,15 @@ func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 		other, c := start(1, "hset read f 1"), start(1, "client tracking on noloop redirect "+id+"; get undone")
 		other.expect(":1")
 		c.expect("+OK $-1")
-		c.ask("eval", "redis.call('hset', 'read', 'f', 2) return redis.call('hget', 'read', 'f')", "0")
-		if got := c.ask("eval", "redis.call('set', 'undone', 1) while true do end", "0"); !strings.Contains(got, "changed nothing") {
+		c.do("eval", "redis.call('hset', 'read', 'f', 2) return redis.call('hget', 'read', 'f')", "0")
+		if got := c.do("eval", "redis.call('set', 'undone', 1) while true do end", "0"); !strings.Contains(got, "changed nothing") {
 			t.Fatalf("the endless script returned %s, want an abort", got)
 		}
 		for _, key := range []string{"read", "undone"} {
-			other.ask("hset", key, "f", "3")
-			other.ask("dbsize") // the node has applied the write now
-			c.ask("ping")       // flushes the invalidation
-			if got := listener.ask("ping"); !strings.HasSuffix(got, `["`+key+`"]]`) {
+			other.do("hset", key, "f", "3")
+			other.do("dbsize") // the node has applied the write now
+			c.do("ping")       // flushes the invalidation
+			if got := listener.do("ping"); !strings.HasSuffix(got, `["`+key+`"]]`) {
 				t.Errorf("got %s, want the invalidation of %s", got, key)
 				continue
 			}

@@ -11,7 +11,7 @@ import (
 // an election timeout, so lower counts are tolerated. Package server checks exact counts on a virtual clock.
 func awaitSubscribers(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) {
 	t.Helper()
-	d := newDialog(t, n)
+	d := dialNode(t, n)
 	c.Await(fmt.Sprintf("node %d counts %d", n.ID, want), func() bool {
 		return show(t, d.exchange("pubsub numsub a").In, "") == fmt.Sprintf(`["a" (integer) %d]`, want)
 	})
@@ -23,7 +23,7 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	for i, n := range c.Nodes {
-		newDialog(t, n).exchange(`subscribe a = ["subscribe"`)
+		dialNode(t, n).exchange(`subscribe a = ["subscribe"`)
 		awaitSubscribers(t, c, c.Nodes[(i+1)%3], i+1)
 	}
 	leader := c.AwaitLeader()
@@ -44,7 +44,7 @@ func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	restartWith(t, c, proctest.Self(t), c.Nodes[:2]...)
-	newDialog(t, c.Nodes[0]).exchange(`subscribe a = ["subscribe"`)
+	dialNode(t, c.Nodes[0]).exchange(`subscribe a = ["subscribe"`)
 	awaitSubscribers(t, c, c.Nodes[1], 1)
 	afterSelect(t, c.Nodes[2], 0, "set k one")
 }

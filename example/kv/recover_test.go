@@ -85,8 +85,8 @@ func newDrill(t *testing.T, size int, extra string) *drill {
 }
 
 func (d *drill) run() {
-	lost, left := d.loseMajority()
-	dirs := d.dirsOf(left)
+	lost, survivors := d.loseMajority()
+	dirs := d.dirsOf(survivors)
 	if code, output := d.operator.Try("recover --config", d.Config, "--apply", d.dirsOf(d.Nodes)); code != 1 ||
 		!strings.Contains(output, "a quorum has survived") {
 		d.Errorf("exit code %d with the directories of all members:\n%s", code, output)
@@ -100,7 +100,7 @@ func (d *drill) run() {
 	}
 	d.operator.Run(command)
 	var survivor *proctest.Node
-	for _, n := range left {
+	for _, n := range survivors {
 		if strings.Contains(output, fmt.Sprintf("with member %d as its only member", n.ID)) {
 			survivor = n
 		}
@@ -126,7 +126,7 @@ func (d *drill) dirsOf(nodes []*proctest.Node) string {
 }
 
 // loseMajority writes to all groups until a majority is gone, and then stops the others.
-func (d *drill) loseMajority() (lost, left []*proctest.Node) {
+func (d *drill) loseMajority() (lost, survivors []*proctest.Node) {
 	ctx, stop := context.WithCancel(context.Background())
 	var sessions []*client.Session
 	for _, g := range d.groups {
@@ -138,9 +138,9 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 			d.Fatal(err)
 		}
 		sessions = append(sessions, session)
-		for _, n := range d.Nodes { // any survivor must have the session and its count, even if it lags later
+		for _, n := range d.Nodes { // any survivor must have the session and its counter, even if it lags later
 			if got := in(d.T, n, int(g), "exists once")[0]; got != ":1" {
-				d.Fatalf("group %d on node %d does not have the count: %s", g, n.ID, got)
+				d.Fatalf("group %d on node %d does not have the counter: %s", g, n.ID, got)
 			}
 		}
 	}
@@ -152,9 +152,9 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 	}
 	nodes := slices.Clone(d.Nodes)
 	d.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	lost, left = nodes[:len(nodes)/2+1], nodes[len(nodes)/2+1:]
+	lost, survivors = nodes[:len(nodes)/2+1], nodes[len(nodes)/2+1:]
 	d.awaitWrites(50 + d.random.IntN(150))
-	for _, n := range left { // in some rounds they lag when the majority is lost
+	for _, n := range survivors { // in some rounds they lag when the majority is lost
 		if d.random.IntN(2) == 0 {
 			if err := n.Signal(syscall.SIGSTOP); err != nil {
 				d.Fatal(err)
@@ -170,12 +170,12 @@ func (d *drill) loseMajority() (lost, left []*proctest.Node) {
 		d.inFlight = append(d.inFlight, ended)
 		go func() { ended <- incrementToTwo(session) }()
 	}
-	for _, n := range left {
+	for _, n := range survivors {
 		d.Kill(n)
 	}
 	stop()
 	writers.Wait()
-	return lost, left
+	return lost, survivors
 }
 
 // incrementToTwo increments the counter, which is 1 on all members, and expects 2. It waits through the recovery.
@@ -305,11 +305,11 @@ func (d *drill) mget(g *client.Group, keys []string) (values []any) {
 
 // restartLost starts lost members on their old disks, and checks that they are rejected.
 func (d *drill) restartLost(survivor *proctest.Node, lost []*proctest.Node) {
-	back := lost[:len(lost)-1] // all of them would form a quorum of the old cluster
-	for _, n := range back {
+	restarted := lost[:len(lost)-1] // all of them would form a quorum of the old cluster
+	for _, n := range restarted {
 		d.Start(n)
 	}
-	for _, n := range back {
+	for _, n := range restarted {
 		d.Await(fmt.Sprintf("member %d is rejected", n.ID), func() bool {
 			_, body := n.Get("/v1/status")
 			return strings.Contains(string(body), "recovered without node "+strconv.FormatUint(n.ID, 10))
@@ -322,7 +322,7 @@ func (d *drill) restartLost(survivor *proctest.Node, lost []*proctest.Node) {
 		code, _ := survivor.Get("/readyz")
 		return code == 200
 	})
-	for _, n := range back {
+	for _, n := range restarted {
 		d.Kill(n)
 	}
 }

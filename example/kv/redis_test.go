@@ -46,7 +46,7 @@ func TestRedis(t *testing.T) {
 					t.Fatal(err)
 				}
 				fmt.Fprintf(&transcript, "> %s\n%s\n", quote(words), want)
-				if got := ask(t, m, time.Now(), words); got != want {
+				if got := execCommand(t, m, time.Now(), words); got != want {
 					t.Errorf("%q: got %s, Redis returned %s", words, got, want)
 				}
 			}

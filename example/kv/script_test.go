@@ -121,7 +121,7 @@ func TestScriptsListKeysAmongExpiredOnes(t *testing.T) {
 	}
 }
 
-func TestScriptsPayForExpiredKeys(t *testing.T) {
+func TestScriptsAreChargedForExpiredKeys(t *testing.T) {
 	s := newStore()
 	perform(t, s, "eval", "for i = 1, 1000 do redis.call('set', i, 1, 'px', 1) end", "0")
 	for _, words := range [][]string{{"randomkey"}, {"keys", "*"}, {"scan", "0", "count", "1000"}} {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
-// $ pins which commands scripts can call, and which are denied. The server rejects a new command until all nodes support it, but it
+// This test pins which commands scripts can and cannot call. The server rejects a new command until all nodes support it, but it
 // cannot see the commands inside a script. The same script would therefore run a new command on new nodes and fail on old ones, or
 // fail at first and succeed during a replay. This also applies to reads, whose responses a script can store.
 //

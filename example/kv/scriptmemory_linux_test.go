@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// scriptResidentMax is the memory that example/kv/scripts.md promises, in MiB. It covers the 256 MiB of a script, and one copy of the
-// 320 MiB of arguments that its remaining steps pay for.
+// scriptResidentMax is the limit documented in example/kv/scripts.md, in MiB. It covers the 256 MiB of a script, and one copy of the
+// 320 MiB of arguments that its remaining steps allow.
 const scriptResidentMax = 600
 
 // shortArgumentsResidentMax is the lower limit for scripts whose arguments have at most 32 MiB.
@@ -24,7 +24,7 @@ const (
 	fill         = "local held = ('x'):rep(240 * 2^20) "
 	withArgument = "local held = ('X'):rep(220 * 2^20) local s = held:sub(1, 32 * 2^20) "
 	longest      = "local s = loadstring('local a = ... return a' .. ('..a'):rep(62))(('X'):rep(3.95 * 2^20)) " // leaves more steps than rep
-	half         = "local s = ('X'):rep(127 * 2^20) "                                                           // the longest argument that a script can pay for twice
+	half         = "local s = ('X'):rep(127 * 2^20) "                                                           // the longest argument that fits in the budget twice
 )
 
 // largeScripts has a script for each kind of allocation. Each uses nearly its entire budget.

@@ -25,7 +25,7 @@ func TestSortWritesOnlyWithStore(t *testing.T) {
 	}
 }
 
-func TestSortNamesItsDestination(t *testing.T) {
+func TestSortKeysIncludeDestination(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		start(0, "command getkeys sort l get store; command getkeys sort l store m by store store n").expect("*1 $1 l *2 $1 l $1 n")
 	})

@@ -137,7 +137,7 @@ func TestStreamCopiesAreIndependent(t *testing.T) {
 		for range 200 {
 			line := strings.Join(drawOf(r, `xadd Y * F F; xadd Y * F F; xadd Y * F F; xadd Y maxlen 150 * F F; xgroup create Y G 0 mkstream
 				xreadgroup group G C count 2 streams Y >; xautoclaim Y G C 0 0 count 2; xgroup delconsumer Y G C; copy Y Y replace`), " ")
-			if !fits(strings.Fields(line)) {
+			if !isValidCommand(strings.Fields(line)) {
 				continue
 			}
 			run(shared, line)
@@ -147,12 +147,12 @@ func TestStreamCopiesAreIndependent(t *testing.T) {
 		}
 	}
 	if !bytes.Equal(snapshot(t, shared), snapshot(t, unshared)) {
-		t.Error("a store differs from one whose streams share nothing")
+		t.Error("snapshots of the stores with shared and unshared streams differ")
 	}
 	complete := snapshot(t, shared)
 	for n := len(complete) - 1; n > 0; n -= len(complete) / 50 {
 		if err := newFixedClockStore().Restore(io.LimitReader(bytes.NewReader(complete), int64(n))); err == nil {
-			t.Errorf("%d of %d bytes were restored", n, len(complete))
+			t.Errorf("Restore accepted a snapshot truncated to %d of %d bytes", n, len(complete))
 		}
 	}
 }

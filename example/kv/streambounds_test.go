@@ -7,7 +7,7 @@ import (
 )
 
 // A name is compared for each delivery, and the name of a group is repeated for each stream that a consumer waits for.
-func TestNamesDoNotMultiplyWork(t *testing.T) {
+func TestGroupAndConsumerNamesAreBounded(t *testing.T) {
 	s, longest, rejected := newStore(), strings.Repeat("n", nameBytesMax), "error: "+errLongName.Error()
 	expectAt(t, s, 0, "xgroup create s "+longest+"x 0 mkstream", rejected, "exists s", "0",
 		"xgroup create s g 0 mkstream", "OK", "xadd s 1 f v", "1-0",
@@ -32,7 +32,7 @@ func TestEveryEntryFitsInAResponse(t *testing.T) {
 }
 
 // The cost of these commands is not reflected in the size of their arguments or responses.
-func TestScriptsPayForHiddenWork(t *testing.T) {
+func TestScriptsAreChargedForInternalWork(t *testing.T) {
 	const size = 2000
 	s := newStore()
 	run(s, "xgroup create s g 0 mkstream")

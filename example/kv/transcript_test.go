@@ -36,7 +36,7 @@ func TestTranscripts(t *testing.T) {
 					words = unquote(t, command)
 					continue
 				}
-				if got := ask(t, m, recorded, words); got != line {
+				if got := execCommand(t, m, recorded, words); got != line {
 					t.Errorf("%q: got %s, Redis returned %s", words, got, line)
 				}
 			}
@@ -57,10 +57,10 @@ func newMachine(t *testing.T) statemachine.Machine {
 	return m
 }
 
-// ask runs a command on a machine, and returns its response in human-readable form.
-func ask(t *testing.T, m statemachine.Machine, now time.Time, words []string) string {
+// execCommand runs a command on a machine, and returns its response in human-readable form.
+func execCommand(t *testing.T, m statemachine.Machine, now time.Time, words []string) string {
 	t.Helper()
-	if !fits(words) {
+	if !isValidCommand(words) {
 		return "(error) ERR " + errArity(strings.Replace(nameInLog(words), " ", "|", 1)).Error()
 	}
 	name := nameInLog(words)
@@ -91,8 +91,8 @@ func nameInLog(words []string) string {
 
 func argsInLog(words []string) []string { return words[1+strings.Count(nameInLog(words), " "):] }
 
-// fits reports whether the command exists and has a valid number of arguments.
-func fits(words []string) bool {
+// isValidCommand reports whether the command exists and has a valid number of arguments.
+func isValidCommand(words []string) bool {
 	_, _, err := commands.resolve(words)
 	return err == nil
 }

@@ -73,13 +73,13 @@ func restartWith(t *testing.T, c *proctest.Cluster, program string, nodes ...*pr
 	}
 }
 
-// wantNumbers reads key k after each SELECT, on all nodes.
-func wantNumbers(t *testing.T, c *proctest.Cluster, want map[int]string) {
+// checkKeyPerDatabase reads key k after each SELECT, on all nodes.
+func checkKeyPerDatabase(t *testing.T, c *proctest.Cluster, want map[int]string) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		for number, value := range want {
 			afterSelect(t, n, number, "exists k") // waits for a group that has no leader yet
-			newDialog(t, n).exchange(fmt.Sprintf("select %d = OK", number), "get k = "+value)
+			dialNode(t, n).exchange(fmt.Sprintf("select %d = OK", number), "get k = "+value)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestUpgradeKeepsDatabases(t *testing.T) {
 			afterSelect(t, n, number, fmt.Sprintf("set k %s-%d", value, number))
 			want[number] = fmt.Sprintf(`"%s-%d"`, value, number)
 		}
-		wantNumbers(t, c, want)
+		checkKeyPerDatabase(t, c, want)
 	}
 	upgradeDowngradeAndRestore(t, c, o, step)
 }
@@ -118,10 +118,10 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 	upgradeDowngradeAndRestore(t, c, o, func(n *proctest.Node, value string) {
 		t.Helper()
 		afterSelect(t, n, 1, "set k "+value)
-		wantNumbers(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
-		newDialog(t, n).exchange("select 3 = (error) NOGROUP")
+		checkKeyPerDatabase(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
+		dialNode(t, n).exchange("select 3 = (error) NOGROUP")
 		if value == "up0" || value == "up1" { // a member still runs the release
-			newDialog(t, n).exchange("partdb 0 = (error) UPGRADING")
+			dialNode(t, n).exchange("partdb 0 = (error) UPGRADING")
 		}
 	})
 }
@@ -162,7 +162,7 @@ func TestUpgradeAndPartDB(t *testing.T) {
 	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	afterSelect(t, first, 0, "set k old")
 	restartWith(t, c, proctest.Self(t), first)
-	queued := newDialog(t, first).exchange("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
+	queued := dialNode(t, first).exchange("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
 	restartWith(t, c, proctest.Self(t), second, third)
 	o.Run("group create 2 --admin", first.Admin)
 	afterSelect(t, first, 2, "set k group")
@@ -173,15 +173,15 @@ func TestUpgradeAndPartDB(t *testing.T) {
 		c.Ready()
 	}
 	wipeAndRejoin()
-	wantNumbers(t, c, map[int]string{0: `"old"`, 1: `"old"`})
+	checkKeyPerDatabase(t, c, map[int]string{0: `"old"`, 1: `"old"`})
 
-	newDialog(t, first).exchange("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
+	dialNode(t, first).exchange("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
 		"These numbers select groups: 2")
 	queued.exchange("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
 	separated := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
-	wantNumbers(t, c, separated)
+	checkKeyPerDatabase(t, c, separated)
 	wipeAndRejoin()
-	wantNumbers(t, c, separated)
+	checkKeyPerDatabase(t, c, separated)
 
 	// The old release stops the group when it replays the log, and fails to start from the snapshots.
 	c.Kill(first)
@@ -205,7 +205,7 @@ func TestUpgradeAndPartDB(t *testing.T) {
 	setProgram(c, first, proctest.Self(t))
 	c.StartAll()
 	c.Ready()
-	wantNumbers(t, c, separated)
+	checkKeyPerDatabase(t, c, separated)
 }
 
 // TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. Releases up to 0.3 cannot agree on a UUID, so with them the
@@ -228,7 +228,7 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 1, "set k one")
-	wantNumbers(t, c, map[int]string{0: "(nil)", 1: `"one"`})
+	checkKeyPerDatabase(t, c, map[int]string{0: "(nil)", 1: `"one"`})
 }
 
 // TestUpgradeRestoresABackupOfTheRelease also checks that a backup of the upgraded cluster may overwrite one of the release.
@@ -251,7 +251,7 @@ func TestUpgradeRestoresABackupOfTheRelease(t *testing.T) {
 	c.Restore(o, kept)
 	c.StartAll()
 	c.Ready()
-	wantNumbers(t, c, map[int]string{0: `"old"`})
+	checkKeyPerDatabase(t, c, map[int]string{0: `"old"`})
 }
 
 // TestUpgradeWhileAnOlderMemberIsDown checks that databases are not separated until every member has announced support, even in a
@@ -271,8 +271,8 @@ func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
 		c.Start(n)
 	}
 	afterSelect(t, c.Nodes[0], 1, "set k one")
-	newDialog(t, c.Nodes[0]).exchange("partdb 0 = (error) UPGRADING")
+	dialNode(t, c.Nodes[0]).exchange("partdb 0 = (error) UPGRADING")
 	c.Start(c.Nodes[2])
 	c.Ready()
-	wantNumbers(t, c, map[int]string{0: `"one"`, 1: `"one"`})
+	checkKeyPerDatabase(t, c, map[int]string{0: `"one"`, 1: `"one"`})
 }

@@ -215,7 +215,7 @@ func TestErrorsOverHTTP(t *testing.T) {
 	gang := `{"jobs":[{"owner":"ann","name":"a","cpu":1}]}`
 	c.want("gang", "second", gang, http.StatusConflict, "NOCAPACITY")
 	c.want("register", "third", `{"name":"w","capacity":1}`, http.StatusOK, "")
-	c.want("heartbeat", "first", `"w"`, http.StatusNotFound, "NOTFOUND") // the key has stored this error, but not the temporary one
+	c.want("heartbeat", "first", `"w"`, http.StatusNotFound, "NOTFOUND") // this error is stored for the key; NOCAPACITY is not
 	c.want("gang", "second", gang, http.StatusOK, "[1]")
 	c.want("finish", "fourth", `{"id":1,"attempt":7}`, http.StatusPreconditionFailed, "STALE")
 	c.want("by-owner", "", `{"owner":"bob","paging":{"cursor":"YQ"}}`, http.StatusConflict, "BADCURSOR")
@@ -238,7 +238,7 @@ func TestIndexWithoutAVersionIsRejected(t *testing.T) {
 	n.Program, c.env = proctest.Self(t), []string{undeclaredVariable + "=1"}
 	c.Start(n)
 	if code := c.Wait(n); code == 0 || rejections() == 0 {
-		t.Fatalf("on its own log, the node exits with %d", code)
+		t.Fatalf("restart with the existing log: exit code %d, want a failure that reports the index", code)
 	}
 
 	before := rejections()

@@ -55,7 +55,7 @@ func TestFullDiskPrunesOnlyAConfirmedHistory(t *testing.T) {
 				t.Errorf("the expired backup was deleted: %t", isPruned)
 			}
 			if errors.Is(w.err, errOtherHistory) != (name == "other") {
-				t.Errorf("the attempt ended with %v", w.err)
+				t.Errorf("backup error = %v, want errOtherHistory only for another cluster", w.err)
 			}
 		})
 	}

@@ -23,6 +23,6 @@ func TestRequestTimeoutExcludesTheLookup(t *testing.T) {
 	defer cancel()
 	end, _ := ctx.Deadline()
 	if last := queried.Load(); last == nil || end.Sub(*last) < RequestTimeout {
-		t.Errorf("the request ends at %v, but the last query was at %v", end, last)
+		t.Errorf("request deadline = %v, want at least RequestTimeout after the last DNS query at %v", end, last)
 	}
 }

@@ -91,12 +91,12 @@ func TestLeaseSkipsRedundantRenewals(t *testing.T) {
 		l.renewed = time.Now().Add(-c.age)
 		must(t, l.Confirm(t.Context(), c.number))
 		if bytes.Equal(before, read(t, l.bucket, l.path)) == c.isWritten {
-			t.Errorf("want %+v", c)
+			t.Errorf("%+v: Confirm wrote or skipped the lock object unexpectedly", c)
 		}
 	}
 	l.owner = "former"
 	if err := l.Confirm(t.Context(), 0); !errors.Is(err, backup.ErrLockLost) {
-		t.Errorf("a former holder with a recent renewal: %v", err)
+		t.Errorf("Confirm by a former holder with a recent renewal = %v, want ErrLockLost", err)
 	}
 }
 

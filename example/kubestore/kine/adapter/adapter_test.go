@@ -121,7 +121,7 @@ func (s *recordedStream) SendMsg(message any) error {
 	return nil
 }
 
-func TestOvertakenProgressIsDropped(t *testing.T) {
+func TestStaleProgressIsDropped(t *testing.T) {
 	sent := new(recordedStream)
 	stream := monotonicStream{ServerStream: sent}
 	for _, r := range []struct{ watch, revision int64 }{{1, 5}, {2, 3}, {-1, 4}, {-1, 5}} {

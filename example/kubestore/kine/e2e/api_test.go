@@ -14,7 +14,7 @@ import (
 	typedv1 "k8s.io/client-go/kubernetes/typed/core/v1"
 )
 
-// api is the interface at which the comparison measures.
+// api is the client interface through which TestCompare measures a store.
 type api interface {
 	// write updates an object if it has the revision, or creates it if that is 0. It returns the new revision.
 	write(ctx context.Context, name string, revision int64) (int64, error)
