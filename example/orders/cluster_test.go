@@ -198,7 +198,7 @@ func TestLeaderKills(t *testing.T) {
 	s.verify()
 }
 
-// rollOut restarts each node with a program under load, the leader first, and checks that no payment was repeated.
+// rollOut restarts each node with a new binary under load, starting with the leader, and checks that no payment was repeated.
 func (s *shop) rollOut(program string) {
 	var isDone atomic.Bool
 	var customers errgroup.Group
@@ -252,6 +252,6 @@ func TestRollingUpgrade(t *testing.T) {
 		return got == want
 	})
 	if _, err := v2.Place.Call(t.Context(), s.client, v2.PlaceArgs{Cents: 5001}); !errors.Is(err, v2.ErrLimit) {
-		t.Errorf("an order above the limit: %v", err)
+		t.Errorf("Place above the limit = %v, want ErrLimit", err)
 	}
 }

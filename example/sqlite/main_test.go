@@ -65,7 +65,7 @@ func connect(t *testing.T, nodes ...*proctest.Node) *client.Client {
 	return c
 }
 
-// deposit adds single cents and counts them, until stop is called.
+// deposit adds one cent at a time and counts the acknowledged writes, until stop is called.
 func deposit(t *testing.T, c *client.Client, acknowledged *atomic.Int64) (stop func()) {
 	var writers sync.WaitGroup
 	var isStopped atomic.Bool

@@ -70,7 +70,7 @@ func stateFaults(older string) map[string]func(*proctest.Node) error {
 }
 
 // A node with an unusable state receives a snapshot from a peer, and serves again.
-func TestPeersReplaceAState(t *testing.T) {
+func TestUnusableStateIsRestoredFromPeer(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	c := proctest.New(t, proctest.Self(t), 3, smallBudget)
@@ -94,7 +94,7 @@ func TestPeersReplaceAState(t *testing.T) {
 		c.Ready()
 		check(t, victim, counted)
 		if t.Failed() {
-			t.Fatalf("the state was %s", name)
+			t.Fatalf("the node did not recover from a state that was %s", name)
 		}
 	}
 	c.Await("the node logs the corruption", func() bool { return hasLogged(t, victim, "on-disk state is corrupt") })
@@ -145,7 +145,7 @@ func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 		for range 2 { // the second start must fail too
 			c.Start(n)
 			if code := c.Wait(n); code != 1 || !hasLogged(t, n, "no usable snapshot covers the entries before it") {
-				t.Fatalf("%s: exit code %d", name, code)
+				t.Fatalf("%s: exit code = %d, want 1 and a log message about the missing snapshot", name, code)
 			}
 		}
 	}

@@ -19,13 +19,13 @@ var clientCount = flag.Int("stock.clients", 4500, "how many clients TestOnceWith
 
 func TestExactlyOnceAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
-	countThroughKills(t, 8, 2)
+	incrementDuringLeaderKills(t, 8, 2)
 }
 
 // TestOnceWithManyClients uses more clients than a group's initial capacity of 4,096 sessions.
 func TestOnceWithManyClients(t *testing.T) {
 	proctest.Long(t)
-	countThroughKills(t, *clientCount, 2)
+	incrementDuringLeaderKills(t, *clientCount, 2)
 }
 
 // limitedDialer is the dialer of one client. It denies a second socket while the total is high, so that 10,000 clients fit within a
@@ -59,9 +59,9 @@ func (c countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// countThroughKills has clients increment one counter with plain typed calls, while the leader is killed several times. No call
+// incrementDuringLeaderKills has clients increment one counter with plain typed calls, while the leader is killed several times. No call
 // may fail, and the counter must equal the number of calls.
-func countThroughKills(t *testing.T, clients, kills int) {
+func incrementDuringLeaderKills(t *testing.T, clients, kills int) {
 	c := proctest.New(t, proctest.Self(t), 3, "[limits]\nconnections = 100000\n")
 	c.StartAll()
 	c.Ready()

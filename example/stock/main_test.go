@@ -98,7 +98,7 @@ func check(t *testing.T, n *proctest.Node, counted map[string]int64) {
 	defer c.Close()
 	for item, want := range counted {
 		if got, err := stock.Count.Call(t.Context(), c, item); err != nil || got != want {
-			t.Errorf("node %d has %d of %s, %v, want %d", n.ID, got, item, err, want)
+			t.Errorf("node %d: count = %d for %s, %v, want %d", n.ID, got, item, err, want)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	committed, found, err := openStage(filepath.Join(dir, "state", "1"))
+	committed, found, err := openState(filepath.Join(dir, "state", "1"))
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 	if !found {
 		return nil // killed before its first commit
 	}
-	replayed, _, err := openStage(filepath.Join(dir, "replayed"))
+	replayed, _, err := openState(filepath.Join(dir, "replayed"))
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 	return nil
 }
 
-func openStage(dir string) (s *apply.State, found bool, err error) {
+func openState(dir string) (s *apply.State, found bool, err error) {
 	m, err := bolt.Buckets(stock.Bucket)(stock.Move, stock.Count, stock.Total)
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// This file has the machine of docs/state-machine.md.
+// This file contains the state machine shown in docs/state-machine.md.
 
 type Command struct{ Op, Key, Value string }
 

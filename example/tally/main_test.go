@@ -85,7 +85,7 @@ func TestRecoveryAndTools(t *testing.T) {
 	}
 	out := operator.Run("upgrade check", binary, "--config", cluster.Config)
 	if !strings.Contains(out, "not checked") || strings.Contains(out, "will start") || strings.Contains(out, "remains possible") {
-		t.Errorf("connect upgrade check claims too much: %s", out)
+		t.Errorf("connect upgrade check did not report compatibility as unchecked: %s", out)
 	}
 	backup := filepath.Join(t.TempDir(), "backup")
 	operator.Run("backup --output", backup, "--config", cluster.Config)

@@ -115,7 +115,7 @@ type cluster struct {
 	t        *testing.T
 	clients  map[string]*client.Client
 	receiver *receiver
-	url      string // of the receiver
+	url      string // the receiver's base URL
 }
 
 func start(t *testing.T, storage string) *cluster {
@@ -271,7 +271,7 @@ func testLeaderKills(t *testing.T, c *cluster) {
 	for _, f := range []*feed{webhooks.Results, webhooks.Dead} {
 		page, err := f.Call(t.Context(), c.clients["eve"], statemachine.FeedArgs{Topic: "ann", User: "ann"})
 		if !errors.Is(err, webhooks.ErrTopic) {
-			t.Errorf("another tenant's feed: got %v, %v", page, err)
+			t.Errorf("another tenant's feed: got %v, %v, want ErrTopic", page, err)
 		}
 	}
 

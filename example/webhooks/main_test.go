@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// The test calls only the check, and opens no connection.
+// The test calls checkAddress directly, and opens no connection.
 func TestCheckAddress(t *testing.T) {
 	public := []string{"192.0.2.1", "[::ffff:192.0.2.1]", "[2001:db8::1]"}
-	refused := []string{
+	blocked := []string{
 		"127.0.0.1", "127.9.9.9", "[::1]", "[::ffff:127.0.0.1]", // loopback
 		"10.0.0.1", "172.16.0.1", "192.168.0.1", "[fd00::1]", "[::ffff:10.0.0.1]", // private
 		"169.254.0.1", "[fe80::1]", "[fe80::1%eth0]", "[::ffff:169.254.0.1]", // link-local
@@ -30,11 +30,11 @@ func TestCheckAddress(t *testing.T) {
 		}
 	}
 	expect(public, true)
-	expect(refused, false)
+	expect(blocked, false)
 
 	*allowPrivate = true
 	defer func() { *allowPrivate = false }()
-	expect(refused, true)
+	expect(blocked, true)
 }
 
 func TestNoProxy(t *testing.T) {
@@ -68,6 +68,6 @@ func TestSendHonorsRetryAfterAndReusesConnections(t *testing.T) {
 		connections[<-callers] = true
 	}
 	if len(connections) == len(delays) {
-		t.Error("each delivery opened a connection")
+		t.Error("each delivery opened a new connection, want connection reuse")
 	}
 }

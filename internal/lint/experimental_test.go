@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A released export can never be removed, so a label does not make it provisional.
+// A released export can never be removed, so it must not be labeled experimental.
 func TestNoExportIsExperimental(t *testing.T) {
 	public := publicPackages(t)
 	for _, s := range sources(t) {

@@ -19,7 +19,7 @@ import (
 
 var platforms = flag.String("lint.platforms", "", "comma-separated OS/ARCH pairs to type-check the module for")
 
-// Type checking finds missing system calls and constants that overflow on 32 bits, in a small part of the time of a cross build.
+// Type checking finds missing system calls and constants that overflow on 32 bits, much faster than cross-compiling.
 func TestOtherPlatforms(t *testing.T) {
 	if *platforms == "" {
 		t.Skip("needs -lint.platforms: see scripts/prove.sh")

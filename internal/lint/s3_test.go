@@ -2,7 +2,7 @@ package lint_test
 
 import "testing"
 
-// Only the command line can import that directory, so no service or client links the S3 library.
+// Only the CLI can import cmd/connect/internal/s3, so no service or client links the S3 library.
 func TestOnlyTheCommandLineLinksS3(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, imported := range s.imports() {

@@ -92,7 +92,7 @@ func TestInvalidArguments(t *testing.T) {
 	for _, args := range []interface{ Validate() error }{queue.SubmitArgs{}, queue.ClaimArgs{}, queue.ClaimArgs{For: 25 * time.Hour},
 		queue.RenewArgs{Token: 1, For: -time.Second}} {
 		if args.Validate() == nil {
-			t.Errorf("%T%+v is valid", args, args)
+			t.Errorf("Validate(%T%+v) = nil, want an error", args, args)
 		}
 	}
 }

@@ -80,10 +80,10 @@ func TestHistoryIsBounded(t *testing.T) {
 		s.record(statemachine.Meta{Version: 1}, Change{Key: "a"})
 	}
 	if s.History.Len() != Kept {
-		t.Errorf("%d changes are kept", s.History.Len())
+		t.Errorf("History.Len() = %d, want Kept", s.History.Len())
 	}
 	if page, err := s.changes(ChangesArgs{After: 5}); err != nil || len(page) != pageSize || page[0].Version != 6 {
-		t.Errorf("the oldest changes: %+v, %v", page, err)
+		t.Errorf("oldest changes = %+v, %v, want a full page starting at version 6", page, err)
 	}
 	for after, want := range map[uint64]error{0: ErrMissed, 4: ErrMissed, Kept + 5: nil, Kept + 6: ErrMissed} {
 		if page, err := s.changes(ChangesArgs{After: after}); err != want || len(page) > 0 {
@@ -124,7 +124,7 @@ func TestUnrelatedWriteDoesNotRerunWatch(t *testing.T) {
 		})
 		s := servertest.Start(t, server.Typed(New, Set, counted), 1).Servers[0]
 		mustSet(t, s, "db/host", "one")
-		mustSet(t, s, "log/level", "info") // the key that ends the loop
+		mustSet(t, s, "log/level", "info") // the first key after the prefix, where the scan stops
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		next, stop := iter.Pull2(counted.Watch(ctx, s, ListArgs{Prefix: "db/"}))
@@ -178,7 +178,7 @@ func TestEachChangeSurvivesLeaderKills(t *testing.T) {
 			}
 		}
 		if err := <-ended; !errors.Is(err, context.Canceled) || !slices.Equal(got, want) {
-			t.Errorf("%v after %+v", err, got)
+			t.Errorf("EachChange = %v with changes %+v, want context.Canceled and every write in order", err, got)
 		}
 		err = EachChange(t.Context(), c, writes+1, func(Change) { t.Error("received an unexpected change") })
 		if !errors.Is(err, ErrMissed) {

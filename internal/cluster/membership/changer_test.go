@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// The leader, possibly on another node, rejects a change for lack of a quorum. The change is retried only if all that is missing
-// is the new voters.
+// The leader, possibly on another node, rejects a change for lack of a quorum. The change is retried only if the new voters
+// are the only ones missing.
 func TestChangeWaitsForNewVotersOnly(t *testing.T) {
 	t.Parallel()
 	o := Changer{}
@@ -103,6 +103,6 @@ func TestLaggingLeaderCausesNoConflict(t *testing.T) {
 	}
 	o.record(reportAt(7, voters(1, 2, 3), 4))
 	if s, err := o.decide(); o.leaderLags() || err != nil || s.show() != "4=learner @7" {
-		t.Errorf("when the leader has applied the removal: %s, %v", s.show(), err)
+		t.Errorf("step after the leader applied the removal = %s, %v; want node 4 added as a learner", s.show(), err)
 	}
 }

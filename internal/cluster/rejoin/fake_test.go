@@ -71,26 +71,26 @@ func newRejoiner(t *testing.T, id uint64) *rejoiner {
 	k := newReplica(t, id)
 	k.Started.Store(true)
 	if replicaid.JoinedAfterBootstrap(id) {
-		k.appliesAt(0, voters())
+		k.applyMembershipAt(0, voters())
 		return k
 	}
 	mark := &wal.Mark{Index: 1, Term: 1, ConfState: voters(1, 2, 3)}
 	if err := k.Node.WAL().Append([]wal.Update{{Group: k.ID, State: &wal.State{Term: 1, Commit: 1}, Mark: mark}}, true); err != nil {
 		t.Fatal(err)
 	}
-	k.appliesAt(mark.Index, mark.ConfState)
+	k.applyMembershipAt(mark.Index, mark.ConfState)
 	return k
 }
 
-// applies makes the node apply a membership. An initial replica that is not listed in it is marked as removed.
-func (k *rejoiner) applies(members *pb.ConfState) {
-	k.appliesAt(9, members)
+// applyMembership makes the node apply a membership. An initial replica that is not listed in it is marked as removed.
+func (k *rejoiner) applyMembership(members *pb.ConfState) {
+	k.applyMembershipAt(9, members)
 	if k.Node.ID() == 1 && len(members.GetVoters()) > 0 && !drive.IsMember(members, 1) {
 		k.Removal.Learn(drive.Removal{How: "removed", Told: true})
 	}
 }
 
-func (k *rejoiner) appliesAt(version uint64, members *pb.ConfState) {
+func (k *rejoiner) applyMembershipAt(version uint64, members *pb.ConfState) {
 	k.Applier = drive.NewApplier(k.Group, appliedState{membership: &apply.Membership{Version: version, ConfState: members}})
 }
 

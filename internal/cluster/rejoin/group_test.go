@@ -45,7 +45,7 @@ func (k *rejoiner) after(ticks int64, l leaderView) string {
 	return strings.Join(words, " ")
 }
 
-// leaderView is what the leader reports, and for which replicas it dials this node.
+// leaderView holds the leader's report, and the replica IDs that it expects when it dials this node.
 type leaderView struct {
 	Members            *pb.ConfState
 	Connected, Dialled func(id uint64) bool
@@ -155,7 +155,7 @@ func TestReplaceDelayRestartsOnReconnect(t *testing.T) {
 // A former member that is missing from the leader's membership was removed, or has another cluster's log.
 func TestRemovedReplicaDoesNotRejoin(t *testing.T) {
 	k := newRejoiner(t, newDisk)
-	k.applies(withLearners([]uint64{1, 2, 3}, newDisk))
+	k.applyMembership(withLearners([]uint64{1, 2, 3}, newDisk))
 	if got := k.after(0, viewOf(voters(1, 2, 3))) + k.after(replaceTicks, viewOf(voters(1, 2, 3))); got != "" {
 		t.Errorf("step = %q, want none", got)
 	}
@@ -179,7 +179,7 @@ func TestNeedsReport(t *testing.T) {
 		"a voter and a dead learner":          {1, withLearners(three, deadDisk), true, false},
 	} {
 		k := newRejoiner(t, c.self)
-		k.applies(c.members)
+		k.applyMembership(c.members)
 		if err := k.node.RejoinError(k.Group); k.rejoin.needsReport(k.Group) != c.want || errors.Is(err, drive.ErrRejoining) != c.isRejoining {
 			t.Errorf("%s: needsReport = %t, RejoinError = %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.want, c.isRejoining)
 		}
@@ -206,13 +206,13 @@ func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
 	for isReplaced, members := range map[bool]*pb.ConfState{true: voters(2, 3, newDisk), false: voters(2, 3)} {
 		k := newRejoiner(t, 1)
 		k.rejoin.groups.replaced[k.ID+1] = true
-		k.applies(members)
+		k.applyMembership(members)
 		if got := k.rejoin.isReplaced(); got != isReplaced {
-			t.Errorf("after it has applied %v, isReplaced = %t", members, got)
+			t.Errorf("after applying %v: unexpected isReplaced() = %t", members, got)
 		}
 		k.after(0, viewOf(members))
 		if got := k.rejoin.isReplaced(); got != isReplaced {
-			t.Errorf("after the leader has reported %v, isReplaced = %t", members, got)
+			t.Errorf("after the leader reported %v: unexpected isReplaced() = %t", members, got)
 		}
 	}
 }

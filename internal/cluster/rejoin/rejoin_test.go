@@ -19,19 +19,19 @@ func TestLargeMemberIDGetsNoRandomReplicaID(t *testing.T) {
 	for member, wantRandom := range map[uint64]bool{replicaid.RandomMemberMax: true, replicaid.RandomMemberMax + 1: false} {
 		k := newReplica(t, member)
 		n := k.node
-		n.Member, n.Directory = member, onlyLog{}
+		n.Member, n.Directory = member, walOnlyDir{}
 		_ = n.Retire(1, errLost)
 		k.rejoin.Step(Input{Tick: true})
 		if id := n.AdvertisedIdentity().ID; replicaid.JoinedAfterBootstrap(id) != wantRandom || replicaid.Member(id) != member {
-			t.Errorf("member %d has the replica ID %d", member, id)
+			t.Errorf("member %d: unexpected replica ID %d", member, id)
 		}
 	}
 }
 
-// onlyLog is a data directory without snapshots and states.
-type onlyLog struct{ Directory }
+// walOnlyDir is a data directory without snapshots and states.
+type walOnlyDir struct{ Directory }
 
-func (onlyLog) Contents() drive.Contents { return drive.Contents{} }
+func (walOnlyDir) Contents() drive.Contents { return drive.Contents{} }
 
 // Member 1 resets its WAL only when a quorum of the newest membership follows another leader.
 func TestQuorumCheckBeforeWALReset(t *testing.T) {
@@ -44,7 +44,7 @@ func TestQuorumCheckBeforeWALReset(t *testing.T) {
 	for name, c := range map[string]struct {
 		reports      map[uint64]report
 		wantComplete bool
-		silent       []uint64
+		wantMissing  []uint64
 	}{
 		"no response":            {},
 		"one of three":           {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
@@ -71,20 +71,20 @@ func TestQuorumCheckBeforeWALReset(t *testing.T) {
 		if r.quorumCheck.isComplete() != c.wantComplete {
 			t.Errorf("%s: isComplete() = %t, want %t", name, r.quorumCheck.isComplete(), c.wantComplete)
 		}
-		if !c.wantComplete && !strings.HasSuffix(r.waitReason, listMembers(c.silent)+")") {
-			t.Errorf("%s: waitReason = %q, want it to list %v", name, r.waitReason, c.silent)
+		if !c.wantComplete && !strings.HasSuffix(r.waitReason, listMembers(c.wantMissing)+")") {
+			t.Errorf("%s: waitReason = %q, want it to list %v", name, r.waitReason, c.wantMissing)
 		}
 	}
 }
 
 func TestRejoinDoesNotWaitForAnEvictedShard(t *testing.T) {
 	k := newRejoiner(t, 1)
-	k.node.Directory = onlyLog{}
+	k.node.Directory = walOnlyDir{}
 	if groups := k.rejoin.groupsWithData(); !slices.Contains(groups, k.ID) {
-		t.Fatalf("the groups with data are %v, want group %d", groups, k.ID)
+		t.Fatalf("groupsWithData() = %v, want it to include group %d", groups, k.ID)
 	}
 	k.Node.SetLog(k.Node.WAL(), clusterid.Derive("test", ""), clusterid.Record{Tombstones: map[uint64]uint64{k.ID: 1}})
 	if groups := k.rejoin.groupsWithData(); len(groups) > 0 {
-		t.Errorf("a rejoin would wait for the evicted groups %v", groups)
+		t.Errorf("groupsWithData() = %v after the eviction, want none", groups)
 	}
 }

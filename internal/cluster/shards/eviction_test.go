@@ -178,7 +178,7 @@ func TestEvictionResumesAfterCrash(t *testing.T) {
 				t.Errorf("got state %v and entries %d to %d, want %v and entry 3", log.State(), log.FirstIndex(), log.LastIndex(), state)
 			}
 			if !h.node.HasTombstone(2) {
-				t.Error("a rejoin would wait for the evicted shard")
+				t.Error("HasTombstone(2) = false after the eviction, want true")
 			}
 			h.expectSnapshotRequest()
 		})

@@ -30,7 +30,7 @@ type fake struct {
 	group *drive.Group
 	core  *replica.Replica // the core of the most recently started group
 	peers []uint64
-	turns int // the number of events that were posted
+	posts int // the number of events that were posted
 	sent  []transport.Kind
 }
 
@@ -84,7 +84,7 @@ func (f *fake) tick(ticks int) {
 }
 
 func (f *fake) Post(e drive.Event) bool {
-	f.turns++
+	f.posts++
 	f.core = cmp.Or(e.Core, f.core)
 	return true
 }

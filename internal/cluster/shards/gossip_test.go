@@ -34,14 +34,14 @@ func TestGossipIsSentEverySecondAndAfterChanges(t *testing.T) {
 	f, d := newFake(t, 1)
 	f.peers = []uint64{2}
 	f.startAsShard(d)
-	g, turns := gossip{node: d.Node}, f.turns
+	g, posts := gossip{node: d.Node}, f.posts
 	expect := func(ticks, frames int) {
 		t.Helper()
 		f.tick(ticks)
 		f.sent = nil
 		g.UpdateGossip()
-		if len(f.sent) != frames || f.turns != turns {
-			t.Errorf("sent %d frames and woke the group %d times, want %d and 0", len(f.sent), f.turns-turns, frames)
+		if len(f.sent) != frames || f.posts != posts {
+			t.Errorf("sent %d frames and woke the group %d times, want %d and 0", len(f.sent), f.posts-posts, frames)
 		}
 	}
 	expect(1, 1)
@@ -77,8 +77,8 @@ func TestShardMapPrefersVersionThenTerm(t *testing.T) {
 	receive(3, candidate)
 	expect(candidate)
 
-	f.tick(n.ElectionTicks) // all peers fall silent
+	f.tick(n.ElectionTicks) // all peers time out
 	expect(placement.Shard{Group: 2, Version: 5})
-	receive(2, leader) // the silent candidate's term no longer counts
+	receive(2, leader) // the unreachable candidate's term is ignored
 	expect(leader)
 }

@@ -30,7 +30,7 @@ func TestMoveStallsWhenItsSnapshotKeepsRestarting(t *testing.T) {
 	}
 	p.observeShard(&s, placement.Shard{Group: 2, Version: 6}, nil)
 	if s.Stalled || !slices.Equal(s.Failed, []uint64{4}) {
-		t.Errorf("after the learner's removal: %+v", s)
+		t.Errorf("shard after the learner's removal = %+v, want no stall and Failed = [4]", s)
 	}
 }
 
@@ -47,12 +47,12 @@ func TestLeaderRejectsStaleSteps(t *testing.T) {
 		{Version: version, Add: 4, Remove: 2}: false, // not a learner
 	} {
 		if err := s.checkStep(f.core, step, &apply.Membership{ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3, 4}}}); (err == nil) != valid {
-			t.Errorf("%+v: got %v", step, err)
+			t.Errorf("checkStep(%+v): unexpected result %v", step, err)
 		}
 	}
 	for _, payload := range [][]byte{{1, 4}, {0, 4, 0}} { // truncated, and without a version
 		if err := s.HandleShardStep(2, 2, payload); !errors.Is(err, drive.ErrFrame) {
-			t.Errorf("frame %v: got %v", payload, err)
+			t.Errorf("HandleShardStep(%v) = %v, want ErrFrame", payload, err)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestCreateFileCanBeRepeatedAfterAKill(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(scratch, "state"), 0o700); err != nil {
 			return err
 		}
-		return os.CopyFS(killed, os.DirFS(dir)) // what a kill at this point leaves
+		return os.CopyFS(killed, os.DirFS(dir)) // capture the files that a crash here would leave
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -35,6 +35,6 @@ func TestCreateFileCanBeRepeatedAfterAKill(t *testing.T) {
 		t.Error(err)
 	}
 	if left, _ := os.ReadDir(killed); len(left) != 1 {
-		t.Errorf("want only the backup, got %v", left)
+		t.Errorf("directory contains %v, want only the backup", left)
 	}
 }

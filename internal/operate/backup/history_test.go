@@ -20,9 +20,9 @@ func TestHistory(t *testing.T) {
 	first := header("shop", "", map[uint64]uint64{1: 10, 2: 20})
 	first.Applied = 80
 	for _, test := range []struct {
-		name             string
-		next             *backup.Header
-		belongs, isReset bool
+		name            string
+		next            *backup.Header
+		wantOK, isReset bool
 	}{
 		{"the same members", header("shop", "", map[uint64]uint64{1: 10, 2: 20}), true, false},
 		{"a replaced member", header("shop", "", map[uint64]uint64{1: 10, 3: 30}), true, false},
@@ -40,7 +40,7 @@ func TestHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := h.Add(test.next)
-		if err == nil != test.belongs || errors.Is(err, backup.ErrHistoryReset) != test.isReset {
+		if err == nil != test.wantOK || errors.Is(err, backup.ErrHistoryReset) != test.isReset {
 			t.Errorf("%s: %v", test.name, err)
 		}
 		if err := h.Add(first); err != nil {

@@ -28,10 +28,10 @@ func TestQuantiles(t *testing.T) {
 		h.add(latency)
 	}
 	slices.Sort(all)
-	for _, part := range []float64{0, 0.5, 0.99, 0.999, 1} {
-		want := all[max(int(math.Ceil(part*float64(len(all)))), 1)-1]
-		if got := h.distribution().quantile(part); got < want || float64(got) > 1.016*float64(want)+1 {
-			t.Errorf("quantile %v is %v, want %v", part, got, want)
+	for _, q := range []float64{0, 0.5, 0.99, 0.999, 1} {
+		want := all[max(int(math.Ceil(q*float64(len(all)))), 1)-1]
+		if got := h.distribution().quantile(q); got < want || float64(got) > 1.016*float64(want)+1 {
+			t.Errorf("quantile %v is %v, want %v", q, got, want)
 		}
 	}
 }
@@ -42,9 +42,9 @@ func TestQuantilesOfFewSamples(t *testing.T) {
 	for latency := range time.Duration(10) {
 		h.add(1 + latency)
 	}
-	for part, want := range map[float64]time.Duration{0: 1, 0.5: 5, 0.9: 9, 0.99: 10, 1: 10} {
-		if got := h.distribution().quantile(part); got != want {
-			t.Errorf("quantile %v of 1 to 10 is %d, want %d", part, got, want)
+	for q, want := range map[float64]time.Duration{0: 1, 0.5: 5, 0.9: 9, 0.99: 10, 1: 10} {
+		if got := h.distribution().quantile(q); got != want {
+			t.Errorf("quantile %v of 1 to 10 is %d, want %d", q, got, want)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestOffer(t *testing.T) {
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		if !near(r.PerSecond, 10_000) || !near(r.RejectedPerSecond, 20_000) || !near(r.Writes.P99, 10) ||
 			r.Rejections.Longest > 1 || r.Missed > 100 || len(r.Failures) > 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestOfferMissed(t *testing.T) {
 		s := &limitedSystem{latency: 10 * time.Millisecond, capacity: 1000}
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		if !near(r.PerSecond, 10_000) || !near(float64(r.Missed), 20_000) {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestOfferFailures(t *testing.T) {
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
 		want := []load.FailureCount{{Kind: "broken", Count: 1000, First: "no disk"}}
 		if !slices.Equal(r.Failures, want) || r.PerSecond != 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }

@@ -84,7 +84,7 @@ func TestMissed(t *testing.T) {
 		s := &system{latency: 100 * time.Millisecond}
 		plan := load.Plan{Clients: 10, Depth: 1, Rate: 1000, Duration: 2 * time.Second, Keys: 1}
 		if r := load.Run(t.Context(), plan, s.dial, func(load.Second) {}); !near(float64(r.Missed), 1800) {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestDepthAndMix(t *testing.T) {
 		plan := load.Plan{Clients: 10, Depth: 8, Duration: 50 * time.Second, Keys: 1, Reads: 75}
 		r := load.Run(t.Context(), plan, s.dial, func(load.Second) {})
 		if !near(r.PerSecond, 800) || !near(float64(r.Reads.Count), 30000) || !near(float64(r.All.Count), 40000) {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestInterrupt(t *testing.T) {
 		defer cancel()
 		plan := load.Plan{Clients: 1, Depth: 1, WarmUp: time.Second, Duration: time.Hour, Keys: 1}
 		if r := load.Run(ctx, plan, s.dial, func(load.Second) {}); !near(r.Seconds, 2) || !near(r.PerSecond, 100) {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
@@ -121,17 +121,17 @@ func TestInterruptedWarmUp(t *testing.T) {
 		plan := load.Plan{Clients: 8, Depth: 1, WarmUp: time.Minute, Duration: time.Minute, Keys: 1, Reads: 50}
 		r := load.Run(ctx, plan, s.dial, func(load.Second) {})
 		if r.Reads.Count+r.Writes.Count > 0 || r.PerSecond != 0 || r.Failures == nil {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }
 
 func TestFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answers := 0
+		responses := 0
 		s := &system{latency: 10 * time.Millisecond, fail: func() error {
-			answers++
-			switch answers {
+			responses++
+			switch responses {
 			case 1, 2, 3:
 				return &load.Failure{Kind: "refused", Err: errors.New("no such command")}
 			case 10:
@@ -143,7 +143,7 @@ func TestFailures(t *testing.T) {
 		r := load.Run(t.Context(), plan, s.dial, func(load.Second) {})
 		want := []load.FailureCount{{"refused", 3, "no such command"}, {"connection lost", 2, "broken pipe"}}
 		if !slices.Equal(r.Failures, want) || r.Writes.Count < 100 || r.Failed.Count != 5 || !near(r.Failed.P50, 10) {
-			t.Errorf("%+v", r)
+			t.Errorf("unexpected result %+v", r)
 		}
 	})
 }

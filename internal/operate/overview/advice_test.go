@@ -29,11 +29,11 @@ func three() []overview.Response {
 	return responses
 }
 
-var errSilent = errors.New("connection refused")
+var errUnreachable = errors.New("connection refused")
 
-func silence(responses []overview.Response, ids ...int) {
+func setDown(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
-		responses[id-1].Status, responses[id-1].Err = nil, errSilent
+		responses[id-1].Status, responses[id-1].Err = nil, errUnreachable
 	}
 }
 
@@ -67,8 +67,8 @@ func restored(responses []overview.Response, generation string) {
 	}
 }
 
-// stray makes members respond as if no other member had data of their generation.
-func stray(responses []overview.Response) {
+// isolate makes members respond as if no other member had data of their generation.
+func isolate(responses []overview.Response) {
 	leaderless(responses)
 	for i := range responses {
 		responses[i].Status.State, responses[i].Status.NotReady = admin.StateNotReady, "no leader"
@@ -90,7 +90,7 @@ func move(responses []overview.Response) {
 	responses[2].Status.State, responses[2].Status.Self.Peer = admin.StateWaiting, "new:7103"
 }
 
-func TestRowOfANewDisk(t *testing.T) {
+func TestRowShowsRejoinProgress(t *testing.T) {
 	t.Parallel()
 	responses := three()
 	expect := func(want string) {
@@ -112,7 +112,7 @@ func TestRowOfANewDisk(t *testing.T) {
 	expect("new disk, catching up: 7 entries remaining")
 	s.Summary = admin.Summary{Groups: 5, NotReady: 3}
 	expect("new disk, catching up: 3 of 5 groups remaining")
-	silence(responses, 2)
+	setDown(responses, 2)
 	expect("new disk, unreachable")
 }
 
@@ -124,11 +124,11 @@ func TestNext(t *testing.T) {
 		want   []string // pairs of substrings: the advice and its command
 	}{
 		{"healthy cluster", func([]overview.Response) {}, nil},
-		{"a member is dead", func(a []overview.Response) { silence(a, 3) },
+		{"a member is dead", func(a []overview.Response) { setDown(a, 3) },
 			[]string{"start it with its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a member is frozen", func(a []overview.Response) { a[2].Status, a[2].Err = nil, overview.ErrTimeout },
 			[]string{"still holds its ports, so kill it first", "connect status --wait"}},
-		{"the leader is dead, and none is elected yet", func(a []overview.Response) { silence(a, 1); leaderless(a) },
+		{"the leader is dead, and none is elected yet", func(a []overview.Response) { setDown(a, 1); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
 				"Member 1 is unreachable", "connect status --wait"}},
 		{"the cluster file has another name for the cluster", func(a []overview.Response) {
@@ -160,16 +160,16 @@ func TestNext(t *testing.T) {
 		{"two of three members are starting", func(a []overview.Response) { start(a, 1, 2); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait",
 				"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
-		{"no quorum", func(a []overview.Response) { silence(a, 1, 2); leaderless(a) },
+		{"no quorum", func(a []overview.Response) { setDown(a, 1, 2); leaderless(a) },
 			[]string{"at least 2 of the voters (1 2 3) must be available", ""}},
-		{"no member responds", func(a []overview.Response) { silence(a, 1, 2, 3) },
+		{"no member responds", func(a []overview.Response) { setDown(a, 1, 2, 3) },
 			[]string{"No member is reachable: start the missing members", ""}},
 		{"the group does not exist, and a member is dead", func(a []overview.Response) {
-			silence(a, 3)
+			setDown(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
 		}, []string{"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
 		{"the members require a token, and one is dead", func(a []overview.Response) {
-			silence(a, 3)
+			setDown(a, 3)
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
 			}
@@ -182,8 +182,8 @@ func TestNext(t *testing.T) {
 		{"a stopped state machine", func(a []overview.Response) {
 			a[1].Status.State, a[1].Status.Groups[0].Role, a[1].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
 		}, []string{"has stopped on member 2", ""}},
-		{"one has left this group, and another one is dead", func(a []overview.Response) {
-			silence(a, 3)
+		{"a member has left this group, and another is dead", func(a []overview.Response) {
+			setDown(a, 3)
 			for i := range 2 {
 				m := &a[i].Status.Groups[0].Membership
 				m.Voters = []admin.Member{m.Voters[0], m.Voters[2]}
@@ -208,7 +208,7 @@ func TestNext(t *testing.T) {
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
 		}, []string{"check the addresses in the node's cluster file", "connect status --wait"}},
 		{"a new disk, and a voter needed for the quorum is dead", func(a []overview.Response) {
-			silence(a, 2)
+			setDown(a, 2)
 			leaderless(a)
 			loseLog(a, 3)
 		}, []string{"start the missing members", ""}},
@@ -216,39 +216,39 @@ func TestNext(t *testing.T) {
 			[]string{"2 of the 3 voters have lost all or part of their log (2 3)", "connect recover"}},
 		{"all logs are corrupted", func(a []overview.Response) { loseLog(a, 1, 2, 3) },
 			[]string{"3 of the 3 voters have lost", "connect recover"}},
-		{"one was not restored with the others", func(a []overview.Response) {
+		{"a member was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
-			stray(a[2:])
+			isolate(a[2:])
 		}, []string{"Member 3 has data from an earlier generation", ""}},
-		{"one was not restored with the others, and has lost its log", func(a []overview.Response) {
+		{"a member was not restored with the others, and has lost its log", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
 		}, []string{"Member 3 has data from an earlier generation", ""}},
-		{"one was restored with the others, and has lost its log", func(a []overview.Response) {
+		{"a member was restored with the others, and has lost its log", func(a []overview.Response) {
 			restored(a, "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
 		}, []string{"will rejoin automatically", "connect status --wait"}},
-		{"only one was restored", func(a []overview.Response) {
+		{"only one member was restored", func(a []overview.Response) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
-			stray(a[2:])
+			isolate(a[2:])
 		}, []string{"Either stop the other members, move their data directories aside and restore them from the same backup", ""}},
 		{"all were restored from different backups", func(a []overview.Response) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")
-			stray(a)
+			isolate(a)
 		}, []string{"restore all of them from the newest backup", ""}},
-		{"the leader is unreachable, and one was not restored with the others", func(a []overview.Response) {
+		{"the leader is unreachable, and a member was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
-			stray(a[2:])
-			silence(a, 1)
+			isolate(a[2:])
+			setDown(a, 1)
 		}, []string{"Member 1 is unreachable", "connect status --wait",
 			"Member 3 has data from an earlier generation", ""}},
-		{"one is partitioned, and reports an earlier rejection of a node", func(a []overview.Response) {
-			stray(a[2:])
+		{"a member is partitioned, and reports an earlier rejection of a node", func(a []overview.Response) {
+			isolate(a[2:])
 			a[2].Status.NotReady += "; this node refuses others (2)"
 		}, []string{"Member 3 is running but receives no messages from the leader", "connect status --wait"}},
-		{"one catches up, and another one is dead", func(a []overview.Response) {
-			silence(a, 3)
+		{"a member is catching up, and another is dead", func(a []overview.Response) {
+			setDown(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"
 		}, []string{"Member 3 is unreachable", "connect status --wait",
 			"Member 2 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
@@ -284,7 +284,7 @@ func TestMembershipOfEarlierGenerationIsIgnored(t *testing.T) {
 	g.Commit, g.Applied, g.Membership.Version = 90, 90, 50
 	g.Membership.Voters = []admin.Member{{ID: 2}, {ID: 3}, {ID: 4}}
 	before := []overview.Response{old}
-	stray(before)
+	isolate(before)
 	responses = append(before, responses...)
 	rows := overview.Rows(responses, 1)
 	if m := overview.Newest(responses, 1); m.Version != 1 || overview.Verdict(rows) != nil || rows[0].Lag != 0 {

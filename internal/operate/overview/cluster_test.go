@@ -58,17 +58,17 @@ func TestUnhealthyGroupsAreListedFirst(t *testing.T) {
 func TestFailureTolerance(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		silent []int
-		serves bool
-		spare  int
+		down      []int
+		serving   bool
+		tolerance int
 	}{{nil, true, 1}, {[]int{3}, true, 0}, {[]int{1, 3}, false, 0}} {
 		responses := three()
-		silence(responses, test.silent...)
+		setDown(responses, test.down...)
 		c := overview.Of(responses, map[uint64]time.Duration{3: 12 * time.Second}, "")
-		if c.Serving != test.serves || c.FailureTolerance != test.spare {
-			t.Errorf("members %v down: unexpected Serving = %v, FailureTolerance = %d", test.silent, c.Serving, c.FailureTolerance)
+		if c.Serving != test.serving || c.FailureTolerance != test.tolerance {
+			t.Errorf("members %v down: unexpected Serving = %v, FailureTolerance = %d", test.down, c.Serving, c.FailureTolerance)
 		}
-		if len(test.silent) > 0 && c.Members[2].Silent != 12 {
+		if len(test.down) > 0 && c.Members[2].Silent != 12 {
 			t.Errorf("member 3: Silent = %v s, want 12", c.Members[2].Silent)
 		}
 	}

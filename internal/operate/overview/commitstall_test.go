@@ -14,7 +14,7 @@ func TestLeaderWithStalledCommitsIsUnhealthy(t *testing.T) {
 		leader.CommitError, leader.Groups[0].CommitStall = "no entry has committed", stall
 		c := overview.Of(responses, nil, "")
 		if c.Verdict == "" || c.Serving != (stall == 0) || c.Members[0].Error != leader.CommitError || len(c.Advice) != 1 {
-			t.Errorf("with a stall of %v s: %+v", stall, c)
+			t.Errorf("commit stall of %v s: unexpected overview %+v", stall, c)
 		}
 	}
 }

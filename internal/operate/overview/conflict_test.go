@@ -34,34 +34,34 @@ func TestConflicts(t *testing.T) {
 		{"one original disk returns", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			bootstrapped(a[2:], "old", 2020)
-			stray(a[2:])
+			isolate(a[2:])
 		}, overview.TwoClusters, "connect recover on the directories of the older cluster"},
-		{"the original disk is from an earlier release", func(a []overview.Response) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
+		{"the original disk is from an earlier release", func(a []overview.Response) { bootstrapped(a[:2], "new", 2022); isolate(a[2:]) },
 			overview.TwoClusters, "Cluster new (members 1 2) is newer"},
 		{"the original disk was restored before the bootstrap", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			restored(a[2:], restoredIn2021)
-			stray(a[2:])
+			isolate(a[2:])
 		}, overview.TwoClusters, "Cluster new (members 1 2) is newer"},
 		{"a member has bootstrapped alone", func(a []overview.Response) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
 			overview.TwoClusters, "move their current directories aside, keep them"},
 		{"a restore has left out a member", func(a []overview.Response) {
 			restored(a[:2], restoredIn2021)
 			bootstrapped(a[2:], "old", 2020)
-			stray(a[2:])
+			isolate(a[2:])
 			reject(a[2:])
 		}, overview.EarlierGeneration, "Member 3"},
 		{"only one member was restored", func(a []overview.Response) {
 			bootstrapped(a[:2], "old", 2020)
 			reject(a[:2])
 			restored(a[2:], restoredIn2021)
-			stray(a[2:])
+			isolate(a[2:])
 		}, overview.LaterGeneration, "Member 3"},
 		{"release 0.3 reports another origin", func(a []overview.Response) { a[0].Status.BeganApart = map[uint64]uint64{3: 7} },
 			overview.TwoClusters, "Node 3"},
-		{"an earlier release reports a conflict", func(a []overview.Response) { stray(a[2:]); a[2].Status.Namesake = true },
+		{"an earlier release reports a conflict", func(a []overview.Response) { isolate(a[2:]); a[2].Status.Namesake = true },
 			overview.TwoClusters, "Node 3"},
-		{"an earlier release only rejects the directory", func(a []overview.Response) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
+		{"an earlier release only rejects the directory", func(a []overview.Response) { isolate(a[2:]); a[2].Status.State = admin.StateRefused },
 			overview.NeedsNewID, "keep its data directory"},
 	} {
 		responses := three()

@@ -27,12 +27,12 @@ func TestAdviceForCorruptedMembers(t *testing.T) {
 			corrupt(&a[2], snapshots)
 		}, overview.LogsCorrupted},
 		"one member is intact": {func(a []overview.Response) {
-			stray(a)
+			isolate(a)
 			loseLog(a, 2)
 			corrupt(&a[2], hole)
 		}, overview.LogsCorrupted},
 		"a snapshot is being received": {func(a []overview.Response) {
-			stray(a)
+			isolate(a)
 			loseLog(a, 2)
 			corrupt(&a[2], snapshots)
 			a[2].Status.Groups[0].Transfers = []admin.SnapshotTransfer{{Bytes: 100}}
@@ -41,7 +41,7 @@ func TestAdviceForCorruptedMembers(t *testing.T) {
 			loseLog(a, 1, 2)
 			corrupt(&a[2], hole)
 		}, overview.LogsLost},
-		"the others are a quorum": {func(a []overview.Response) { stray(a); corrupt(&a[2], hole) }, overview.NoLeader},
+		"the others are a quorum": {func(a []overview.Response) { isolate(a); corrupt(&a[2], hole) }, overview.NoLeader},
 		"the others serve":        {func(a []overview.Response) { corrupt(&a[2], hole) }, overview.NotReady},
 	} {
 		responses := three()

@@ -39,7 +39,7 @@ func TestDivergedMembers(t *testing.T) {
 			"3: diverged from members 1 2", "the cluster is available, but members 1 2 3 have diverged", "the faulty member cannot be identified", true},
 		"the third is not compared": {func(a []overview.Response) { diverge(a, 3, 1) },
 			"1: diverged from member 3", "the cluster is available, but members 1 3 have diverged", "the faulty member cannot be identified", true},
-		"the diverged member was stopped": {func(a []overview.Response) { diverge(a, 1, 3); diverge(a, 2, 3); silence(a, 3) },
+		"the diverged member was stopped": {func(a []overview.Response) { diverge(a, 1, 3); diverge(a, 2, 3); setDown(a, 3) },
 			"3: connection refused", "the cluster is available, but 1 of 3 members are not healthy", "Member 3 is unreachable", false},
 		"an earlier release": {func(a []overview.Response) { diverge(a, 1) },
 			"1: it differs", "the cluster is available, but member 1 has diverged from another member", "Nodes that differ", true},

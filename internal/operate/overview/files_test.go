@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// The row for this situation in internal/test/situations runs only as root.
+// The test case for this situation in internal/test/situations runs only as root.
 func TestNoInodes(t *testing.T) {
 	self := admin.Member{ID: 1, Admin: "127.0.0.1:7201"}
 	group := admin.Group{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: admin.Membership{Group: 1, Voters: []admin.Member{self}}}

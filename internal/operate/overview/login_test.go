@@ -20,31 +20,31 @@ func TestAdviceForAccessErrors(t *testing.T) {
 		}
 	}
 	for _, test := range []struct {
-		name   string
-		change func([]overview.Response)
-		want   []string // substrings of the verdict and the advice
-		not    string
+		name     string
+		change   func([]overview.Response)
+		want     []string // substrings of the verdict and the advice
+		unwanted string
 	}{
-		{"all have expired or are down", func(a []overview.Response) { expire(a, 1, 3); silence(a, 2) },
+		{"every member has an expired certificate or is down", func(a []overview.Response) { expire(a, 1, 3); setDown(a, 2) },
 			[]string{"availability is unknown: 2 of 3", "If the CA key is lost", "Member 2 is unreachable"}, "recover"},
-		{"the leader has expired", func(a []overview.Response) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
-		{"a majority has no leader", func(a []overview.Response) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
-		{"no member responds", func(a []overview.Response) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
-		{"one is down, and may have an old file", func(a []overview.Response) { silence(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
-		{"the token is rejected, and one is down", func(a []overview.Response) {
+		{"the leader's certificate expired", func(a []overview.Response) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
+		{"a quorum has no leader", func(a []overview.Response) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
+		{"no member responds", func(a []overview.Response) { setDown(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
+		{"down member, possibly stale config", func(a []overview.Response) { setDown(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
+		{"the token is rejected, and a member is down", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
-			silence(a, 3)
+			setDown(a, 3)
 		}, []string{"availability is unknown", "Locked out"}, "recover"},
-		{"one has another CA, and one is down", func(a []overview.Response) {
+		{"one member has a different CA, and another is down", func(a []overview.Response) {
 			fail(a, &overview.TLSError{Err: errcode.UntrustedCA.Errorf(otherCA)}, 1)
-			silence(a, 2)
+			setDown(a, 2)
 			leaderless(a)
 		}, []string{"[ca-differs] Member 1", "[member-down] Member 2"}, "recover"},
-		{"one does not trust the operator's CA", func(a []overview.Response) {
+		{"a member does not trust the operator's CA", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindForbidden, Message: otherCA}, 3)
 		}, []string{"[ca-differs] Member 3"}, "token"},
 		{"only the operator trusts both CAs", func(a []overview.Response) {
-			stray(a[2:])
+			isolate(a[2:])
 			a[2].Status.Peers = []admin.Peer{{ID: 1, LastError: otherCA}}
 		}, []string{"[ca-differs] Member 3 cannot connect to member 1"}, "network"},
 		{"the CA has expired", func(a []overview.Response) {
@@ -53,9 +53,9 @@ func TestAdviceForAccessErrors(t *testing.T) {
 	} {
 		responses := three()
 		test.change(responses)
-		if output := verdictAndAdvice(responses); strings.Contains(output, test.not) ||
+		if output := verdictAndAdvice(responses); strings.Contains(output, test.unwanted) ||
 			slices.ContainsFunc(test.want, func(part string) bool { return !strings.Contains(output, part) }) {
-			t.Errorf("%s: want %q without %q, got\n%s", test.name, test.want, test.not, output)
+			t.Errorf("%s: want %q without %q, got\n%s", test.name, test.want, test.unwanted, output)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestNodeWaitsWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
 	responses := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
-	silence(responses, 3)
+	setDown(responses, 3)
 	if output := verdictAndAdvice(responses); !strings.Contains(output, "connect member replace 3=127.0.0.1:7204 --admin 127.0.0.1:7201") {
 		t.Error(output)
 	}

@@ -15,8 +15,8 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 		err       error
 		want      string
 	}{
-		{"moved", true, errSilent, "connect member readdress HOST:PORT --admin 127.0.0.1:7201"},
-		{"down", false, errSilent, "start it with its data directory"},
+		{"moved", true, errUnreachable, "connect member readdress HOST:PORT --admin 127.0.0.1:7201"},
+		{"down", false, errUnreachable, "start it with its data directory"},
 		{"frozen", true, overview.ErrTimeout, "kill it first"},
 	} {
 		responses := three()
@@ -29,7 +29,7 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 	}
 }
 
-func TestCommandsNameAMemberWhenAllWithDataAreSlow(t *testing.T) {
+func TestAdviceHasAdminAddressWhenIntactMembersTimeOut(t *testing.T) {
 	responses := three()
 	loseLog(responses, 3)
 	for i := range 2 {
@@ -42,7 +42,7 @@ func TestCommandsNameAMemberWhenAllWithDataAreSlow(t *testing.T) {
 		}
 		commands++
 		if !strings.Contains(advice.Command, "--admin 127.0.0.1:7201") {
-			t.Errorf("%s: %q names no member", advice.Situation, advice.Command)
+			t.Errorf("%s: command = %q, want the admin address of member 1", advice.Situation, advice.Command)
 		}
 	}
 	if commands == 0 {

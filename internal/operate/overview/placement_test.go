@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// shardedAnswers returns a healthy cluster with one shard on members 1 to 3. The last member leads group 1.
-func shardedAnswers(size uint64) (responses []Response) {
+// shardedResponses returns a healthy cluster with one shard on members 1 to 3. The last member leads group 1.
+func shardedResponses(size uint64) (responses []Response) {
 	m := admin.Membership{Group: 1, Version: 1}
 	var nodes []admin.ShardNode
 	for i := range size {
@@ -37,8 +37,8 @@ func TestShardStates(t *testing.T) {
 		settled        bool
 	}{
 		{"healthy", func(*Response) {}, ShardOK, "<nil>", true},
-		{"move due", func(a *Response) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
-		{"strays", func(a *Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
+		{"rebalance pending", func(a *Response) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
+		{"stray replicas", func(a *Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
 		{"lost replica", func(a *Response) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
 			ShardDegraded, "the cluster is available, but 1 of 5 members are not healthy", false},
 		{"no leader", func(a *Response) { a.Status.Sharding.Stored = nil }, ShardNoLeader, "1 of 1 shards are unavailable", false},
@@ -48,7 +48,7 @@ func TestShardStates(t *testing.T) {
 			}
 		}, ShardUnknown, "the cluster is available, but 3 of 5 members are not healthy", false},
 	} {
-		responses := shardedAnswers(5)
+		responses := shardedResponses(5)
 		for i := range responses {
 			test.edit(&responses[i])
 		}

@@ -24,12 +24,12 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		change             func(a []overview.Response)
 		wantText, unwanted string
 	}{
-		{"member 1 was recovered, and serves behind a partition", 1, func(a []overview.Response) { loseLog(a, 2, 3); silence(a, 1) },
+		{"member 1 was recovered, and serves behind a partition", 1, func(a []overview.Response) { loseLog(a, 2, 3); setDown(a, 1) },
 			"Member 1 is unreachable", "[logs-lost]"},
-		{"the member that is down may complete a generation", 1, func(a []overview.Response) {
+		{"the unreachable member may give a generation its quorum", 1, func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
-			stray(a)
-			silence(a, 1)
+			isolate(a)
+			setDown(a, 1)
 		}, "First restart the unreachable members", "Stop all members"},
 		{"a log is deleted while another member has a new disk", 1, func(a []overview.Response) {
 			loseLog(a, 3)
@@ -38,7 +38,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"two logs are deleted", 1, func(a []overview.Response) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
 			"repair member 2 first", "--wait"},
 		{"two full disks prevent an election", 1, func(a []overview.Response) {
-			stray(a)
+			isolate(a)
 			a[1].Status.Log.Full, a[2].Status.Log.Full = true, true
 		}, "[disk-full]", "recover"},
 		{"a new disk of a node that is not in this group", 2, func(a []overview.Response) {
@@ -52,7 +52,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
 		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
-		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
+		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); setDown(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
 		{"no admission without a leader", 1, func(a []overview.Response) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},

@@ -72,7 +72,7 @@ func TestAdviceInShardedClusters(t *testing.T) {
 			responses[0].Status.Summary.Leading = 1
 		}, []string{"writes are rejected. "}, []string{"another member is the leader"}},
 	} {
-		responses := shardedAnswers(7)
+		responses := shardedResponses(7)
 		test.edit(responses)
 		rows := Rows(responses, 1)
 		text := ""
@@ -84,7 +84,7 @@ func TestAdviceInShardedClusters(t *testing.T) {
 		}
 		for _, phrase := range slices.Concat(test.want, test.reject) {
 			if isWanted := slices.Contains(test.want, phrase); strings.Contains(text, phrase) != isWanted {
-				t.Errorf("%s: %q is wanted: %v\n%s", test.name, phrase, isWanted, text)
+				t.Errorf("%s: want Contains(output, %q) = %v, got output:\n%s", test.name, phrase, isWanted, text)
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func TestFaultToleranceOfShards(t *testing.T) {
 		{"down", stopMember, "degraded, spare 0, needed [1 3]"},
 		{"failed replica", func(a *Response) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
 	} {
-		responses := shardedAnswers(7)
+		responses := shardedResponses(7)
 		test.edit(&responses[1])
 		needed := slices.DeleteFunc([]uint64{1, 2, 3, 4}, func(id uint64) bool { return !IsNeededForQuorum(responses, id) })
 		c := Of(responses, nil, "")
@@ -111,15 +111,15 @@ func TestFaultToleranceOfShards(t *testing.T) {
 }
 
 func TestMemberWithFullMemoryStillVotes(t *testing.T) {
-	responses := shardedAnswers(3)
+	responses := shardedResponses(3)
 	responses[1].Status.Memory.Full = true
 	if spare := Of(responses, nil, "").FailureTolerance; spare != 1 {
-		t.Errorf("%d voters can fail, want 1", spare)
+		t.Errorf("FailureTolerance = %d, want 1", spare)
 	}
 }
 
 func TestShardWithoutLeaderReportsItsEffects(t *testing.T) {
-	responses := shardedAnswers(5)
+	responses := shardedResponses(5)
 	stopMember(&responses[0])
 	responses[1].Status.Sharding.Stored[0].Effects = []admin.Effect{{Name: "charge", Pending: 3}}
 	if effects := PlacementOf(responses).Shards[0].Effects; len(effects) != 1 || effects[0].Pending != 3 {

@@ -17,7 +17,7 @@ func TestSlowMembers(t *testing.T) {
 			advice: "Member 1 is slow: WAL fsync takes 400.1ms, compared with 1.2ms on other members. Check its disk"},
 		"a leader": {admin.Slow{Cause: "processor", Seconds: 0.04, OthersSeconds: 0.0001, Leads: true},
 			"slow: CPU scheduling delay is 40ms, compared with 100µs on other members", "within a minute", "connect drain 1 --admin "},
-		"a leader that stays": {admin.Slow{Cause: "disk", Seconds: 1, OthersSeconds: 0.001, Leads: true, Stays: true},
+		"a leader that keeps leadership": {admin.Slow{Cause: "disk", Seconds: 1, OthersSeconds: 0.001, Leads: true, Stays: true},
 			"slow: WAL fsync takes 1s, compared with 1ms on other members", "undersized for the load", "connect drain 1 --admin "},
 	} {
 		responses := three()

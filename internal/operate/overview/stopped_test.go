@@ -32,15 +32,15 @@ func TestStoppedService(t *testing.T) {
 		verdict string
 		advice  [][]string // substrings of each item of advice
 	}{
-		{"on all", func(a []overview.Response) { halt(a, 1, popPanics, 1, 2, 3) },
+		{"on all members", func(a []overview.Response) { halt(a, 1, popPanics, 1, 2, 3) },
 			"the service has stopped on 3 of 3 members", [][]string{{"members 1 2 3: " + popPanics, replays}}},
-		{"the last member does not receive the command", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1, 2) },
+		{"the last member does not receive the command", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1, 2) },
 			"the service has stopped on 2 of 3 members", [][]string{{"members 1 2: " + popPanics, replays}}},
 		{"on a follower", func(a []overview.Response) { halt(a, 1, popPanics, 2) },
 			"the cluster is available", [][]string{{"member 2: " + popPanics, restart}}},
-		{"on the leader, a moment ago", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1) },
+		{"on the leader, before a new election", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}}},
-		{"on one, and another is dead", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1); silence(a, 3) },
+		{"on one member, another is down", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1); setDown(a, 3) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}, {"Member 3 is unreachable"}}},
 		{"in another group", func(a []overview.Response) {
 			halt(a, 7, popPanics, 1, 2, 3)
@@ -70,7 +70,7 @@ func TestStoppedService(t *testing.T) {
 		c.change(responses)
 		got := overview.Of(responses, nil, "")
 		if !strings.HasPrefix(got.Verdict, c.verdict) || len(got.Advice) != len(c.advice) {
-			t.Errorf("%s: %s: %+v", c.name, got.Verdict, got.Advice)
+			t.Errorf("%s: unexpected verdict %s or advice %+v", c.name, got.Verdict, got.Advice)
 			continue
 		}
 		for i, a := range got.Advice {
@@ -80,7 +80,7 @@ func TestStoppedService(t *testing.T) {
 				}
 			}
 			if strings.Contains(a.Text, "quorum") || strings.Contains(a.Text, "majority") || strings.Contains(a.Text, "election") {
-				t.Errorf("%s: %q", c.name, a.Text)
+				t.Errorf("%s: advice = %q, want no mention of a quorum or an election", c.name, a.Text)
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func TestCheckQuorumWithStoppedServices(t *testing.T) {
 		strings.Contains(err.Error(), "quorum") {
 		t.Errorf("all stopped: unexpected error %v", err)
 	}
-	silence(responses, 2, 3)
+	setDown(responses, 2, 3)
 	if err := overview.CheckQuorum(m, responses); err == nil || !strings.Contains(err.Error(), "A lost majority") {
 		t.Errorf("one stopped and two down: CheckQuorum = %v, want a lost quorum", err)
 	}

@@ -18,7 +18,7 @@ func TestWatchersAreSummed(t *testing.T) {
 		t.Errorf("without a history: got %+v, want %+v", got, want)
 	}
 	addRecent(responses, 1)
-	silence(responses, 3)
+	setDown(responses, 3)
 	for _, test := range []struct{ first, second, sum float64 }{{4, 1.5, 5.5}, {4, -1, 4}, {-1, 0, 0}, {-1, -1, -1}} {
 		responses[0].Status.Recent.TimeSeries.Updates = []float64{99, test.first}
 		responses[1].Status.Recent.TimeSeries.Updates = []float64{test.second}

@@ -70,7 +70,7 @@ type history struct {
 
 func command(group, term, index uint64) string { return fmt.Sprintf("%d.%d.%d ", group, term, index) }
 
-func packed(text string, at int64) []byte {
+func encodeEntry(text string, at int64) []byte {
 	b := binary.LittleEndian.AppendUint64([]byte{2}, uint64(at))
 	return replica.AppendCommand(binary.LittleEndian.AppendUint32(b, 1), replica.Command{Data: []byte(text)})
 }
@@ -115,7 +115,7 @@ func (d *disk) write() *disk {
 			}
 			e := h.other[index]
 			if e == nil {
-				e = &pb.Entry{Data: packed(command(group, term, index), time.Now().UnixNano())}
+				e = &pb.Entry{Data: encodeEntry(command(group, term, index), time.Now().UnixNano())}
 			}
 			e.Index, e.Term = &index, &term
 			d.must(log.Append([]wal.Update{{Group: group, Entries: []*pb.Entry{e}}}, true))
@@ -232,7 +232,7 @@ func TestNewestLogsOnDifferentSurvivors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if aside := result.Archived[two.dir]; !recovery.IsArchived(aside) {
+	if archived := result.Archived[two.dir]; !recovery.IsArchived(archived) {
 		t.Errorf("Archived = %v, want the directory of member 2", result.Archived)
 	}
 	one.checkServes(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 3, 3, 3), 3: entries(3, 1, 1)})
@@ -264,10 +264,10 @@ func TestLogsOfDifferentClustersAreRejected(t *testing.T) {
 		survivors = append(survivors, read(t, d).Target)
 	}
 	if _, err := recovery.Assess(survivors[:2]); err != nil {
-		t.Errorf("a log without an origin: %v", err)
+		t.Errorf("Assess with a log that has no origin file = %v, want nil", err)
 	}
 	if _, err := recovery.Assess(survivors); !strings.Contains(fmt.Sprint(err), "belong to two clusters") {
-		t.Errorf("Assess with two origins = %v, want a cluster conflict", err)
+		t.Errorf("Assess with different origin files = %v, want a cluster conflict", err)
 	}
 }
 
@@ -288,11 +288,11 @@ func TestRecoveryChecksAndInvalidatesUUID(t *testing.T) {
 	for _, file := range superblocks {
 		unknown.must(os.Remove(file))
 	}
-	for d, fits := range map[*disk]bool{withUUID(2, "a"): true, unknown: true, withUUID(2, "b"): false, withUUID(2, ""): false} {
+	for d, wantOK := range map[*disk]bool{withUUID(2, "a"): true, unknown: true, withUUID(2, "b"): false, withUUID(2, ""): false} {
 		other, err := recovery.Read(d.dir)
 		d.must(err)
-		if _, err := recovery.Assess([]*recovery.Survivor{read(t, one).Target, other}); (err == nil) != fits {
-			t.Errorf("with the UUID %q: %v", other.UUID, err)
+		if _, err := recovery.Assess([]*recovery.Survivor{read(t, one).Target, other}); (err == nil) != wantOK {
+			t.Errorf("Assess with UUID %q: unexpected result %v", other.UUID, err)
 		}
 	}
 	result, err := read(t, one).Apply()
@@ -320,7 +320,7 @@ func TestRecoveryFromRejoinedReplica(t *testing.T) {
 		d.must(err)
 		d.checkServes(map[uint64]string{1: entries(1, 1, 2, 2)})
 		if !read(t, d).Done {
-			t.Error("the recovery would be repeated")
+			t.Error("Done = false after the recovery, want true")
 		}
 	}
 }
@@ -392,8 +392,8 @@ func TestCorruptedOnDiskState(t *testing.T) {
 	}
 }
 
-// TestStateWithoutATime reads a group without writes, whose state has no time.
-func TestStateWithoutATime(t *testing.T) {
+// TestStateWithoutTimestamp reads a group without writes, whose state has no timestamp.
+func TestStateWithoutTimestamp(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
 		1: {terms: []uint64{1, 1}, commit: 3, voters: five, snap: 3}}}).write()
@@ -425,8 +425,8 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 func TestRecoveryDuringMembershipChange(t *testing.T) {
 	t.Parallel()
 	change := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointImplicit.Enum()}
-	gone, voter, learner := pb.ConfChangeRemoveNode.Enum(), pb.ConfChangeAddNode.Enum(), pb.ConfChangeAddLearnerNode.Enum()
-	for id, kind := range map[uint64]*pb.ConfChangeType{2: gone, 3: gone, 6: voter, 7: voter, 8: learner} {
+	remove, voter, learner := pb.ConfChangeRemoveNode.Enum(), pb.ConfChangeAddNode.Enum(), pb.ConfChangeAddLearnerNode.Enum()
+	for id, kind := range map[uint64]*pb.ConfChangeType{2: remove, 3: remove, 6: voter, 7: voter, 8: learner} {
 		change.Changes = append(change.Changes, &pb.ConfChangeSingle{Type: kind, NodeId: &id})
 	}
 	data, err := proto.Marshal(change)
@@ -517,7 +517,7 @@ func TestQuorumDuringASwap(t *testing.T) {
 		groups := map[uint64]*history{1: {terms: []uint64{2, 2}, other: entries, commit: commit, voters: []uint64{1, 2, 3}}}
 		c := read(t, (&disk{t, t.TempDir(), 1, groups}).write(), (&disk{t, t.TempDir(), 4, groups}).write()).Groups[0]
 		if !c.HasQuorum || c.IsComplete != want {
-			t.Errorf("commit index %d: %+v", commit, c)
+			t.Errorf("commit index %d: unexpected HasQuorum or IsComplete in %+v", commit, c)
 		}
 	}
 }

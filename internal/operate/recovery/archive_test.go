@@ -21,13 +21,13 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 				1: {terms: []uint64{1, 1, 1}, commit: 3, voters: five, snap: 3}}}).write()
 			first, err := read(t, one).Apply()
 			one.must(err)
-			aside := "2.before-" + string(first.Generation)
-			inside := filepath.Join(two.dir, aside)
-			two.must(os.WriteFile(filepath.Join(filepath.Dir(two.dir), aside), nil, 0o600))
+			archiveName := "2.before-" + string(first.Generation)
+			archiveDir := filepath.Join(two.dir, archiveName)
+			two.must(os.WriteFile(filepath.Join(filepath.Dir(two.dir), archiveName), nil, 0o600))
 			two.must(os.Mkdir(filepath.Join(two.dir, "lost+found"), 0o700))
 			for _, part := range moved {
-				two.must(os.MkdirAll(inside, 0o700))
-				two.must(os.Rename(filepath.Join(two.dir, part), filepath.Join(inside, part)))
+				two.must(os.MkdirAll(archiveDir, 0o700))
+				two.must(os.Rename(filepath.Join(two.dir, part), filepath.Join(archiveDir, part)))
 				two.must(os.Mkdir(filepath.Join(two.dir, part), 0o700))
 			}
 			if to := recovery.ArchivePath(two.dir); to != "" {
@@ -36,14 +36,14 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 
 			result, err := read(t, one, two).Apply()
 			two.must(err)
-			if to := recovery.ArchivePath(two.dir); to != inside || result.Archived[two.dir] != inside {
-				t.Errorf("moved to %q and found at %q, want %s", result.Archived[two.dir], to, inside)
+			if to := recovery.ArchivePath(two.dir); to != archiveDir || result.Archived[two.dir] != archiveDir {
+				t.Errorf("moved to %q and found at %q, want %s", result.Archived[two.dir], to, archiveDir)
 			}
 			left, err := filepath.Glob(filepath.Join(two.dir, "*"))
-			if want := []string{inside, filepath.Join(two.dir, "lost+found")}; err != nil || !slices.Equal(left, want) {
+			if want := []string{archiveDir, filepath.Join(two.dir, "lost+found")}; err != nil || !slices.Equal(left, want) {
 				t.Errorf("the directory has %q (%v), want %q", left, err, want)
 			}
-			s, err := recovery.Read(inside)
+			s, err := recovery.Read(archiveDir)
 			two.must(err)
 			if g := s.Groups[1]; g.Last.Index != 4 || g.Unusable != "" {
 				t.Errorf("archived group = %+v, want an intact log up to index 4", g)
@@ -65,9 +65,9 @@ func TestDirectoryThatCannotBeEmptied(t *testing.T) {
 		1: {terms: []uint64{1, 1}, commit: 3, voters: five, snap: 3}}}).write()
 	first, err := read(t, one).Apply()
 	one.must(err)
-	aside := "2.before-" + string(first.Generation)
-	two.must(os.WriteFile(filepath.Join(filepath.Dir(two.dir), aside), nil, 0o600))
-	two.must(os.MkdirAll(filepath.Join(two.dir, aside, "wal", "in the way"), 0o700))
+	archiveName := "2.before-" + string(first.Generation)
+	two.must(os.WriteFile(filepath.Join(filepath.Dir(two.dir), archiveName), nil, 0o600))
+	two.must(os.MkdirAll(filepath.Join(two.dir, archiveName, "wal", "in the way"), 0o700))
 	before := content(t, two.dir)
 	if _, err := read(t, one, two).Apply(); err == nil {
 		t.Error("Apply succeeded, want an error")

@@ -111,8 +111,8 @@ func TestAssessSelectsNewestLog(t *testing.T) {
 	}
 }
 
-// TestLearnersOfARecoveredClusterStay repeats a recovery after learners have joined. Their directories must stay.
-func TestLearnersOfARecoveredClusterStay(t *testing.T) {
+// TestRepeatedRecoveryKeepsLearners repeats a recovery after learners have joined. Their directories must not be archived.
+func TestRepeatedRecoveryKeepsLearners(t *testing.T) {
 	learner := func(s *recovery.Survivor) { s.Groups[1].State = recovery.Members([]uint64{1}, nil, []uint64{4}) }
 	v, err := recovery.Assess([]*recovery.Survivor{with(survivor(1, nil, at(2, 9)), learner),
 		with(survivor(4, nil, at(2, 9)), learner), with(survivor(5, nil, at(2, 8)), learner)})

@@ -18,6 +18,6 @@ func TestPlacementDependsOnZonesAndReplicas(t *testing.T) {
 		t.Error("different cluster files have the same placement")
 	}
 	if new(restore.Target).Placement() != nil {
-		t.Error("the generation of an unsharded cluster has changed")
+		t.Error("Placement() of an unsharded cluster is not nil, which would change its generation")
 	}
 }

@@ -24,7 +24,7 @@ func TestLogOnAnotherVolume(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restores := func() {
+	checkRestore := func() {
 		t.Helper()
 		if _, err := generation.Read(dir); !errors.Is(err, generation.ErrRestoring) {
 			t.Errorf("generation.Read during the restore = %v, want ErrRestoring", err)
@@ -40,7 +40,7 @@ func TestLogOnAnotherVolume(t *testing.T) {
 	}
 	must(os.Mkdir(filepath.Join(volume, "lost+found"), 0o700), os.Symlink(volume, filepath.Join(dir, "wal")))
 	restore.Reserve(dir)
-	restores()
+	checkRestore()
 
 	// An attempt was interrupted, but it did not write the log on the volume.
 	must(os.Mkdir(filepath.Join(dir, datadir.Restoring, "wal"), 0o700))
@@ -49,5 +49,5 @@ func TestLogOnAnotherVolume(t *testing.T) {
 	}
 	// Now the log on the volume belongs to the interrupted attempt.
 	must(os.WriteFile(filepath.Join(volume, "restoring"), nil, 0o600))
-	restores()
+	checkRestore()
 }

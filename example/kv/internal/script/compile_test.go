@@ -19,13 +19,13 @@ func TestCompileMutatedSource(t *testing.T) {
 		function t . g ( ) a , t [ 1 ] = # t , not a end function t : m ( ) return self end --[[ c ]] for i = 1 , 0x2 , .5 do if i < 2 then break
 		elseif i ~= a or nil then f "s" else t : m { } end end for k , v in pairs ( t ) do while false do end end
 		repeat local z = 0 * -0 ^ 2 % 1e1 until z and true do return f ( ( f ( ) ) ) end`)
-	strays := append(strings.Fields(`[ [= [[ ]] ' " \ \300 -- --[[ . 0 e`), "\x00", "\r", "\n", "\xff")
+	junkTokens := append(strings.Fields(`[ [= [[ ]] ' " \ \300 -- --[[ . 0 e`), "\x00", "\r", "\n", "\xff")
 	compileError, r, e := regexp.MustCompile(`^ERR Error compiling script \(new function\): user_script:[1-9]: `), rand.New(rand.NewPCG(1, 2)), new(Engine)
 	compiled := 0
 	for range 10_000 {
 		mutated := slices.Clone(words)
 		for range 1 + r.IntN(2) {
-			other := [][]string{words, words, strays, {""}}[r.IntN(4)]
+			other := [][]string{words, words, junkTokens, {""}}[r.IntN(4)]
 			mutated[r.IntN(len(mutated))] = other[r.IntN(len(other))]
 		}
 		source := strings.Join(mutated, " ")
@@ -43,7 +43,7 @@ func TestCompileMutatedSource(t *testing.T) {
 		}
 	}
 	if compiled < 100 {
-		t.Errorf("only %d scripts compile", compiled)
+		t.Errorf("%d scripts compiled, want at least 100", compiled)
 	}
 }
 
@@ -101,6 +101,6 @@ func TestStackSizeMatchesCharge(t *testing.T) {
 		t.Fatal(err)
 	}
 	if size, err := e.Run(s, Call{Host: stackWatcher{}}); err != nil || size.(int64) > 3*stackBytesMax {
-		t.Errorf("%v bytes of stack, %v", size, err)
+		t.Errorf("stack size = %v, %v, want at most 3*stackBytesMax", size, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// echo responds to every command with the command's words.
+// echo responds to every command with the command's name and arguments.
 type echo struct{}
 
 func (echo) Run(words []string, _ Meter) (any, error) { return words, nil }
@@ -77,7 +77,7 @@ func TestCacheCountsHeader(t *testing.T) {
 	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 4000)+"\nreturn 1"
 	evaluate(e, source)
 	if e.size < len(source) || len(e.compiled) != 1 {
-		t.Error("the cache keeps more than it counts")
+		t.Error("want one cached script whose accounted size includes its header")
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// copiedLines is the length from which repeated code has to become a function.
+// copiedLines is the minimum number of identical lines that is reported as duplicated code.
 const copiedLines = 20
 
 // codeLine is a line of a declaration without its indentation.
