@@ -30,15 +30,15 @@ func (statelessMachine) Query([]byte) ([]byte, error)                    { retur
 func (statelessMachine) Snapshot(io.Writer) error                        { return nil }
 func (statelessMachine) Restore(io.Reader) error                         { return nil }
 
-// world models a cluster and its continuous backup directory. Every event takes one second.
-type world struct {
+// backupModel models a cluster and its continuous backup directory. Every event takes one second.
+type backupModel struct {
 	*testing.T
-	dir    string
-	now    int64 // seconds
-	groups map[uint64]*group
-	only   bool // the backup requests only some groups
-	number uint64
-	ahead  int64 // clock offset of the queried member
+	dir       string
+	now       int64 // seconds
+	groups    map[uint64]*group
+	isPartial bool // the backup requests only some groups
+	number    uint64
+	ahead     int64 // clock offset of the queried member
 
 	previous uint64 // the last log backup; 0 writes files like release 0.6
 }
@@ -48,31 +48,31 @@ type group struct {
 	entries          [][]byte // from index 2 on
 	times            []int64  // entry timestamps; 0 if an entry has none
 	created, removed int64
-	have             uint64 // last index that is backed up; 0 if none
+	backedUp         uint64 // last index that is backed up; 0 if none
 }
 
 func at(seconds int64) time.Time { return time.Unix(1_800_000_000+seconds, 0) }
 
-func newWorld(t *testing.T) *world {
-	w := &world{T: t, dir: t.TempDir(), groups: map[uint64]*group{}}
-	w.begin(1)
+func newBackupModel(t *testing.T) *backupModel {
+	w := &backupModel{T: t, dir: t.TempDir(), groups: map[uint64]*group{}}
+	w.initGroup(1)
 	return w
 }
 
-func (w *world) must(err error) {
+func (w *backupModel) must(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
 	}
 }
 
-func (w *world) begin(id uint64) {
+func (w *backupModel) initGroup(id uint64) {
 	w.groups[id] = &group{stage: apply.New(statelessMachine{}), created: w.now}
 	w.groups[id].stage.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 
 // append adds an entry. Only entries with a command have a timestamp.
-func (w *world) append(id uint64, commands ...replica.Command) {
+func (w *backupModel) append(id uint64, commands ...replica.Command) {
 	w.now++
 	g := w.groups[id]
 	var data []byte
@@ -85,32 +85,32 @@ func (w *world) append(id uint64, commands ...replica.Command) {
 	w.must(g.stage.ApplyEntry(&pb.Entry{Index: new(g.stage.Index() + 1), Term: new(uint64(1)), Data: data}, nil, nil))
 }
 
-func (w *world) write(id uint64) { w.append(id, replica.Command{Data: []byte("write")}) }
+func (w *backupModel) write(id uint64) { w.append(id, replica.Command{Data: []byte("write")}) }
 
-func (w *world) create(id uint64) {
+func (w *backupModel) create(id uint64) {
 	w.append(1, replica.Command{System: true, Data: apply.CreateGroup(id, 1, nil)})
-	w.begin(id)
+	w.initGroup(id)
 }
 
-func (w *world) remove(id uint64) {
+func (w *backupModel) remove(id uint64) {
 	w.append(1, replica.Command{System: true, Data: apply.RemoveGroup(id)})
 	w.groups[id].removed = w.now
 }
 
 // existing returns the groups in the order in which a member sends them.
-func (w *world) existing() []uint64 {
+func (w *backupModel) existing() []uint64 {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(w.groups)), func(id uint64) bool { return w.groups[id].removed != 0 })
 	slices.Reverse(ids)
 	return ids
 }
 
 // file creates the next file, and returns a function that completes it.
-func (w *world) file(isWhole, lags bool) (*backup.Writer, func() string) {
+func (w *backupModel) file(isFull, lags bool) (*backup.Writer, func() string) {
 	w.now++
 	w.number++
-	path, content := filepath.Join(w.dir, backup.FileName(w.number, isWhole)), &bytes.Buffer{}
-	h := backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.only}
-	if !isWhole && w.previous != 0 {
+	path, content := filepath.Join(w.dir, backup.FileName(w.number, isFull)), &bytes.Buffer{}
+	h := backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.isPartial}
+	if !isFull && w.previous != 0 {
 		h.Previous, w.previous = w.previous, w.number
 	}
 	b, err := backup.NewWriter(content, h)
@@ -121,20 +121,20 @@ func (w *world) file(isWhole, lags bool) (*backup.Writer, func() string) {
 	}
 }
 
-func (w *world) sendState(b *backup.Writer, id uint64) {
+func (w *backupModel) sendState(b *backup.Writer, id uint64) {
 	g := w.groups[id]
 	p := g.stage.Position()
 	w.must(errors.Join(b.Begin(backup.Group{ID: id, Position: backup.Position{Index: p.Index, Term: 1}, Clock: p.Clock}), g.stage.Snapshot(b)))
-	if g.have == 0 {
-		g.have = p.Index
+	if g.backedUp == 0 {
+		g.backedUp = p.Index
 	}
 }
 
 // fullBackup takes a full backup. It calls the given functions before each group.
-func (w *world) fullBackup(meanwhile ...func()) string {
+func (w *backupModel) fullBackup(beforeGroup ...func()) string {
 	b, end := w.file(true, false)
 	for _, id := range w.existing() {
-		for _, f := range meanwhile {
+		for _, f := range beforeGroup {
 			f()
 		}
 		w.sendState(b, id)
@@ -143,38 +143,38 @@ func (w *world) fullBackup(meanwhile ...func()) string {
 }
 
 // poll backs up the entries since the last poll, except those of the lost groups.
-func (w *world) poll(lost ...uint64) string {
+func (w *backupModel) poll(lost ...uint64) string {
 	b, end := w.file(false, false)
 	for _, id := range w.existing() {
 		switch g := w.groups[id]; {
-		case g.have == 0:
+		case g.backedUp == 0:
 			w.sendState(b, id)
 		case slices.Contains(lost, id):
 			w.must(b.Begin(backup.Group{ID: id}))
-			g.have = 0
-		case g.have < g.stage.Index():
-			w.must(b.Begin(backup.Group{ID: id, After: backup.Position{Index: g.have, Term: 1},
+			g.backedUp = 0
+		case g.backedUp < g.stage.Index():
+			w.must(b.Begin(backup.Group{ID: id, After: backup.Position{Index: g.backedUp, Term: 1},
 				Position: backup.Position{Index: g.stage.Index(), Term: 1}}))
-			for _, data := range g.entries[g.have-1:] {
+			for _, data := range g.entries[g.backedUp-1:] {
 				w.must(b.Entry(1, data))
 			}
-			g.have = g.stage.Index()
+			g.backedUp = g.stage.Index()
 		}
 	}
 	return end()
 }
 
 // pollLagging polls a member that has none of the new entries.
-func (w *world) pollLagging() {
+func (w *backupModel) pollLagging() {
 	_, end := w.file(false, true)
 	end()
 }
 
-func (w *world) corrupt(path string) { w.must(os.Truncate(path, 60)) }
+func (w *backupModel) corrupt(path string) { w.must(os.Truncate(path, 60)) }
 
 // plan returns the plan for a point in time, or nil. It fails the test unless the plan has exactly the groups and writes that
 // existed at that time.
-func (w *world) plan(moment int64) *timeline.Plan {
+func (w *backupModel) plan(moment int64) *timeline.Plan {
 	w.Helper()
 	p, err := timeline.PlanFor(backup.Local{}, w.dir, at(moment), false)
 	if errors.Is(err, timeline.ErrNotCovered) {
@@ -196,7 +196,7 @@ func (w *world) plan(moment int64) *timeline.Plan {
 }
 
 // checkRanges checks that Scan reports these ranges, and that PlanFor accepts exactly the times in them.
-func (w *world) checkRanges(want string) {
+func (w *backupModel) checkRanges(want string) {
 	w.Helper()
 	kept, err := timeline.Scan(backup.Local{}, w.dir)
 	w.must(err)
@@ -219,89 +219,89 @@ func (w *world) checkRanges(want string) {
 func TestRanges(t *testing.T) {
 	for _, test := range []struct {
 		name, want string
-		events     func(w *world)
+		events     func(w *backupModel)
 	}{
-		{"writes during a full backup", "[[2 8]]", func(w *world) {
+		{"writes during a full backup", "[[2 8]]", func(w *backupModel) {
 			w.write(1)
 			w.poll()                            // 4
 			w.fullBackup(func() { w.write(2) }) // 7
 			w.poll()
 		}},
-		{"a lost log", "[[2 3] [5 6]]", func(w *world) {
+		{"a lost log", "[[2 3] [5 6]]", func(w *backupModel) {
 			w.poll()   // 3
 			w.write(2) // 4
 			w.poll(2)
 			w.poll()
 		}},
-		{"a group that is written before its state is fetched", "[[2 3] [5 5]]", func(w *world) {
+		{"a group that is written before its state is fetched", "[[2 3] [5 5]]", func(w *backupModel) {
 			w.create(3) // 3
 			w.write(3)
 			w.poll()
 		}},
-		{"the last writes of a removed group", "[[2 3] [6 6]]", func(w *world) {
+		{"the last writes of a removed group", "[[2 3] [6 6]]", func(w *backupModel) {
 			w.poll() // 3
 			w.write(2)
 			w.remove(2) // 5
 			w.poll()
 		}},
-		{"a member that lags", "[[2 2]]", func(w *world) {
+		{"a member that lags", "[[2 2]]", func(w *backupModel) {
 			w.write(2)
 			w.pollLagging()
 		}},
-		{"a request for other groups", "[[2 2]]", func(w *world) {
-			w.only = true
+		{"a request for other groups", "[[2 2]]", func(w *backupModel) {
+			w.isPartial = true
 			w.poll()
 		}},
-		{"a corrupt full backup", "[[2 6]]", func(w *world) {
+		{"a corrupt full backup", "[[2 6]]", func(w *backupModel) {
 			w.write(2)
 			w.corrupt(w.fullBackup())
 			w.write(2)
 			w.poll()
 		}},
-		{"a corrupt log backup", "[[2 3] [5 7]]", func(w *world) {
+		{"a corrupt log backup", "[[2 3] [5 7]]", func(w *backupModel) {
 			w.poll() // 3
 			w.write(2)
 			w.corrupt(w.poll())
 			w.poll()
 			w.fullBackup() // 7
 		}},
-		{"a missing log backup", "[[2 2]]", func(w *world) {
+		{"a missing log backup", "[[2 2]]", func(w *backupModel) {
 			w.write(2)
 			w.must(os.Remove(w.poll()))
 			w.poll()
 			w.write(2)
 			w.poll()
 		}},
-		{"a missing predecessor with the last write of a group", "[[2 2]]", func(w *world) {
+		{"a missing predecessor with the last write of a group", "[[2 2]]", func(w *backupModel) {
 			w.previous = w.number
 			w.write(2)
 			w.must(os.Remove(w.poll()))
 			w.write(1)
 			w.poll()
 		}},
-		{"a missing predecessor before a full backup", "[[2 2] [4 6]]", func(w *world) {
+		{"a missing predecessor before a full backup", "[[2 2] [4 6]]", func(w *backupModel) {
 			w.previous = w.number
 			w.write(2)
 			w.must(os.Remove(w.poll()))
 			w.fullBackup() // 5
 			w.poll()
 		}},
-		{"a failed full backup between linked logs", "[[2 4]]", func(w *world) {
+		{"a failed full backup between linked logs", "[[2 4]]", func(w *backupModel) {
 			w.previous = w.number
 			w.poll()
 			w.number++
 			w.poll()
 		}},
-		{"a restart that resumes from a full backup", "[[2 2] [5 6]]", func(w *world) {
+		{"a restart that resumes from a full backup", "[[2 2] [5 6]]", func(w *backupModel) {
 			w.write(2)
 			w.write(2) // 4
 			w.fullBackup()
-			w.groups[2].have = w.groups[2].stage.Index()
+			w.groups[2].backedUp = w.groups[2].stage.Index()
 			w.poll()
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newBackupModel(t)
 			w.create(2)
 			w.fullBackup() // 2
 			test.events(w)
@@ -314,14 +314,14 @@ func TestRanges(t *testing.T) {
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))
-			some := func() uint64 { ids := w.existing(); return ids[random.IntN(len(ids))] }
-			write := func() { w.write(some()) }
-			events := []func(){write, write, write, write, func() { w.append(some()) }, func() { w.poll() }, func() { w.poll() },
-				func() { w.poll() }, func() { w.poll(some()) }, w.pollLagging, func() { w.fullBackup(write) },
+			w, random := newBackupModel(t), rand.New(rand.NewPCG(seed, 0))
+			randomGroup := func() uint64 { ids := w.existing(); return ids[random.IntN(len(ids))] }
+			write := func() { w.write(randomGroup()) }
+			events := []func(){write, write, write, write, func() { w.append(randomGroup()) }, func() { w.poll() }, func() { w.poll() },
+				func() { w.poll() }, func() { w.poll(randomGroup()) }, w.pollLagging, func() { w.fullBackup(write) },
 				func() { w.create(uint64(len(w.groups) + 1)) },
 				func() {
-					if id := some(); id != 1 {
+					if id := randomGroup(); id != 1 {
 						w.remove(id)
 					}
 				}}
@@ -351,7 +351,7 @@ func TestRandomHistories(t *testing.T) {
 }
 
 func TestPruneKeepsAnIntactBase(t *testing.T) {
-	w := newWorld(t)
+	w := newBackupModel(t)
 	var fullBackups []string
 	for range 4 {
 		fullBackups = append(fullBackups, w.fullBackup(func() { w.write(1) })) // started at 1, 4, 7 and 10
@@ -369,7 +369,7 @@ func TestPruneKeepsAnIntactBase(t *testing.T) {
 }
 
 func TestMemberWhoseClockIsAhead(t *testing.T) {
-	w := newWorld(t)
+	w := newBackupModel(t)
 	w.fullBackup()
 	w.ahead = 3600
 	for range 3 {
@@ -385,7 +385,7 @@ func TestMemberWhoseClockIsAhead(t *testing.T) {
 }
 
 func TestIdleCluster(t *testing.T) {
-	w := newWorld(t)
+	w := newBackupModel(t)
 	w.fullBackup()
 	w.write(1)
 	last := w.poll() // 3
@@ -398,7 +398,7 @@ func TestIdleCluster(t *testing.T) {
 }
 
 func TestPlanReportsClocksThatWereCorrectedLater(t *testing.T) {
-	w := newWorld(t)
+	w := newBackupModel(t)
 	w.fullBackup()
 	target := w.now + 60
 	w.now += 3600
@@ -430,7 +430,7 @@ func (a archive) Open(path string) (io.ReadCloser, error) {
 }
 
 func TestArchivedFilesExpire(t *testing.T) {
-	w, store := newWorld(t), archive{uploaded: map[string]time.Time{}}
+	w, store := newBackupModel(t), archive{uploaded: map[string]time.Time{}}
 	for range 4 {
 		path := w.fullBackup()
 		store.uploaded[path] = at(w.now)
@@ -446,7 +446,7 @@ func TestArchivedFilesExpire(t *testing.T) {
 }
 
 func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
-	w := newWorld(t)
+	w := newBackupModel(t)
 	w.create(2)
 	w.fullBackup()
 	w.write(2)
@@ -465,14 +465,14 @@ func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 
 // The checked file counts only the logs after the latest full backup, and releases up to 0.5 wrote no count.
 func TestUnusedNumberBeforeTheLatestFullBackup(t *testing.T) {
-	missingLog := func(w *world) {
+	missingLog := func(w *backupModel) {
 		w.write(2)
 		w.must(os.Remove(w.poll()))
 	}
-	failedFull := func(w *world) { w.now, w.number = w.now+2, w.number+1 }
+	failedFull := func(w *backupModel) { w.now, w.number = w.now+2, w.number+1 }
 	for _, test := range []struct {
 		name, want string
-		gap        func(*world)
+		gap        func(*backupModel)
 		lastWrite  uint64 // the group that is written just before the latest full backup
 	}{
 		{"missing log of an idle group", "[[2 2] [4 9]]", missingLog, 1}, // the next snapshot covers the time since the write
@@ -481,7 +481,7 @@ func TestUnusedNumberBeforeTheLatestFullBackup(t *testing.T) {
 		{"failed full backup and a group that is written again", "[[2 9]]", failedFull, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newBackupModel(t)
 			w.create(2)
 			w.fullBackup() // 2
 			test.gap(w)

@@ -176,10 +176,10 @@ func FuzzParser(f *testing.F) {
 }
 
 func checkChunking(t *testing.T, stream string, step int) {
-	whole, wholeErr := feed(stream, len(stream)+1)
-	pieces, piecesErr := feed(stream, max(1, step%100))
-	if !reflect.DeepEqual(whole, pieces) || (wholeErr == nil) != (piecesErr == nil) {
-		t.Fatalf("%q: whole %q, %v; in pieces %q, %v", stream, whole, wholeErr, pieces, piecesErr)
+	unsplit, unsplitErr := feed(stream, len(stream)+1)
+	chunked, chunkedErr := feed(stream, max(1, step%100))
+	if !reflect.DeepEqual(unsplit, chunked) || (unsplitErr == nil) != (chunkedErr == nil) {
+		t.Fatalf("%q: unsplit %q, %v; chunked %q, %v", stream, unsplit, unsplitErr, chunked, chunkedErr)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // Closures capture variables of up to 128 bytes by value. A larger Frame would cost the client an allocation for each request.
 func TestFrameStaysSmall(t *testing.T) {
 	if size := reflect.TypeFor[Frame]().Size(); size > 128 {
-		t.Errorf("a Frame takes %d bytes", size)
+		t.Errorf("Frame size = %d bytes, want at most 128", size)
 	}
 }
 
@@ -32,7 +32,7 @@ func TestTraceFrame(t *testing.T) {
 	for size := range len(payload) {
 		f.Payload = []byte(payload[:size])
 		if f.IsTrace() && f.SpanContext().IsValid() {
-			t.Errorf("%d bytes have a valid context", size)
+			t.Errorf("payload truncated to %d bytes has a valid span context", size)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestRecentKeysOfManyUsersAreBounded(t *testing.T) {
 	must(t, run(t, s, l.entry(firstWrites(s.Evictions(limit), 5000, 1)...))[0].refusal)
 }
 
-func TestFormerUsersLeaveNothingBehind(t *testing.T) {
+func TestExpiredUsersLeaveNoMetadata(t *testing.T) {
 	d := &disk{}
 	s, l := initializedState(&durableTape{disk: d})
 	run(t, s, l.entry(firstWrites(s.Evictions(noLimit), 1, 2000)...))
@@ -63,7 +63,7 @@ func TestFormerUsersLeaveNothingBehind(t *testing.T) {
 	run(t, s, l.entry())
 	must(t, s.Commit())
 	if s = reopen(t, d); s.Format() != rollout.Format05 {
-		t.Fatalf("the format is %v before it was needed", s.Format())
+		t.Fatalf("Format() = %v, want Format05", s.Format())
 	}
 	run(t, s, l.entry(prepared(s, noLimit, ann, openSession)))
 	must(t, s.Commit())
@@ -107,7 +107,7 @@ func TestActiveSessionsOutliveIdleOnes(t *testing.T) {
 	}
 }
 
-// Plans of both rules alternate around the entry that changes the rule. One replica restarts and installs snapshots, and another has
+// Old and new eviction plans alternate around the change of rule. One replica restarts and installs snapshots, and another has
 // responses of a different size.
 func TestReplicasAgreeAcrossTheChangeOfRule(t *testing.T) {
 	fulltest.Only(t)
@@ -127,7 +127,7 @@ func TestReplicasAgreeAcrossTheChangeOfRule(t *testing.T) {
 			if step > 40+h.IntN(60) {
 				plan = leader.Evictions
 			}
-			e := h.entryOfUsers(plan(500 + 200*int64(seed)))
+			e := h.multiUserEntry(plan(500 + 200*int64(seed)))
 			if want, got := run(t, leader, e), run(t, onDisk.WithLimits(limits), e); !slices.Equal(got, want) {
 				t.Fatalf("seed %d, step %d: got %v, want %v", seed, step, got, want)
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// entryOfUsers returns an entry with session commands and keyed writes of a few users. They often return after all their keys are gone.
-func (h *history) entryOfUsers(plan *apply.Evictions) *pb.Entry {
+// multiUserEntry returns an entry with session commands and keyed writes of a few users. They often return after all their keys are gone.
+func (h *history) multiUserEntry(plan *apply.Evictions) *pb.Entry {
 	h.clock += h.Int64N(int64(30*time.Hour)) >> h.IntN(24)
 	commands := make([]replica.Command, 1+h.IntN(6))
 	for i := range commands {
@@ -53,7 +53,7 @@ func TestReturningUsersMatchRelease05(t *testing.T) {
 			if h.IntN(3) > 0 { // otherwise the plan is stale, as with entries in flight
 				plan = s.Evictions05(500 + 100*int64(seed))
 			}
-			e := h.entryOfUsers(plan)
+			e := h.multiUserEntry(plan)
 			digest.Write(e.GetData())
 			for _, a := range run(t, s, e) {
 				fmt.Fprintln(digest, a.text, a.refusal)

@@ -22,7 +22,7 @@ func TestOnlyTheFirstCommandBootstrapsShards(t *testing.T) {
 	check(t, s, twoShards, apply.ErrGroupExists)
 	check(t, s, apply.SetNode(1, "a"), apply.ErrNoGroup)
 	if count, _, isFinal := s.Sharding(); count != 0 || !isFinal {
-		t.Errorf("a used group has %d shards, final: %v", count, isFinal)
+		t.Errorf("non-empty group: shards = %d, final = %v; want 0, true", count, isFinal)
 	}
 
 	s = keep()

@@ -127,7 +127,7 @@ func TestHeaviestUserLosesKeysFirst(t *testing.T) {
 	}
 }
 
-func TestKeyIsFoundInEverySpellingAndFormat(t *testing.T) {
+func TestKeyLookupByRawAndCanonicalID(t *testing.T) {
 	s, l := initializedState(&tape{})
 	spelled := func(id, canonical int) replica.Command {
 		c := keyed(id, "a", 0)

@@ -90,7 +90,7 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 	}
 }
 
-func TestUnknownTagIsAnotherVersion(t *testing.T) {
+func TestUnknownSnapshotTagReturnsErrOtherVersion(t *testing.T) {
 	s, _ := initializedState(&tape{})
 	var snapshot bytes.Buffer
 	must(t, s.Snapshot(&snapshot))

@@ -17,7 +17,7 @@ type simulation struct {
 	clock   *clocks.Clock
 	group   clocks.Replicated
 	others  []uint64
-	wrong   []time.Duration // how far each wall clock is ahead
+	skew    []time.Duration // how far each wall clock is ahead
 	up      []bool          // whether each member is reachable
 	settled int             // consecutive ticks in which all members were reachable
 }
@@ -25,7 +25,7 @@ type simulation struct {
 func newSimulation(seed uint64) *simulation {
 	c := &simulation{Rand: rand.New(rand.NewPCG(seed, 0))}
 	n := 3 + 2*c.IntN(2)
-	c.wrong, c.up = make([]time.Duration, n), make([]bool, n)
+	c.skew, c.up = make([]time.Duration, n), make([]bool, n)
 	c.up[0] = true
 	for i := 1; i < n; i++ {
 		c.others = append(c.others, uint64(i))
@@ -38,10 +38,10 @@ func newSimulation(seed uint64) *simulation {
 func (c *simulation) injectFaults(faulty []int) {
 	for _, i := range faulty {
 		if c.IntN(25) == 0 {
-			c.wrong[i] = []time.Duration{0, 2 * time.Second, hour, 9 * hour, -hour, -9 * hour}[c.IntN(6)]
+			c.skew[i] = []time.Duration{0, 2 * time.Second, hour, 9 * hour, -hour, -9 * hour}[c.IntN(6)]
 		}
 	}
-	c.own.wrong = c.wrong[0]
+	c.own.wrong = c.skew[0]
 	for i := range c.others {
 		if c.IntN(40) == 0 {
 			c.up[i+1] = !c.up[i+1]
@@ -61,7 +61,7 @@ func (c *simulation) receiveTimes() (reached int) {
 		}
 		if up && i > 0 {
 			delay := time.Duration(c.IntN(50)) * time.Millisecond
-			c.clock.Hear(uint64(i), began.Add(c.own.now+c.wrong[i]-delay).UnixNano())
+			c.clock.Hear(uint64(i), began.Add(c.own.now+c.skew[i]-delay).UnixNano())
 		}
 	}
 	if c.settled++; reached < len(c.up) {

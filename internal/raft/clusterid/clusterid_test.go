@@ -19,7 +19,7 @@ func TestHandshakeRoundTrip(t *testing.T) {
 	}
 }
 
-func TestLaterGenerationVoidsTheUUID(t *testing.T) {
+func TestLaterGenerationInvalidatesUUID(t *testing.T) {
 	stored := Record{UUID: NewUUID("members")}
 	for g, want := range map[generation.ID]string{"": stored.UUID, generation.New(""): ""} {
 		if got, err := Decode(stored.Encode(), g); err != nil || got.UUID != want {

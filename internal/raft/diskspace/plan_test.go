@@ -20,15 +20,15 @@ func TestShortage(t *testing.T) {
 		want drive.Shortage
 	}{
 		"a large shared disk with 2 GiB free":        {state(100*mib, 2*gib, 4000*gib), drive.NoShortage},
-		"the same, and the snapshot does not fit":    {state(10*gib, 2*gib, 4000*gib), drive.Tight},
+		"shared disk, the snapshot does not fit":     {state(10*gib, 2*gib, 4000*gib), drive.Tight},
 		"a small state on a disk that others fill":   {state(mib, 10*mib, 100*gib), drive.Tight},
 		"headroom for two snapshots":                 {state(10*gib, 12*gib, 23*gib), drive.Tight},
 		"the state nears half of its own disk":       {state(10*gib, 10*gib+100*mib, 21*gib), drive.OnlySmall},
 		"an on-disk state almost fills its disk":     {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
-		"the same, after deletes":                    {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.Tight},
+		"a nearly full disk after deletes":           {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.Tight},
 		"free pages, but no space for the log":       {usage{free: mib, total: 21 * gib, states: 20 * gib, reusable: gib}, drive.OnlySmall},
 		"free space is unknown":                      {usage{free: unlimited}, drive.NoShortage},
-		"the same, and the log cannot get a segment": {usage{free: unlimited, logFull: true}, drive.Tight},
+		"free space is unknown, and the WAL is full": {usage{free: unlimited, logFull: true}, drive.Tight},
 	} {
 		p := plan{best: 100 * gib}
 		if got := p.shortage(&test.usage); got != test.want {
@@ -37,7 +37,7 @@ func TestShortage(t *testing.T) {
 	}
 }
 
-func TestSharedDiskIsNotMeasuredAllTheTime(t *testing.T) {
+func TestSharedDiskMeasurementsAreThrottled(t *testing.T) {
 	const gib = 1 << 30
 	u := usage{free: 2 * gib, total: 4000 * gib, files: 10 * gib, newest: 10 * gib, largest: 10 * gib}
 	if after := u.measureAfter(); after < 8<<20 {
@@ -100,7 +100,7 @@ func TestRestartsUnderLoadLeaveSpaceForDeletes(t *testing.T) {
 		}
 	}
 	if p := (plan{isReleased: true}); p.shortage(&u) == drive.NoCommands {
-		t.Error("a release does not admit deletes that are not exempt")
+		t.Error("non-exempt deletes are still rejected after the reserve was released")
 	}
 }
 

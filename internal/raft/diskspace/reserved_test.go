@@ -13,6 +13,6 @@ func TestReleasedSpaceStaysReserved(t *testing.T) {
 		t.Errorf("after a release: level %s, reserved: %t", LevelName(level), u.isReserved())
 	}
 	if u.free = 300 * mib; u.isReserved() {
-		t.Error("space beyond the reserve is reserved")
+		t.Error("isReserved() = true with more free space than the reserve, want false")
 	}
 }

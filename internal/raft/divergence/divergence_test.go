@@ -23,12 +23,12 @@ func newEcho(caughtUp bool) *Machine {
 	return m
 }
 
-// feed applies entries of two commands each, one entry per time step. The entry at index odd gets a different response.
-func feed(m *Machine, from, to uint64, step time.Duration, odd uint64) {
+// feed applies entries of two commands each, one entry per time step. The entry at index badAt gets a different response.
+func feed(m *Machine, from, to uint64, step time.Duration, badAt uint64) {
 	for i := from; i <= to; i++ {
 		meta, response := statemachine.Meta{Index: i, Time: time.Unix(1000, 0).Add(time.Duration(i) * step)}, []byte{9, byte(i)}
 		_, _ = m.Apply(meta, response)
-		if i == odd {
+		if i == badAt {
 			response = []byte("odd")
 		}
 		_, _ = m.Apply(meta, response)
@@ -38,30 +38,30 @@ func feed(m *Machine, from, to uint64, step time.Duration, odd uint64) {
 // Replicas that are at different indexes, or have skipped entries, compare only what both have seen.
 func TestResponsesOfABusyGroup(t *testing.T) {
 	for _, restored := range []uint64{3001, 3500, 4096, 10_001} {
-		for odd, want := range map[uint64]string{0: "", 12_400: "responses between index 12288 and 13304", 10_100: "a response at index 10100"} {
-			whole, other := newEcho(true), newEcho(true)
-			feed(whole, 1, 14_000, time.Millisecond, 0)
+		for badAt, want := range map[uint64]string{0: "", 12_400: "responses between index 12288 and 13304", 10_100: "a response at index 10100"} {
+			reference, other := newEcho(true), newEcho(true)
+			feed(reference, 1, 14_000, time.Millisecond, 0)
 			feed(other, 1, 2900, time.Millisecond, 0)
 			if err := other.Restore(nil); err != nil {
 				t.Fatal(err)
 			}
-			feed(other, restored, 13_900, time.Millisecond, odd)
+			feed(other, restored, 13_900, time.Millisecond, badAt)
 			var c comparison
-			if c.compareResponses(whole.responses, other.responses, func(bool) bool { return false }); c.response.what != want {
+			if c.compareResponses(reference.responses, other.responses, func(bool) bool { return false }); c.response.what != want {
 				t.Errorf("restored before %d: %q, want %q", restored, c.response.what, want)
 			}
 		}
 	}
 }
 
-// The bounds hold without any exchange, as at a start with many groups.
+// The limits hold even if no checksums are exchanged, for example during startup with many groups.
 func TestChecksumsAreBounded(t *testing.T) {
-	for caughtUp, most := range map[bool]int{false: 2 * responsesIdle, true: responsesMax} {
+	for caughtUp, limit := range map[bool]int{false: 2 * responsesIdle, true: responsesMax} {
 		m := newEcho(caughtUp)
 		for i := range uint64(5000) {
 			m.wantState = caughtUp
 			feed(m, i+1, i+1, time.Second, 0)
-			if len(m.responses) > most || len(m.states) > statesMax || !caughtUp && len(m.states) > 0 {
+			if len(m.responses) > limit || len(m.states) > statesMax || !caughtUp && len(m.states) > 0 {
 				t.Fatalf("caught up: %v: %d checksums of responses and %d of states", caughtUp, len(m.responses), len(m.states))
 			}
 		}
@@ -86,8 +86,8 @@ func replayed(c *Checksums) *Checksums {
 	return c
 }
 
-// While one member runs a build that corrects a response, the states decide, if they can be compared. A build may also add a Hash,
-// or change it.
+// If two builds return different responses, divergence is determined by the state checksums, provided that they are comparable.
+// A build may also add or change a Hash method.
 func TestResponsesOfAnotherBuild(t *testing.T) {
 	for _, test := range []struct {
 		own, other *Checksums

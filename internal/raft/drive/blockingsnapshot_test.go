@@ -67,10 +67,10 @@ func (c *testMember) follow() {
 	c.work()
 }
 
-func (c *testMember) asks() bool {
-	notes := c.notes
-	c.notes = nil
-	return slices.ContainsFunc(notes, func(n sent) bool { return n.to == 2 && n.Kind == permitRequest })
+func (c *testMember) requestedPermit() bool {
+	outbox := c.outbox
+	c.outbox = nil
+	return slices.ContainsFunc(outbox, func(n sent) bool { return n.to == 2 && n.Kind == permitRequest })
 }
 
 // A leader of an earlier release ignores permit requests, so the snapshot is written once the log reaches twice its limit.
@@ -79,7 +79,7 @@ func TestBlockingSnapshotWithoutPermitResponse(t *testing.T) {
 	c.follow()
 	c.apply(10)
 	c.tick(2)
-	if !c.asks() || len(c.store.list) != 0 {
+	if !c.requestedPermit() || len(c.store.list) != 0 {
 		t.Fatalf("want a permit request and no snapshot; got %d snapshots", len(c.store.list))
 	}
 	for range 3 {
@@ -127,10 +127,10 @@ func TestBlockingSnapshotWithPermit(t *testing.T) {
 	if len(c.store.list) != 1 {
 		t.Fatalf("%d snapshots were written, want 1", len(c.store.list))
 	}
-	c.notes = nil
+	c.outbox = nil
 	c.tick(1)
-	if !slices.ContainsFunc(c.notes, func(n sent) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
-		t.Errorf("sent %v, want a permit release", c.notes)
+	if !slices.ContainsFunc(c.outbox, func(n sent) bool { return n.to == 2 && n.Kind == permitRelease && n.SnapshotIndex != 0 }) {
+		t.Errorf("sent %v, want a permit release", c.outbox)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestShortBlockingSnapshotNeedsNoPermit(t *testing.T) {
 	c.follow()
 	c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()) - 1)
 	c.apply(10)
-	if len(c.store.list) != 1 || c.asks() {
+	if len(c.store.list) != 1 || c.requestedPermit() {
 		t.Errorf("%d snapshots were written, want 1 without a permit request", len(c.store.list))
 	}
 }
@@ -272,11 +272,11 @@ func TestPermitRequiresCurrentTerm(t *testing.T) {
 		term uint64
 		want string
 	}{{term - 1, permitWait}, {term, permitGrant}} {
-		c.notes = nil
+		c.outbox = nil
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitRequest, Term: request.term})
 		c.work()
-		if len(c.notes) != 1 || c.notes[0].Kind != request.want {
-			t.Errorf("response to a request from term %d in term %d = %+v, want %s", request.term, term, c.notes, request.want)
+		if len(c.outbox) != 1 || c.outbox[0].Kind != request.want {
+			t.Errorf("response to a request from term %d in term %d = %+v, want %s", request.term, term, c.outbox, request.want)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestStepDownAfterACommitStall(t *testing.T) {
 	}{
 		"no bytes arrive":           {alive: []uint64{2, 3}, stepsDown: true},
 		"a follower's disk is slow": {alive: []uint64{2, 3}, receiver: 2},
-		"the others are no quorum":  {alive: []uint64{2}},
+		"followers lack a quorum":   {alive: []uint64{2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)

@@ -139,7 +139,7 @@ func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
 	}
 }
 
-// Otherwise a member of an earlier release that has lost its log would bootstrap a second cluster.
+// If it reported a position, a member that runs an earlier release and has lost its log would bootstrap a second cluster.
 func TestReplicaWithLostDataReportsNoPosition(t *testing.T) {
 	retired := newStartingGroup(t, 1, 2, 3)
 	_ = retired.group.Node.Retire(1, errLost)
@@ -214,7 +214,7 @@ func TestInitialMemberThatLostItsVoteDoesNotVoteAgain(t *testing.T) {
 			positions[id] = bootstrapped
 		}
 		if votesFor(t, 2, initial, positions) {
-			t.Errorf("a member of %d votes again in the same term", len(initial))
+			t.Errorf("cluster of %d: the member voted twice in the same term", len(initial))
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestCutOffEndsOnlyWithAHeartbeat(t *testing.T) {
 	s.expectAfter(1, false)
 }
 
-func TestCutOffIsNotReportedToAPeerThatWasHeardAgain(t *testing.T) {
+func TestHeartbeatClearsMissedFlag(t *testing.T) {
 	s := newSilenceTest(t)
 	s.expectAfter(3, true)
 	s.receiveHeartbeats()

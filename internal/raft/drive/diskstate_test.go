@@ -30,8 +30,8 @@ func (aheadStage) Open() (bool, error) { return true, nil }
 func (aheadStage) Replace() error      { return nil }
 func (aheadStage) Commit() error       { return nil }
 
-// putAhead gives a group that has not started a state that was committed at index 9.
-func putAhead(d *Driver) {
+// setStateAheadOfLog gives a group that has not started a state that was committed at index 9.
+func setStateAheadOfLog(d *Driver) {
 	stage := aheadStage{d.Applier.state, 1}
 	d.Applier.state, d.DiskState = stage, stage
 }
@@ -42,7 +42,7 @@ func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
 	for name, corruptIndex := range map[string]uint64{"the log looks intact": 0, "it has a hole too": 4} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newCorrupted(t, corruptIndex)
-			putAhead(d)
+			setStateAheadOfLog(d)
 			if got := startDeferred(f, d).wait(1); got != isRetired {
 				t.Errorf("got %s, want: %s", got, isRetired)
 			}
@@ -53,7 +53,7 @@ func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
 // A new replica has no log yet. The previous replica's state contains only committed entries, so the group starts from it.
 func TestNewReplicaStartsFromPreviousState(t *testing.T) {
 	f, d := newReplica(t, newDisk, 1, 2, 3)
-	putAhead(d)
+	setStateAheadOfLog(d)
 	if deferred, err := d.Start(); deferred || err != nil || d.Node.Retirement() != nil {
 		t.Fatalf("Start() = %t, %v, Retirement() = %v; want false, nil, nil", deferred, err, d.Node.Retirement())
 	}
@@ -78,11 +78,11 @@ func (s slowStage) Init(at apply.Position, members []apply.Member) {
 func TestLogLossDuringGroupStartStopsTheNode(t *testing.T) {
 	f, d := newCorrupted(t, 0)
 	d.Applier.state = slowStage{d.Applier.state, func() { _ = d.Node.Retire(2, errLost) }}
-	f.fails = true
+	f.expectFailure = true
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if f.fails {
+	if f.expectFailure {
 		t.Error("the node kept running with a group that may vote despite its lost log tail")
 	}
 }

@@ -14,16 +14,16 @@ func TestLeaderless(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader, lost uint64 // the current leader, and the ticks since it changed
 		starting     bool
-		heard        []uint64
+		reachable    []uint64
 		want         bool
 	}{
-		"leader just lost":            {heard: []uint64{2, 3}},
-		"one of three is down":        {lost: timeout - 1, heard: []uint64{3}},
-		"election timeout elapsed":    {lost: timeout, heard: []uint64{2, 3}, want: true},
+		"leader just lost":            {reachable: []uint64{2, 3}},
+		"one of three is down":        {lost: timeout - 1, reachable: []uint64{3}},
+		"election timeout elapsed":    {lost: timeout, reachable: []uint64{2, 3}, want: true},
 		"partitioned":                 {want: true},
-		"only a learner is reachable": {heard: []uint64{4}, want: true},
-		"not caught up since startup": {starting: true, heard: []uint64{2, 3}, want: true},
-		"leader is known":             {leader: 2, heard: []uint64{2, 3}},
+		"only a learner is reachable": {reachable: []uint64{4}, want: true},
+		"not caught up since startup": {starting: true, reachable: []uint64{2, 3}, want: true},
+		"leader is known":             {leader: 2, reachable: []uint64{2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, d := newFake(t, 1, 2, 3)
@@ -31,7 +31,7 @@ func TestLeaderless(t *testing.T) {
 				t.Fatal(err)
 			}
 			d.Node.Peers.now.Store(1000)
-			for _, id := range c.heard {
+			for _, id := range c.reachable {
 				d.Node.Peers.recordHeartbeat(id, 7)
 			}
 			d.Leader.Store(c.leader)

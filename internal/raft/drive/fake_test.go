@@ -24,24 +24,24 @@ import (
 
 // fake is a passive process and group environment, which the test drives.
 type fake struct {
-	t      *testing.T
-	disk   *crashfs.Mem
-	group  *Group
-	inbox  Inbox
-	turns  int // number of requested loop iterations
-	tasks  []Task
-	readys []AppendRequest
-	events []string
-	sent   []transport.Kind
-	refuse bool // sends fail with ErrNotConnected
-	full   bool // appends fail with ErrDiskFull
-	onSend func()
-	onPost func() // called after an event is added to the inbox
-	peers  []uint64
-	notes  []sent
-	others []*Group        // the node's other groups
-	fails  bool            // a node failure is expected and has not happened yet
-	delays []time.Duration // the arguments of FlushAfter
+	t             *testing.T
+	disk          *crashfs.Mem
+	group         *Group
+	inbox         Inbox
+	wakeups       int // number of requested loop iterations
+	tasks         []Task
+	readys        []AppendRequest
+	events        []string
+	sent          []transport.Kind
+	disconnected  bool // sends fail with ErrNotConnected
+	full          bool // appends fail with ErrDiskFull
+	onSend        func()
+	onPost        func() // called after an event is added to the inbox
+	peers         []uint64
+	outbox        []sent
+	others        []*Group        // the node's other groups
+	expectFailure bool            // a node failure is expected and has not happened yet
+	delays        []time.Duration // the arguments of FlushAfter
 }
 
 // sent is a permit message and its recipient.
@@ -57,16 +57,16 @@ var (
 )
 
 // newFake returns a driver for group 1 on node 1, with an in-memory WAL.
-func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
+func newFake(t *testing.T, initial ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f := &fake{t: t, disk: crashfs.NewMem()}
 	n := &Node{Logger: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
 		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
 		Options: Options{ClusterName: "test", Member: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
-			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, HasConfiguredPeers: len(first) > 1}}
+			SnapshotEntries: 1 << 20, SnapshotBytes: 1 << 30, HasConfiguredPeers: len(initial) > 1}}
 	setLog(n, f.openLog())
-	return f, f.start(n, first...)
+	return f, f.start(n, initial...)
 }
 
 // setLog gives a node a log that belongs to a cluster.
@@ -85,12 +85,12 @@ func logOptions(disk vfs.FS, id uint64) wal.Options {
 }
 
 // start creates a driver for group 1, as the node does at startup.
-func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Logger: n.Logger, InitialMembers: first,
+func (f *fake) start(n *Node, initial ...uint64) *Driver {
+	g := &Group{ID: 1, Node: n, Logger: n.Logger, InitialMembers: initial,
 		Events: f, ApplyStage: f, Limiter: f, SnapshotSender: f, Observer: f}
 	g.raftLog.Store(n.WAL().Group(1))
 	g.Snapshots.Store = noSnapshots{}
-	g.Applier = NewApplier(g, apply.New(silent{}))
+	g.Applier = NewApplier(g, apply.New(noopMachine{}))
 	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
 	f.group = g
 	return NewDriver(g, NewLoop(n, 8, f))
@@ -99,7 +99,7 @@ func (f *fake) start(n *Node, first ...uint64) *Driver {
 func (f *fake) Post(m Event) bool {
 	taken, due := f.inbox.Add(&m, f.group.RedundantAckIndex.Load())
 	if due {
-		f.turns++
+		f.wakeups++
 	}
 	if f.onPost != nil {
 		f.onPost()
@@ -109,7 +109,7 @@ func (f *fake) Post(m Event) bool {
 
 func (f *fake) SetDeferrable(w replica.Deferrable) {
 	if f.inbox.SetDeferrable(w) {
-		f.turns++
+		f.wakeups++
 	}
 }
 
@@ -119,24 +119,26 @@ func (f *fake) Enqueue(t Task) bool                           { f.tasks = append
 func (f *fake) SendSnapshot(uint64, *pb.Message, func(error)) {}
 func (f *fake) Reserve(*Call) error                           { return nil }
 func (f *fake) Release(*Call)                                 {}
-func (f *fake) SendPermitMessage(to uint64, n PermitMessage)  { f.notes = append(f.notes, sent{to, n}) }
-func (f *fake) OnMembershipChange(*apply.Membership, bool)    {}
-func (f *fake) OnStart()                                      {}
-func (f *fake) OnStartupResponse()                            {}
-func (f *fake) OnCaughtUp()                                   {}
-func (f *fake) RunQuery(read func())                          { read() }
-func (f *fake) RunInBackground(work func())                   { work() }
-func (f *fake) OnStop()                                       {}
-func (f *fake) Emit(e Notification)                           { f.events = append(f.events, e.Kind) }
-func (f *fake) Maintain(work func())                          { work() }
-func (f *fake) MaintainNextTick(func())                       {}
-func (f *fake) RunOnLogWriter(work func() error) error        { return work() }
+func (f *fake) SendPermitMessage(to uint64, n PermitMessage) {
+	f.outbox = append(f.outbox, sent{to, n})
+}
+func (f *fake) OnMembershipChange(*apply.Membership, bool) {}
+func (f *fake) OnStart()                                   {}
+func (f *fake) OnStartupResponse()                         {}
+func (f *fake) OnCaughtUp()                                {}
+func (f *fake) RunQuery(read func())                       { read() }
+func (f *fake) RunInBackground(work func())                { work() }
+func (f *fake) OnStop()                                    {}
+func (f *fake) Emit(e Notification)                        { f.events = append(f.events, e.Kind) }
+func (f *fake) Maintain(work func())                       { work() }
+func (f *fake) MaintainNextTick(func())                    {}
+func (f *fake) RunOnLogWriter(work func() error) error     { return work() }
 
 func (f *fake) Fail(err error) {
-	if !f.fails {
+	if !f.expectFailure {
 		f.t.Errorf("the node has failed: %v", err)
 	}
-	f.fails = false
+	f.expectFailure = false
 	f.group.Node.Failed.Store(true)
 }
 
@@ -170,7 +172,7 @@ func (f *fake) Send(_, _ uint64, kind transport.Kind, _ []byte) error {
 	if f.onSend != nil {
 		f.onSend()
 	}
-	if f.refuse {
+	if f.disconnected {
 		return transport.ErrNotConnected
 	}
 	f.sent = append(f.sent, kind)
@@ -192,13 +194,13 @@ func (noSnapshots) Load(uint64) (SnapshotReader, error)      { return nil, snap.
 func (noSnapshots) Create(snap.Meta) (SnapshotWriter, error) { return nil, snap.ErrNotFound }
 func (noSnapshots) RemoveBefore(uint64, ...uint64) error     { return nil }
 
-// silent is a state machine without a state.
-type silent struct{}
+// noopMachine is a state machine without a state.
+type noopMachine struct{}
 
-func (silent) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (silent) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (silent) Snapshot(io.Writer) error                        { return nil }
-func (silent) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
+func (noopMachine) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (noopMachine) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (noopMachine) Snapshot(io.Writer) error                        { return nil }
+func (noopMachine) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
 
 // recordingWaiter is a Waiter that records the completions of a call.
 type recordingWaiter struct {

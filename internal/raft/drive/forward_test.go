@@ -88,7 +88,7 @@ func TestForwardTimeoutWithSilentLeader(t *testing.T) {
 // A command that cannot be sent is returned to the caller.
 func TestCommandThatCannotBeForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	f.refuse = true
+	f.disconnected = true
 	c := &Call{Group: d.Group, Waiter: &recordingWaiter{}}
 	if unsent := d.sendCalls(2, KindForward, []*Call{c}); len(unsent) != 1 || unsent[0] != c {
 		t.Errorf("unsent = %v, want the command", unsent)
@@ -98,7 +98,7 @@ func TestCommandThatCannotBeForwarded(t *testing.T) {
 // Losing the leader may complete commands while they are being sent, after which their memory is reused.
 func TestCommandCompletesWhileBeingForwarded(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
-	f.refuse = true
+	f.disconnected = true
 	e := &recordingWaiter{}
 	c := &Call{Group: d.Group, Payload: []byte("command"), Waiter: e}
 	f.onSend = func() {

@@ -82,7 +82,7 @@ func TestPermits(t *testing.T) {
 		for now := int64(111); now < 170; now++ {
 			p.renew(2, now, timeout)
 			if waits := p.leaderMustWait(1, 0, now, timeout); waits != (now < 160) {
-				t.Errorf("at %d the leader waits: %v", now, waits)
+				t.Errorf("tick %d: leaderMustWait = %v, want true only before tick 160", now, waits)
 			}
 		}
 		request(t, p, 3, 0, 170, 1, true)

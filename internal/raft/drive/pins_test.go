@@ -71,7 +71,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		first  uint64 // the first index of the log afterwards
 	}{
 		{20, 0, 40, 21},
-		{30, 1, 50, 21}, // another reader, or the same one, which may still ask for the entries after 20 again
+		{30, 1, 50, 21}, // another reader, or the same one, which may request the entries after 20 again
 		{20, 1, 60, 21},
 		{70, retentionTicks - 1, 80, 21},
 		{0, 1, 85, 71},
@@ -208,7 +208,7 @@ func TestResultOfEarlierTransferIsIgnored(t *testing.T) {
 		t.Errorf("%d snapshots were sent in this term, want 1", len(s.callbacks)-1)
 	}
 	if p := c.pins[3]; p.state != pinSending || p.snapshotIndex() != current.snapshotIndex() {
-		t.Errorf("the log is kept for the snapshot of index %d in state %d, want %d while it is sent", p.snapshotIndex(), p.state, current.snapshotIndex())
+		t.Errorf("pin has snapshot index %d and state %d, want %d and pinSending", p.snapshotIndex(), p.state, current.snapshotIndex())
 	}
 }
 

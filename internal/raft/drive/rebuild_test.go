@@ -60,7 +60,7 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	}
 }
 
-func TestStalledLogDoesNotOutdateAReplacementSnapshot(t *testing.T) {
+func TestReplacementSnapshotIsAcceptedWhileLogIsStalled(t *testing.T) {
 	c := newTestMember(t)
 	c.DiskState = &fullStage{}
 	c.Driver.Fail(statemachine.ErrCorrupt)

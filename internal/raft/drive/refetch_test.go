@@ -48,14 +48,14 @@ type server struct {
 func (s *server) SendSnapshot(_ uint64, m *pb.Message, _ func(error)) { s.message = m }
 
 // Node 3 was elected in term 6 and then cut off. The others committed entry 10 in term 7, and node 3 lacks that entry. Node 1
-// has lost its snapshots and starts from the one of node 2. A late append from node 3 must not look like lost data to node 1.
+// has lost its snapshots and starts from node 2's snapshot. A late append from node 3 must not look like lost data to node 1.
 func TestRefetchedSnapshotUpdatesTerm(t *testing.T) {
 	members := &pb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}}
 	meta := snap.Meta{Group: 1, Index: 10, Term: 3, ConfState: members}
-	theirs := apply.New(silent{})
-	theirs.Init(apply.Position{Index: 10, Term: 3, Members: members}, nil)
+	peerState := apply.New(noopMachine{})
+	peerState.Init(apply.Position{Index: 10, Term: 3, Members: members}, nil)
 	var body bytes.Buffer
-	if err := theirs.Snapshot(&body); err != nil {
+	if err := peerState.Snapshot(&body); err != nil {
 		t.Fatal(err)
 	}
 	other, peer := newFake(t, 1, 2, 3, 4, 5)
@@ -96,6 +96,6 @@ func TestRefetchedSnapshotUpdatesTerm(t *testing.T) {
 		Term: new(uint64(6)), Index: new(uint64(9)), LogTerm: new(uint64(3)), Commit: new(uint64(9)),
 		Entries: []*pb.Entry{{Index: new(uint64(10)), Term: new(uint64(6))}}}}}})
 	if why := d.Failure(); why != nil {
-		t.Errorf("the group stops: %s", *why)
+		t.Errorf("the group failed: %s", *why)
 	}
 }

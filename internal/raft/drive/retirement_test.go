@@ -19,11 +19,11 @@ var errLost = errors.New("the log has lost its tail")
 func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
 
 // newReplica is like newFake, with the given replica ID.
-func newReplica(t *testing.T, id uint64, first ...uint64) (*fake, *Driver) {
+func newReplica(t *testing.T, id uint64, initial ...uint64) (*fake, *Driver) {
 	t.Helper()
-	f, d := newFake(t, first...)
+	f, d := newFake(t, initial...)
 	setLog(d.Node, openLog(t, logOptions(crashfs.NewMem(), id)))
-	return f, f.start(d.Node, first...)
+	return f, f.start(d.Node, initial...)
 }
 
 // newCorrupted is like newFake, for one of three members that restarts with entries 2 to 8. The entry at corruptIndex is
@@ -108,11 +108,11 @@ func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 	}
 	a := startDeferred(f, d)
 	if got := a.wait(100); got != isRetired || d.RaftLog().Corruption() != nil {
-		t.Fatalf("%s; the log is marked: %v", got, d.RaftLog().Corruption())
+		t.Fatalf("%s, Corruption() = %v; want a retired replica and nil", got, d.RaftLog().Corruption())
 	}
 	setLog(n, openLog(t, logOptions(crashfs.NewMem(), newDisk)))
 	if got := a.wait(1); got != hasStarted || n.ID() != newDisk || d.RaftLog().LastIndex() != 0 {
-		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.RaftLog().LastIndex(), newDisk)
+		t.Errorf("%s: replica ID = %d, last index = %d; want replica %d with an empty log", got, n.ID(), d.RaftLog().LastIndex(), newDisk)
 	}
 }
 
@@ -122,9 +122,9 @@ func TestReplicaThatHasStartedIsRetiredAtTheNextStart(t *testing.T) {
 	if err := d.startCore(); err != nil {
 		t.Fatal(err)
 	}
-	f.fails = true
-	if err := d.Node.Retire(1, errLost); !errors.Is(err, errLost) || f.fails || d.Node.Retirement() != nil {
-		t.Fatalf("Retire = %v, node failed = %t, Retirement() = %v; want errLost, true, nil", err, !f.fails, d.Node.Retirement())
+	f.expectFailure = true
+	if err := d.Node.Retire(1, errLost); !errors.Is(err, errLost) || f.expectFailure || d.Node.Retirement() != nil {
+		t.Fatalf("Retire = %v, node failed = %t, Retirement() = %v; want errLost, true, nil", err, !f.expectFailure, d.Node.Retirement())
 	}
 	if f.restart(d.Node, 0).Node.Retirement() == nil {
 		t.Error("the replica is not retired after a restart")

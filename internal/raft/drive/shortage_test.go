@@ -12,7 +12,7 @@ import (
 // A leader that is low on space transfers leadership only to a member that rejects fewer commands, so transfers cannot cycle.
 func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 	for name, test := range map[string]struct {
-		levels     [3]Shortage // of the leader, and of nodes 2 and 3
+		levels     [3]Shortage // shortage levels of the leader and nodes 2 and 3
 		transferee uint64      // the expected transfer target, or 0 for none
 	}{
 		"all reject large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},

@@ -47,7 +47,7 @@ func (w memSnapshot) Commit() (snap.Manifest, error) {
 }
 
 // panickingMachine is a state machine that cannot be frozen and panics when it writes its state.
-type panickingMachine struct{ silent }
+type panickingMachine struct{ noopMachine }
 
 func (panickingMachine) Snapshot(io.Writer) error { panic("as asked") }
 
@@ -206,7 +206,7 @@ func TestPeerSnapshotRequestsAreCoalesced(t *testing.T) {
 }
 
 // The log is retained back to the older of the two snapshots, so that a node can start from it if the newer one is corrupt.
-func TestLogReachesTheOlderSnapshot(t *testing.T) {
+func TestLogIsRetainedFromOlderSnapshot(t *testing.T) {
 	_, d := newFake(t, 1, 2, 3)
 	update := wal.Update{Group: 1, State: &wal.State{Term: 1, Commit: 40}, Mark: &wal.Mark{Index: 1, Term: 1,
 		ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3}}}}

@@ -61,7 +61,7 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 		earlier = -2 // the node's release does not report fsync times
 	)
 	for name, test := range map[string]struct {
-		syncs      [3]int // of the leader, and of nodes 2 and 3
+		syncs      [3]int // fsync durations of the leader and nodes 2 and 3
 		transferee uint64 // the expected transfer target, or 0 for none
 		at         int    // the expected tick of the transfer
 	}{
@@ -135,7 +135,7 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		reason                 func(*testMember)
-		lags, avoids, declines bool // of node 3
+		lags, avoids, declines bool // behavior of node 3
 		transferee             uint64
 	}{
 		"a full disk":            {reason: full, transferee: 3},
@@ -153,7 +153,7 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 			}
 			own := &wire{fake: c.fake}
 			c.Node.Network = own
-			hearPeers := func() {
+			receiveHeartbeats := func() {
 				for id := uint64(2); id <= 3; id++ {
 					report := slow.Report{Avoids: id == 2 || test.avoids}
 					if err := c.Node.handleHeartbeat(id, report.Append(make([]byte, 3*8+1))); err != nil {
@@ -162,10 +162,10 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 					c.receiveMessage(id, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &status.Term})
 				}
 			}
-			hearPeers()
+			receiveHeartbeats()
 			test.reason(c)
 			for range 10 * c.Node.ElectionTicks {
-				if hearPeers(); own.transferee == 3 && test.declines {
+				if receiveHeartbeats(); own.transferee == 3 && test.declines {
 					own.transferee = 0
 				}
 				c.tick(1)

@@ -8,10 +8,10 @@ func TestFailedNodePersistsNoCommitIndex(t *testing.T) {
 	d.Started.Store(true)
 	d.Commit.Store(5)
 	if updates := d.Node.CommitIndexUpdates(); len(updates) != 1 {
-		t.Fatalf("a healthy node has the updates %v", updates)
+		t.Fatalf("healthy node: CommitIndexUpdates() = %v, want one update", updates)
 	}
 	d.Node.Failed.Store(true) // the groups fail a moment later
 	if updates := d.Node.CommitIndexUpdates(); len(updates) != 0 {
-		t.Errorf("a failed node has the updates %v", updates)
+		t.Errorf("failed node: CommitIndexUpdates() = %v, want none", updates)
 	}
 }

@@ -133,7 +133,7 @@ func TestPlanKeepsTheVotersOfAReturnedDisk(t *testing.T) {
 	c := parseCluster("a a aNS a", "123")
 	c.Members[2].Returned = 3
 	if got := Plan(c).Steps; len(got) > 0 {
-		t.Errorf("got steps %+v", got)
+		t.Errorf("got steps %+v, want none", got)
 	}
 }
 
@@ -208,7 +208,7 @@ func converge(t *testing.T, c Cluster, random *rand.Rand) (swaps int) {
 			}
 		}
 	}
-	t.Fatal("the moves do not end")
+	t.Fatal("the plan did not converge")
 	return 0
 }
 

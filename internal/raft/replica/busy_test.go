@@ -69,7 +69,7 @@ func TestBusyLeaderBatchesEntriesForOtherFollowers(t *testing.T) {
 	c.cores[1].SetBusy(false)
 	c.sent("9")
 	if got, want := c.cores[other].Status().LastIndex, c.cores[1].Status().LastIndex; got != want {
-		t.Errorf("when few groups write again, node %d has the log up to %d, want %d", other, got, want)
+		t.Errorf("after SetBusy(false): node %d has last index %d, want %d", other, got, want)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestBusyLeaderDoesNotBatchDuringMembershipChange(t *testing.T) {
 		c.carryAll()
 		last := c.cores[1].Status().LastIndex
 		if got := c.cores[other].Status().LastIndex; last > before && got != last {
-			t.Fatalf("node %d has the log up to %d when the leader's ends at %d", other, got, last)
+			t.Fatalf("node %d: last index = %d, want the leader's %d", other, got, last)
 		}
 		if _, completions, err := c.end(1, request); completions > 0 {
 			must(t, err)

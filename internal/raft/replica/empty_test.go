@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// beginEmpty starts a node with an empty log, as the driver does: only an initial member may vote immediately after startup.
-func (c *cluster) beginEmpty(id uint64) *replica.Replica {
+// startEmpty starts a node with an empty log, as the driver does: only an initial member may vote immediately after startup.
+func (c *cluster) startEmpty(id uint64) *replica.Replica {
 	c.configure = func(config *replica.Config) { config.Bootstrapped = false }
 	c.begin(id)
 	c.configure = nil
@@ -57,7 +57,7 @@ func TestEmptyReplicaNeitherVotesNorCampaigns(t *testing.T) {
 // still accept messages from the leader that is eventually elected.
 func TestEmptyReplicaAcceptsLeaderAfterManyVoteRequests(t *testing.T) {
 	c := newCluster(t)
-	core := c.beginEmpty(3)
+	core := c.startEmpty(3)
 	c.settle()
 	for range 100_000 {
 		if err := core.Step(2, request(pb.MsgPreVote)); err != nil && !errors.Is(err, replica.ErrRejected) {
@@ -78,7 +78,7 @@ func TestEmptyMemberDoesNotCountTowardChangeQuorum(t *testing.T) {
 	c := newCluster(t)
 	c.cores, c.stores = map[uint64]*replica.Replica{}, map[uint64]*raft.MemoryStorage{}
 	c.begin(1, 1)
-	c.beginEmpty(2)
+	c.startEmpty(2)
 	c.hold = func(m *pb.Message) bool { return m.GetType() == pb.MsgSnap }
 	c.elect(1)
 	_, err := c.change(1, "l2", 0)
@@ -91,7 +91,7 @@ func TestEmptyMemberDoesNotCountTowardChangeQuorum(t *testing.T) {
 // A replica stays empty while its first snapshot is being persisted, even if an earlier append is already durable.
 func TestReplicaIsEmptyUntilTheSnapshotIsDurable(t *testing.T) {
 	c := newCluster(t)
-	core := c.beginEmpty(3)
+	core := c.startEmpty(3)
 	var appends []*replica.Append
 	for _, m := range []*pb.Message{request(pb.MsgHeartbeat), firstSnapshot()} {
 		must(t, core.Step(2, m))

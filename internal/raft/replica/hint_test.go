@@ -109,7 +109,7 @@ func TestCommitHintIgnoresOverwrittenEntry(t *testing.T) {
 		c.settle()
 	}
 	if len(slow) == 0 {
-		t.Fatal("node 2 was sent nothing")
+		t.Fatal("node 2 received no entries")
 	}
 	c.restart(1)
 	c.cut[1] = false
@@ -188,7 +188,7 @@ func (c *cluster) leadUntilRemoved(removal uint64, commands []replica.Proposal) 
 	c.t.Fatalf("node 2 does not apply entry %d: %+v", removal, c.cores[2].Status())
 }
 
-// crashNode1 restarts node 1 with its log up to last. It does not know that the removal is committed, and needs the vote of
+// crashNode1 restarts node 1 with its log up to last. It has not seen the removal commit, and needs the vote of
 // node 2, whose log is longer.
 func (c *cluster) crashNode1(removal, last uint64) {
 	c.t.Helper()
@@ -234,7 +234,7 @@ func (c *cluster) electNode1() {
 
 func (c *cluster) leads(id uint64) bool { return c.cores[id].Status().Role == raft.StateLeader }
 
-// Two voters become one. The leader sends a command to the other member before it knows that the change is committed.
+// Two voters become one. The leader sends a command to the other member before it commits the change.
 func TestCommitHintFromFormerVoter(t *testing.T) {
 	for name, what := range map[string]string{"removed": "r2", "learner": "l2"} {
 		t.Run(name, func(t *testing.T) {
@@ -290,7 +290,7 @@ func TestCommitHintFromReplacedMember(t *testing.T) {
 	_, err := c.change(1, "l4", 0)
 	must(t, err)
 	c.tick()
-	switched := c.cores[1].Status().LastIndex + 2 // after the entry that begins the joint configuration
+	switched := c.cores[1].Status().LastIndex + 2 // after the entry that enters the joint configuration
 	c.changeBeforeCommand("v4 r3", switched, func(m *pb.Message) bool {
 		return (m.GetTo() == 2 || m.GetTo() == 4) && (m.GetIndex() >= switched || m.GetCommit() >= switched)
 	})
@@ -314,7 +314,7 @@ func TestCommitHintFromReplacedMember(t *testing.T) {
 		c.cores[4].Status())
 }
 
-// Two voters become three. The leader dies when one of the others knows that the change is committed and the other one
+// Two voters become three. The leader dies when one of the others has seen the change commit and the other one
 // has the longer log.
 func TestCommitHintFromCandidate(t *testing.T) {
 	for name, informed := range map[string]uint64{"to the new voter": 2, "of the new voter": 4} {
@@ -408,7 +408,7 @@ func TestCommitHintCarriesTerm(t *testing.T) {
 		t.Fatalf("node 5 has %+v, want the entry %d committed; node 1 %+v", s, entry, c.cores[1].Status())
 	}
 
-	c.restart(2) // node 2 no longer knows whether its log has a membership change
+	c.restart(2) // discards node 2's in-memory record of the membership changes in its log
 	pass(2, 5)
 	c.hold = func(m *pb.Message) bool { return m.GetFrom() != 5 || m.GetTo() != 2 }
 	must(t, c.cores[5].Campaign())

@@ -42,13 +42,13 @@ func TestEarlierRoundConfirmsNoLaterRead(t *testing.T) {
 	c.network = c.network[:sent] // drops the heartbeats of the later round
 	c.settle()
 	if c.reads[later] != 0 {
-		t.Error("heartbeats from before the read have confirmed it")
+		t.Error("the read was confirmed by heartbeats that were sent before it")
 	}
 }
 
 // The heartbeats that request a lease are lost. A later round completes their round too, so it must also make the followers withhold
 // their votes.
-func TestLaterRoundCarriesThePromiseOfAnEarlierOne(t *testing.T) {
+func TestLaterRoundInheritsLeaseRequest(t *testing.T) {
 	c := distantLeader(t)
 	c.openRound(true)
 	c.network = nil

@@ -24,7 +24,7 @@ func TestSilentLeaderIsForgottenWithoutAnElection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			if test.empty {
-				c.beginEmpty(3)
+				c.startEmpty(3)
 				c.hold = func(m *pb.Message) bool { // node 3 receives heartbeats, but no entries or snapshots
 					return m.GetTo() == 3 && (m.GetType() == pb.MsgApp || m.GetType() == pb.MsgSnap)
 				}

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// wantLeader checks the leader and the term that replicas 2 and 3 know.
+// wantLeader checks the leader and the term that replicas 2 and 3 report.
 func (c *cluster) wantLeader(term uint64, leaders ...uint64) {
 	c.t.Helper()
 	two, three := c.cores[2].Status(), c.cores[3].Status()
@@ -24,7 +24,7 @@ func TestEarlyElectionNeedsNoTick(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.elect(1)
-			c.cores[1].Read([]replica.Read{&read{}}) // a linearizable read asks for no promise
+			c.cores[1].Read([]replica.Read{&read{}}) // a linearizable read does not request a lease
 			c.settle()
 			c.cut[1] = true
 			for _, ids := range steps {
@@ -53,7 +53,7 @@ func TestEarlyElectionChoosesTheLongerLog(t *testing.T) {
 	}
 }
 
-func TestOneWrongHintDeposesNoLeader(t *testing.T) {
+func TestSingleFalseSuspicionDoesNotDeposeLeader(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	for range 30 {
@@ -65,7 +65,7 @@ func TestOneWrongHintDeposesNoLeader(t *testing.T) {
 	c.wantLeader(2, 1)
 }
 
-func TestHintDoesNotShortenThePromise(t *testing.T) {
+func TestSuspicionDoesNotShortenLease(t *testing.T) {
 	c := leading(t)
 	c.cut[1] = true
 	c.cores[2].Suspect(1, true)

@@ -6,7 +6,7 @@ import (
 )
 
 func TestFollowerWithALongerRoundTripDoesNotDelayATransfer(t *testing.T) {
-	moves, _, _ := scenario{sample: func(m moment) Sample {
+	moves, _, _ := scenario{sample: func(m sampleInput) Sample {
 		switch {
 		case m.id == 3:
 			return Sample{Sync: ms, Link: 24 * ms}

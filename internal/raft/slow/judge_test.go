@@ -19,8 +19,8 @@ var (
 	noReport = Sample{Late: -1} // the member is down, or runs an earlier release
 )
 
-// moment holds the inputs that determine a member's sample.
-type moment struct {
+// sampleInput holds the inputs that determine a member's sample.
+type sampleInput struct {
 	second int
 	id     uint64
 	leads  bool
@@ -30,7 +30,7 @@ type moment struct {
 type scenario struct {
 	members   int // default 3
 	seconds   int // default 600
-	sample    func(moment) Sample
+	sample    func(sampleInput) Sample
 	preferred uint64 // takes the leadership whenever it does not avoid leading, as the balancer does
 	full      uint64
 	declines  bool           // every transfer fails
@@ -46,7 +46,7 @@ func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 	for id := range uint64(max(3, s.members)) {
 		g.Voters = append(g.Voters, id+1)
 	}
-	judges, began := make([]Judge, len(g.Voters)+1), make([][]uint64, len(g.Voters)+1)
+	judges, started := make([]Judge, len(g.Voters)+1), make([][]uint64, len(g.Voters)+1)
 	received := map[uint64]Report{}
 	for second := 1; second <= max(600, s.seconds); second++ {
 		if to := s.manual[second]; to != 0 {
@@ -58,7 +58,7 @@ func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 		sent, now := map[uint64]Report{}, g
 		slowMembers = nil
 		for _, id := range g.Voters {
-			sample := s.sample(moment{second, id, id == now.Leader})
+			sample := s.sample(sampleInput{second, id, id == now.Leader})
 			if sample == noReport {
 				continue
 			}
@@ -68,12 +68,12 @@ func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 					peers[peer] = r
 				}
 			}
-			v := judges[id].Step(Input{Self: id, Sample: sample, Peers: peers, Began: began[id], Full: id == s.full,
+			v := judges[id].Step(Input{Self: id, Sample: sample, Peers: peers, Began: started[id], Full: id == s.full,
 				Groups: func() []Group { return []Group{now} }})
 			if r, _ := ParseReport(v.Report.Append(nil)); r != nil {
 				sent[id] = *r
 			}
-			if began[id] = v.Moves; len(v.Moves) > 0 {
+			if started[id] = v.Moves; len(v.Moves) > 0 {
 				moves = append(moves, fmt.Sprintf("%d:%d>%d", second, id, v.Heirs[0]))
 				if !s.declines {
 					g.Leader = v.Heirs[0]
@@ -89,8 +89,8 @@ func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 }
 
 // when returns the sample bad whenever the predicate holds, starting at second 21.
-func when(bad Sample, is func(moment) bool) func(moment) Sample {
-	return func(m moment) Sample {
+func when(bad Sample, is func(sampleInput) bool) func(sampleInput) Sample {
+	return func(m sampleInput) Sample {
 		if m.second > 20 && is(m) {
 			return bad
 		}
@@ -99,13 +99,13 @@ func when(bad Sample, is func(moment) bool) func(moment) Sample {
 }
 
 // each gives every member its own sample from second 21 on.
-func each(samples ...Sample) func(moment) Sample {
-	return func(m moment) Sample { return when(samples[m.id-1], func(moment) bool { return true })(m) }
+func each(samples ...Sample) func(sampleInput) Sample {
+	return func(m sampleInput) Sample { return when(samples[m.id-1], func(sampleInput) bool { return true })(m) }
 }
 
 func TestSlowLeaderTransfers(t *testing.T) {
 	fulltest.Only(t)
-	leads := func(m moment) bool { return m.leads }
+	leads := func(m sampleInput) bool { return m.leads }
 	for name, s := range map[string]scenario{
 		"a slow disk":             {sample: each(badDisk, healthy, healthy), want: "26:1>2", slowMembers: "1"},
 		"a starved processor":     {sample: each(starved, healthy, healthy), want: "26:1>2", slowMembers: "1"},
@@ -115,43 +115,43 @@ func TestSlowLeaderTransfers(t *testing.T) {
 		"a leader that is busy":   {sample: each(Sample{Sync: ms, Late: 80 * ms, Busy: true}, healthy, healthy), neverSlow: true},
 		"busy on a slow disk":     {sample: each(Sample{Sync: 400 * ms, Busy: true}, healthy, healthy), want: "26:1>2", slowMembers: "1"},
 		"the others are busy":     {sample: each(starved, Sample{Late: 40 * ms, Busy: true}, Sample{Late: 40 * ms, Busy: true}), neverSlow: true},
-		"a disk of another kind":  {sample: each(Sample{Sync: 15 * ms}, healthy, healthy), neverSlow: true},
+		"a slightly slower disk":  {sample: each(Sample{Sync: 15 * ms}, healthy, healthy), neverSlow: true},
 		"three times as slow":     {sample: each(Sample{Sync: 300 * ms}, Sample{Sync: 100 * ms}, Sample{Sync: 100 * ms}), neverSlow: true},
 		"no quorum is faster":     {sample: each(badDisk, badDisk, healthy), neverSlow: true},
 		"slow in another way":     {sample: each(Sample{Sync: 100 * ms}, starved, starved), neverSlow: true},
 		"a peer does not report":  {sample: each(badDisk, noReport, healthy), neverSlow: true},
 		"a peer's disk is full":   {sample: each(badDisk, healthy, healthy), full: 2, slowMembers: "1stays"},
-		"a pause of five seconds": {sample: when(badDisk, func(m moment) bool { return m.leads && m.second%60 < 5 }), neverSlow: true},
+		"a pause of five seconds": {sample: when(badDisk, func(m sampleInput) bool { return m.leads && m.second%60 < 5 }), neverSlow: true},
 		"all slow down and recover, the leader first and last": {neverSlow: true,
-			sample: when(badDisk, func(m moment) bool {
+			sample: when(badDisk, func(m sampleInput) bool {
 				return m.second >= 32 && m.second < 100 || m.leads && m.second >= 30 && m.second < 101
 			})},
-		"the peers do not write": {neverSlow: true, sample: func(m moment) Sample {
+		"the peers do not write": {neverSlow: true, sample: func(m sampleInput) Sample {
 			return map[bool]Sample{true: badDisk, false: idle}[m.leads]
 		}},
-		"a write every four seconds": {want: "44:1>2", slowMembers: "1", sample: func(m moment) Sample {
+		"a write every four seconds": {want: "44:1>2", slowMembers: "1", sample: func(m sampleInput) Sample {
 			if m.second%4 != 0 {
 				return idle
 			}
 			return each(badDisk, healthy, healthy)(m)
 		}},
-		"the disk recovers": {sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 }), want: "26:1>2"},
+		"the disk recovers": {sample: when(badDisk, func(m sampleInput) bool { return m.id == 1 && m.second < 100 }), want: "26:1>2"},
 		"one disk after the other": {want: "26:1>2 205:2>1", slowMembers: "2",
-			sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 100 || m.id == 2 && m.second >= 200 })},
+			sample: when(badDisk, func(m sampleInput) bool { return m.id == 1 && m.second < 100 || m.id == 2 && m.second >= 200 })},
 
 		"load follows the leadership": {seconds: 10_000, sample: when(starved, leads), want: "26:1>2", slowMembers: "2stays"},
 		"the same with five members":  {members: 5, seconds: 10_000, sample: when(starved, leads), want: "26:1>2 32:2>3", slowMembers: "3stays"},
 		"the same with a preferred leader": {seconds: 10_000, preferred: 1, sample: when(starved, leads),
 			want: "26:1>2", slowMembers: "2stays"},
 		"intermittent load": {seconds: 10_000, want: "26:1>2 305:2>1 605:1>2",
-			sample: when(starved, func(m moment) bool { return m.leads && m.second%300 < 60 })},
+			sample: when(starved, func(m sampleInput) bool { return m.leads && m.second%300 < 60 })},
 		"a preferred leader with a slow disk": {preferred: 1, sample: each(badDisk, healthy, healthy), want: "26:1>2", slowMembers: "1"},
 		"a preferred leader that is slow only while it leads": {seconds: 5000, preferred: 1,
-			sample: when(starved, func(m moment) bool { return m.leads && m.id == 1 }), want: "26:1>2 105:1>2 595:1>2 4445:1>2"},
+			sample: when(starved, func(m sampleInput) bool { return m.leads && m.id == 1 }), want: "26:1>2 105:1>2 595:1>2 4445:1>2"},
 
 		"an operator chooses the slow member": {sample: each(badDisk, healthy, healthy), manual: map[int]uint64{100: 1},
 			want: "26:1>2 159:1>2", slowMembers: "1"},
-		"no member takes over": {declines: true, sample: when(badDisk, func(m moment) bool { return m.id == 1 && m.second < 150 }),
+		"no member takes over": {declines: true, sample: when(badDisk, func(m sampleInput) bool { return m.id == 1 && m.second < 150 }),
 			want: "26:1>2 87:1>2 148:1>2"},
 	} {
 		t.Run(name, func(t *testing.T) {

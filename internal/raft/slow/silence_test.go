@@ -33,14 +33,14 @@ func TestSilenceLimitAdapts(t *testing.T) {
 	want("with a long election timeout", s.Tick(now+interval, interval, 8*timeout), 2*timeout)
 }
 
-func TestOnlyConfirmedEarlyTransfersLengthenTheAvoidance(t *testing.T) {
+func TestOnlyConfirmedEarlyTransfersExtendBackoff(t *testing.T) {
 	groups, targets := []Group{{ID: 7, Leader: 1, Voters: []uint64{1, 2, 3}}}, []uint64{2, 3}
 	fast := Report{Delays: Delays{Sync: time.Millisecond}}
 	var j Judge
-	// avoidedFor returns for how many periods the node avoids leading after the given number of slow ones.
+	// avoidedFor returns the number of periods in which the node avoids leadership, given slowPeriods periods of slow fsyncs.
 	avoidedFor := func(slowPeriods int) (periods int) {
 		if moves := j.RecordLongSync(1, groups, targets, true); len(moves) != 1 {
-			t.Fatalf("got the moves %v", moves)
+			t.Fatalf("transfers = %v, want one", moves)
 		}
 		for ; j.avoids(); periods++ {
 			sample := Sample{Sync: time.Millisecond}
@@ -52,7 +52,7 @@ func TestOnlyConfirmedEarlyTransfersLengthenTheAvoidance(t *testing.T) {
 		return periods
 	}
 	if moves := j.RecordLongSync(1, groups, targets[:1], true); moves != nil {
-		t.Errorf("without a faster majority, got the moves %v", moves)
+		t.Errorf("transfers without a faster quorum = %v, want none", moves)
 	}
 	for range 3 {
 		if periods := avoidedFor(1); periods != avoidFirst {

@@ -41,6 +41,6 @@ func TestEditKeepsOwnerAndMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := int(info.Sys().(*syscall.Stat_t).Uid); got != owner || info.Mode().Perm() != 0o640 {
-		t.Errorf("the file is now of user %d with mode %v; want user %d and 0640", got, info.Mode(), owner)
+		t.Errorf("owner = %d, mode = %v; want %d, 0640", got, info.Mode(), owner)
 	}
 }

@@ -41,7 +41,7 @@ func TestCertificatesAreReloaded(t *testing.T) {
 	}
 }
 
-// docs/security.md promises two seconds.
+// New certificates must be in use within two seconds, as documented in docs/security.md.
 func TestNewCertificatesAreUsedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCertDir(t)

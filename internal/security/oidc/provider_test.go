@@ -15,7 +15,7 @@ import (
 )
 
 func TestTokenFile(t *testing.T) {
-	var path atomic.Value // of the keys; also serves as the current token
+	var path atomic.Value // URL path of the key set; also serves as the current token
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		credentials := r.Header.Get("Authorization")
 		switch {

@@ -25,7 +25,7 @@ func TestNextCommitIncludesAFailedBackgroundCommit(t *testing.T) {
 	}
 	check(t, errors.Join(m.Commit([]sm.Record{record("b", "2")}), m.Close()))
 	if got := fmt.Sprintf("%s", must(m.Open(m.dir))); got != "[{a 1} {b 2}]" || !bytes.Equal(written(t, m.Snapshot), want) {
-		t.Errorf("the state differs, or its records: %s", got)
+		t.Errorf("wrong state or records after reopening; records = %s", got)
 	}
 }
 
@@ -52,8 +52,8 @@ func TestBackgroundCommitRemapsDuringReads(t *testing.T) {
 
 func TestNoBackgroundCommitWithLittleSpace(t *testing.T) {
 	m := openHosted(t, t.TempDir(), 10, 900)
-	if m.leave(1 << 20); must(m.StartCommit(nil)) != nil {
-		t.Error("the commit was started")
+	if m.setFreeSpace(1 << 20); must(m.StartCommit(nil)) != nil {
+		t.Error("a background commit started despite low disk space")
 	}
 }
 

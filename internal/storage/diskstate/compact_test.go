@@ -100,12 +100,12 @@ func TestCompactionDetectsALostWrite(t *testing.T) {
 	}
 }
 
-func TestCompactionEndsWithARestore(t *testing.T) {
+func TestRestoreCancelsCompaction(t *testing.T) {
 	m := openHosted(t, t.TempDir(), 100, 1000)
 	snapshot := written(t, m.Snapshot)
 	wantError(t, m.compact(func() { check(t, m.Restore(bytes.NewReader(snapshot))) }), "canceled")
 	if files := must(os.ReadDir(m.dir)); len(files) != 1 {
-		t.Errorf("the directory has %v", files)
+		t.Errorf("files = %v, want only the state file", files)
 	}
 }
 

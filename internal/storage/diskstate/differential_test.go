@@ -219,7 +219,7 @@ func TestDiskMatchesMemory(t *testing.T) {
 			memory, disk := newMachine(), open(t, newMachine(), dir, diskstate.Options{})
 			var want []string
 			var applied, committed uint64
-			write := func() {}        // of the last background commit
+			write := func() {}        // writes the last background commit
 			verifyFrozen := func() {} // reads an earlier commit, once
 			defer func() { verifyFrozen() }()
 			for i := range fulltest.Count[uint64](150, 600) {

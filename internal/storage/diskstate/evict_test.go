@@ -157,7 +157,7 @@ func TestEvictionKeepsPinsAndAliases(t *testing.T) {
 	}))
 }
 
-// An eviction can lose the change of another goroutine, which release 0.5 allowed. A weak pointer shows whether one has happened.
+// Release 0.5 allowed other goroutines to modify elements, and eviction can lose such changes. Weak pointers detect evictions.
 func TestElementsAreNotEvictedByDefault(t *testing.T) {
 	m := filled(t, 200, newDocument(32<<10))
 	limitMemory(t)

@@ -275,7 +275,7 @@ func testBitFlips(t *testing.T, flips, commitEvery int) {
 		}
 		m.overwrite(t, at, file[at])
 	}
-	t.Logf("snapshots reported %d flips, and were right despite the others", detected)
+	t.Logf("snapshots detected %d bit flips, and were unaffected by the rest", detected)
 	noError(t, m.checkSnapshot(t, "no fault", want))
 }
 

@@ -56,7 +56,7 @@ func TestSnapshotUnderWrites(t *testing.T) {
 				t.Errorf("a state of %d KiB has %d KiB of unused pages after the snapshot", before>>10, free>>10)
 			}
 			if files := must(os.ReadDir(m.dir)); len(files) != 1 {
-				t.Errorf("the directory has %v", files)
+				t.Errorf("files = %v, want only the state file", files)
 			}
 		})
 	}

@@ -391,7 +391,7 @@ func TestDeleteFuncKeepsChangesInPlace(t *testing.T) {
 }
 
 // Reading a committed entry allocates, so allocations count the tombstones that a scan crosses.
-func TestQueuesDoNotCrossTheirTombstonesAgain(t *testing.T) {
+func TestQueuesDoNotRescanTombstones(t *testing.T) {
 	check(t, filled(t, 2000, 0).write(func(s *single[int]) {
 		allocations := testing.AllocsPerRun(400, func() {
 			for _, queue := range []iter.Seq2[int, int]{s.M.All(), s.M.From(1000), s.M.Backward()} {

@@ -40,7 +40,7 @@ func testLargeSample[K cmp.Ordered](t *testing.T, keyOf func(int) K) {
 	for from := 0; from < count; from += step {
 		before := m.Sample()
 		if set(from, from+step, 1); !before.Partial || slices.Equal(before.Sums, m.Sample().Sums) {
-			t.Errorf("%+v misses the changes from the key %v", before, keyOf(from))
+			t.Errorf("sample %+v does not cover the changes starting at key %v", before, keyOf(from))
 		}
 	}
 	memory := inMemory[state]()
@@ -75,7 +75,7 @@ func TestSampleOfAnUndecodableElementDoesNotStopTheMachine(t *testing.T) {
 	})
 	m := openScripted[single[int8]](t, dir, diskstate.Options{})
 	if sample := m.Sample(); len(sample.Sums) > 0 {
-		t.Errorf("got %+v", sample)
+		t.Errorf("Sample() = %+v, want no checksums", sample)
 	}
 	check(t, m.write(func(s *single[int8]) { s.M.Set(1, 1) }))
 }

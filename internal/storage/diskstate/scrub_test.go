@@ -160,7 +160,7 @@ func TestLostWriteIsDetectedAfterItWasOverwritten(t *testing.T) {
 	}
 }
 
-func TestRestartRemembersALostWrite(t *testing.T) {
+func TestLostWriteIsReportedAfterRestart(t *testing.T) {
 	for _, isHeld := range []bool{false, true} {
 		m := openRelease05(t, isHeld)
 		check(t, m.finishScrub())

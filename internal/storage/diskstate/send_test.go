@@ -18,10 +18,10 @@ import (
 )
 
 // send returns the sent file. It calls each function during the transfer, lets the sender react, and reads a further part.
-func (m hosted) send(meanwhile ...func()) ([]byte, error) {
+func (m hosted) send(hooks ...func()) ([]byte, error) {
 	var sent bytes.Buffer
 	err := m.SendFile(context.Background(), func(_ []sm.Record, _ int64, file io.Reader) error {
-		for _, do := range meanwhile {
+		for _, do := range hooks {
 			do()
 			time.Sleep(time.Second) // in virtual time
 			if _, err := io.CopyN(&sent, file, 300<<10); err != nil {

@@ -69,8 +69,8 @@ func (m hosted) reopen(t *testing.T) {
 	check(t, err)
 }
 
-// leave limits the further growth of the file.
-func (m hosted) leave(space int64) {
+// setFreeSpace limits the further growth of the file.
+func (m hosted) setFreeSpace(space int64) {
 	capacity := must(os.Stat(m.path)).Size() + space
 	m.free = func() int64 { return capacity - must(os.Stat(m.path)).Size() }
 }
@@ -84,7 +84,7 @@ func deleteEveryFourth(s *texts) {
 func TestScatteredDeletesFitOnAFullDisk(t *testing.T) {
 	for _, size := range []int{900, 20_000} {
 		m := openHosted(t, t.TempDir(), 4<<20/size, size)
-		m.leave(256 << 10)
+		m.setFreeSpace(256 << 10)
 		check(t, m.write(deleteEveryFourth))
 		want := written(t, m.Snapshot)
 
@@ -106,7 +106,7 @@ func TestScatteredDeletesFitOnAFullDisk(t *testing.T) {
 
 func TestFreedPagesAreReused(t *testing.T) {
 	m := openHosted(t, t.TempDir(), 1000, 900)
-	m.leave(32 << 10)
+	m.setFreeSpace(32 << 10)
 	check(t, m.write(func(s *texts) { s.A.DeleteFunc(func(key int, _ string) bool { return key%4 > 0 }) }))
 	check(t, m.Commit(nil))
 	if got := m.ReusableBytes(); got < 400<<10 {
@@ -116,7 +116,7 @@ func TestFreedPagesAreReused(t *testing.T) {
 	check(t, m.Commit(nil))
 }
 
-// Space comes and goes between any two transactions, and the file must always hold an entire commit.
+// Free space changes randomly between transactions. The file must never contain a partial commit.
 func TestCommitsInStepsAreAtomic(t *testing.T) {
 	fulltest.Only(t)
 	postponed, unfinished := 0, 0

@@ -19,7 +19,7 @@ import (
 	sm "github.com/connectraft/connect/statemachine"
 )
 
-// The test's memory limit writes marks after about 2,000 deletes of these keys.
+// With this memory limit, tombstones spill to the file as delete marks after about 2,000 deletes of long keys.
 const (
 	tombstoneLimit = 64 << 20
 	longKeyCount   = 6000
@@ -117,7 +117,7 @@ func TestLargeDeleteIsAtomic(t *testing.T) {
 	}
 }
 
-// The disk has no space for a copy of the table or of the deleted keys. A crash between any two transactions finds an entire commit.
+// The disk has no space for a copy of the table or of the deleted keys. A crash between any two transactions leaves a complete commit.
 func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
 	fulltest.Only(t)
 	dir, h := t.TempDir(), &host{free: ample}
@@ -166,7 +166,7 @@ func TestLargeDeleteLeavesNoMarkDuringAHold(t *testing.T) {
 	}
 }
 
-// The marks of a delete that a crash has interrupted must not count for the next one.
+// The marks of a delete that a crash has interrupted must not be committed with the next delete.
 func TestMarksOfAnUncommittedDeleteAreDiscarded(t *testing.T) {
 	fulltest.Only(t)
 	dir := t.TempDir()

@@ -74,6 +74,6 @@ func TestDialSkipsSilentAndRefusingAddresses(t *testing.T) {
 		_ = conn.Close()
 	}
 	if _, err := s.dialAny(t.Context(), "tcp", []string{refusing, refusing}, port); err == nil {
-		t.Error("got no error, although all addresses refuse")
+		t.Error("dialAny succeeded, want a connection refused error")
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestBuildIDMakesReadingTheRestUnnecessary(t *testing.T) {
+func TestBuildIDIsReadFromHeader(t *testing.T) {
 	self, err := os.ReadFile(os.Args[0])
 	if err != nil {
 		t.Fatal(err)

@@ -17,10 +17,10 @@ func TestCgroupLimit(t *testing.T) {
 	}{
 		"no cgroups":      {"", nil, 0},
 		"v2 in container": {"0::/\n", map[string]string{v2 + "memory.max": "1000\n"}, 1000},
-		"v2 without":      {"0::/a\n", map[string]string{v2 + "a/memory.max": "max\n"}, 0},
+		"v2 unlimited":    {"0::/a\n", map[string]string{v2 + "a/memory.max": "max\n"}, 0},
 		"v2 of a parent":  {"0::/a/b\n", map[string]string{v2 + "a/b/memory.max": "3000\n", v2 + "a/memory.max": "2000\n"}, 2000},
 		"v1":              {"5:cpu:/b\n4:memory:/a\n0::/\n", map[string]string{v1 + "a/memory.limit_in_bytes": "1000\n"}, 1000},
-		"v1 without":      {"4:memory:/\n", map[string]string{v1 + "memory.limit_in_bytes": none}, 0},
+		"v1 unlimited":    {"4:memory:/\n", map[string]string{v1 + "memory.limit_in_bytes": none}, 0},
 		"v1 of the host":  {"4:cpu,memory:/docker/1\n", map[string]string{v1 + "memory.limit_in_bytes": "1000\n"}, 1000},
 		"malformed":       {"x\n::..\n", map[string]string{v2 + "memory.max": ""}, 0},
 	} {
@@ -76,7 +76,7 @@ func TestDecisions(t *testing.T) {
 			<-m.collect
 		}
 		if m.Full() != step.full || collects != step.collects {
-			t.Errorf("%s: full %v and collects %v, want %v and %v", step.name, m.Full(), collects, step.full, step.collects)
+			t.Errorf("%s: Full() = %v, GC requested = %v; want %v, %v", step.name, m.Full(), collects, step.full, step.collects)
 		}
 	}
 }
@@ -107,10 +107,10 @@ func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
 	const limit = 10 << 30
 	m := NewMonitor(limit, slog.New(slog.DiscardHandler))
 	if !m.Reserve(limit, 0) || !m.Reserve(1, 0) {
-		t.Error("the first command of a group waits")
+		t.Error("Reserve = false for a group's first command, want true")
 	}
 	if m.Reserve(1, 1) {
-		t.Error("its second command does not wait")
+		t.Error("Reserve = true for a group's second command, want false")
 	}
 }
 

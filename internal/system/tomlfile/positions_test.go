@@ -48,8 +48,8 @@ z = false
 	}
 	for _, text := range []string{text, strings.ReplaceAll(text, "\n", "\r\n"), "\ufeff" + text} {
 		got := map[string]int{}
-		for path, place := range Positions(text) {
-			got[path] = place.Line
+		for path, position := range Positions(text) {
+			got[path] = position.Line
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)
@@ -65,15 +65,15 @@ func FuzzPositions(f *testing.F) {
 	f.Add("[[a.b]]\nc = [{d = 1}, {d.e = '''\n'x'''}]\n\"\\u0061\" = 1979-05-27 07:32:00Z # x\n")
 	f.Add("a = \"\"\"\\\n  b\\\"\"\"\"\n[x.y]\n[x]\nz={}\n[[q]]\n[q.r]\n[[q]]\n[q.r]\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		places := Positions(text)
-		for path, place := range places {
-			if place.Line < 1 || place.Line > strings.Count(text, "\n")+1 {
-				t.Errorf("%s in line %d", path, place.Line)
+		positions := Positions(text)
+		for path, position := range positions {
+			if position.Line < 1 || position.Line > strings.Count(text, "\n")+1 {
+				t.Errorf("%s in line %d", path, position.Line)
 			}
 		}
 		var tree map[string]any
 		if _, err := toml.Decode(text, &tree); err == nil && plain(text) {
-			requirePlaces(t, places, "", tree)
+			requirePositions(t, positions, "", tree)
 		}
 	})
 }
@@ -81,22 +81,22 @@ func FuzzPositions(f *testing.F) {
 // plain reports whether text has no escapes. Escapes in keys are decoded by Go's rules, so such a key may have no position.
 func plain(text string) bool { return !strings.Contains(text, `\`) }
 
-func requirePlaces(t *testing.T, places map[string]Position, path string, v any) {
-	if _, ok := places[path]; !ok && path != "" {
+func requirePositions(t *testing.T, positions map[string]Position, path string, v any) {
+	if _, ok := positions[path]; !ok && path != "" {
 		t.Errorf("no position for %s", path)
 	}
 	switch v := v.(type) {
 	case map[string]any:
 		for key, v := range v {
-			requirePlaces(t, places, Child(path, key), v)
+			requirePositions(t, positions, Child(path, key), v)
 		}
 	case []map[string]any:
 		for i, v := range v {
-			requirePlaces(t, places, Element(path, i), v)
+			requirePositions(t, positions, Element(path, i), v)
 		}
 	case []any:
 		for i, v := range v {
-			requirePlaces(t, places, Element(path, i), v)
+			requirePositions(t, positions, Element(path, i), v)
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// The tasks of a client. It increments a key, and continues after errors.
+// Client tasks. In each, the client increments a key and ignores errors.
 const (
 	forever          = "forever"
 	once             = "once"
@@ -37,23 +37,23 @@ type mode struct {
 	name          string
 	needsKey      bool   // requires clusterKey
 	program       string // interpreter for several.js or several.py; if empty, see connectInGo
-	repeats       bool   // retries an INCR whose reply was lost
-	alwaysRepeats bool   // retries cannot be disabled
-	staysDown     bool   // the tested release cannot fail over, with any server
+	retries       bool   // retries an INCR whose reply was lost
+	alwaysRetries bool   // retries cannot be disabled
+	noFailover    bool   // the tested release cannot fail over, with any server
 }
 
 var modes = []mode{
-	{name: "go-redis Addrs", repeats: true},
-	{name: "go-redis MasterName", repeats: true},
+	{name: "go-redis Addrs", retries: true},
+	{name: "go-redis MasterName", retries: true},
 	{name: "rueidis InitAddress", needsKey: true},
 	{name: "rueidis PreferClusterShards"},
 	{name: "rueidis MasterSet"},
-	{name: "ioredis Cluster", program: "node", repeats: true},
-	{name: "ioredis sentinels", program: "node", repeats: true},
+	{name: "ioredis Cluster", program: "node", retries: true},
+	{name: "ioredis sentinels", program: "node", retries: true},
 	{name: "node-redis createCluster", program: "node"},
-	{name: "node-redis createSentinel", program: "node", repeats: true},
+	{name: "node-redis createSentinel", program: "node", retries: true},
 	{name: "redis-py Sentinel", program: python},
-	{name: "redis-py RedisCluster", program: python, needsKey: true, repeats: true, alwaysRepeats: true, staysDown: true},
+	{name: "redis-py RedisCluster", program: python, needsKey: true, retries: true, alwaysRetries: true, noFailover: true},
 }
 
 // installedModes calls test for a cluster without clusterKey and for one with it, with the modes that apply to each.
@@ -135,7 +135,7 @@ func valueOf(n *proctest.Node, key string) (value int64) {
 func TestSeveralAddresses(t *testing.T) {
 	t.Parallel()
 	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
-		modes = slices.DeleteFunc(modes, func(m mode) bool { return m.staysDown })
+		modes = slices.DeleteFunc(modes, func(m mode) bool { return m.noFailover })
 		c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, configuration)
 		c.StartAll()
 		c.Ready()
@@ -187,10 +187,10 @@ func TestLostReply(t *testing.T) {
 		c.Ready()
 		for i, m := range modes {
 			tasks := map[string]int64{once: 1}
-			if m.repeats {
+			if m.retries {
 				tasks[once] = 2
 			}
-			if m.repeats && !m.alwaysRepeats {
+			if m.retries && !m.alwaysRetries {
 				tasks[onceWithoutRetry] = 1
 			}
 			for task, want := range tasks {

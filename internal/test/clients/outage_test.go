@@ -78,7 +78,7 @@ type tally struct{ acknowledged, unknown int64 }
 
 // outage stops two of three nodes while a client of the third, which is the leader or a follower, increments the
 // key n repeatedly. No increment may be lost, and none applied twice.
-func outage(t *testing.T, begin func(t *testing.T, address string) (stop func() tally)) {
+func outage(t *testing.T, startClient func(t *testing.T, address string) (stop func() tally)) {
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
@@ -89,7 +89,7 @@ func outage(t *testing.T, begin func(t *testing.T, address string) (stop func() 
 			if role == "follower" {
 				n = c.Nodes[n.ID%3]
 			}
-			stop := begin(t, n.Client)
+			stop := startClient(t, n.Client)
 			awaitIncrement(t, n)
 			signalOthers(t, c, n, syscall.SIGSTOP)
 			<-time.After(outageTime)

@@ -69,9 +69,9 @@ func TestClientsWithPasswords(t *testing.T) {
 }
 
 // hasErrorPrefix reports whether an error has the given prefix. An empty prefix matches only nil.
-func hasErrorPrefix(err error, with string) bool {
-	if with == "" || err == nil {
-		return err == nil && with == ""
+func hasErrorPrefix(err error, prefix string) bool {
+	if prefix == "" || err == nil {
+		return err == nil && prefix == ""
 	}
-	return strings.HasPrefix(err.Error(), with)
+	return strings.HasPrefix(err.Error(), prefix)
 }
