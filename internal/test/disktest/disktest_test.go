@@ -9,14 +9,14 @@ import (
 func TestTimeoutsScaleWithFsyncLatency(t *testing.T) {
 	measured := syncTime
 	defer func() { syncTime = measured }()
-	for takes, want := range map[time.Duration]time.Duration{
+	for latency, want := range map[time.Duration]time.Duration{
 		0:                      20 * time.Millisecond,
 		5 * time.Millisecond:   20 * time.Millisecond,
 		300 * time.Millisecond: 150 * time.Millisecond,
 	} {
-		syncTime = func() time.Duration { return takes }
+		syncTime = func() time.Duration { return latency }
 		if got := Tick(20 * time.Millisecond); got != want {
-			t.Errorf("fsync latency %v: Tick = %v, want %v", takes, got, want)
+			t.Errorf("fsync latency %v: Tick = %v, want %v", latency, got, want)
 		}
 	}
 	syncTime = func() time.Duration { return 300 * time.Millisecond }

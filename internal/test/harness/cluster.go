@@ -29,9 +29,9 @@ type embedsNode interface {
 type Cluster[N embedsNode] struct {
 	ClusterID string
 	Config    string // the cluster file
-	Tables    string // what the file has besides the members
+	Tables    string // TOML tables that follow the members
 	Program   string
-	Args      []string        // further arguments of every node
+	Args      []string        // extra arguments for every node
 	Prepare   func(*exec.Cmd) // if set, adjusts the command of every node
 	Nodes     []N
 

@@ -20,7 +20,7 @@ import (
 // requestTimeout limits HTTP and Redis requests. It exceeds the servers' own timeout.
 const requestTimeout = 15 * time.Second
 
-// startClients runs the load until ctx is done. Operations in flight then run to their end.
+// startClients runs the load until ctx is done. Operations in flight then run to completion.
 func (r *run) startClients(ctx context.Context, usesLeases bool) *sync.WaitGroup {
 	var clients sync.WaitGroup
 	repeat := func(meanPause time.Duration, operation func()) {

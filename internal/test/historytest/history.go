@@ -101,7 +101,7 @@ func (h *history) checkOutcomes(key string, applied map[int]appliedWrite) {
 		}
 	}
 	if h.observed[key] > total {
-		h.t.Errorf("a client has observed %q at %d, but its final value is %d", key, h.observed[key], total)
+		h.t.Errorf("a client observed %q at %d, but its final value is %d", key, h.observed[key], total)
 	}
 }
 
@@ -110,7 +110,7 @@ func (h *history) checkCoverage() {
 	h.t.Logf("%+v", h.counts)
 	for kind, count := range h.counts {
 		if count.ok == 0 {
-			h.t.Errorf("no %s has succeeded", kind)
+			h.t.Errorf("no %s succeeded", kind)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type run struct {
 	history *history
 }
 
-// member is the part of a node's state that other goroutines than the test's may access.
+// member is the part of a node's state that goroutines other than the test's may access.
 type member struct {
 	// server is closed while the node is down.
 	server atomic.Pointer[server.Server]
@@ -55,12 +55,12 @@ func Run(t *testing.T, seed uint64) {
 	cancel()
 	load.Wait()
 
-	time.Sleep(3 * time.Second) // a write that was wrongly reported as failed may still be on its way
+	time.Sleep(3 * time.Second) // a write that was wrongly reported as failed may still be in flight
 	c := r.newClient()
 	for _, key := range keys {
 		applied, err := listWrites.Call(t.Context(), c, key)
 		if err != nil {
-			t.Fatalf("the cluster has not recovered: %v", err)
+			t.Fatalf("the cluster did not recover: %v", err)
 		}
 		r.history.checkOutcomes(key, applied)
 	}

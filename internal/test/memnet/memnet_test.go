@@ -70,7 +70,7 @@ func TestCloseUnblocksRead(t *testing.T) {
 	})
 }
 
-func TestAnAddressHasOneListenerAtATime(t *testing.T) {
+func TestAddressIsExclusiveUntilListenerCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Network
 		address := network.Address()

@@ -45,7 +45,7 @@ func TestEffectsAndTimersAreListedOnlyForAdmins(t *testing.T) {
 	b.awaitText("#effects .why", "rejected <img src=x>")
 	b.awaitText("#timers", "<img src=x>19")
 	if n := eval[int](b, `document.images.length`); n != 0 {
-		t.Errorf("the service's text created %d elements", n)
+		t.Errorf("unescaped service text created %d images, want 0", n)
 	}
 	b.checkNoOverflow()
 	b.resize(360, 800)
@@ -60,7 +60,7 @@ func TestEffectsAndTimersAreListedOnlyForAdmins(t *testing.T) {
 	b = browse(t, "http://reader:secret@"+n.Admin+"/", 1280)
 	b.awaitText("header", "The only member is healthy.")
 	if eval[bool](b, `Object.values(listings).some((l) => l.isLoading || l.page) || document.body.innerText.includes("Pending")`) {
-		t.Error("the page requests listings for the role read")
+		t.Error("the page requested listings for a read-only user")
 	}
 	b.checkConsole()
 }

@@ -51,7 +51,7 @@ func TestPictures(t *testing.T) {
 	for i, n := range c.Nodes {
 		clients.Go(func() { load(ctx, n.Client, i) })
 	}
-	pass(t, *pictures)
+	runLoadFor(t, *pictures)
 	b := browse(t, "http://"+c.Nodes[0].Admin+"/", 1200)
 	b.awaitText("header", "All 5 members are healthy.")
 	b.picture("page-healthy.png", 1200, 780)
@@ -60,7 +60,7 @@ func TestPictures(t *testing.T) {
 	// A member that stays down until the others have compacted their logs receives a snapshot.
 	c.Kill(c.Nodes[3])
 	for range 3 {
-		pass(t, 10*time.Second)
+		runLoadFor(t, 10*time.Second)
 		o.Run("snapshot 1 2 3 5 --admin", c.Nodes[0].Admin)
 	}
 	c.Kill(c.Nodes[4])
@@ -71,8 +71,8 @@ func TestPictures(t *testing.T) {
 	b.picture("page-phone-trouble.png", 390, 844)
 }
 
-// pass waits while the clients generate load.
-func pass(t *testing.T, d time.Duration) {
+// runLoadFor waits while the clients generate load.
+func runLoadFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	select {
 	case <-time.After(d):
@@ -115,7 +115,7 @@ func load(ctx context.Context, address string, seed int) {
 func (b *tab) picture(name string, width, height int64) {
 	b.t.Helper()
 	b.resize(width, height)
-	pass(b.t, 3*time.Second) // long enough to fetch and render an update
+	runLoadFor(b.t, 3*time.Second) // long enough to fetch and render an update
 	b.checkNoOverflow()
 	png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 	if err != nil {

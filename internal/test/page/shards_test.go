@@ -45,7 +45,7 @@ func TestPlacementOfShards(t *testing.T) {
 	b.checkNoOverflow()
 	b.resize(360, 800)
 	if eval[bool](b, `document.documentElement.scrollWidth > innerWidth`) {
-		t.Error("on a phone the page scrolls sideways, and not only the grid")
+		t.Error("the page scrolls horizontally at phone width, want only the grid to scroll")
 	}
 	b.checkConsole()
 }

@@ -5,7 +5,7 @@ import "testing"
 
 // Address reserves a loopback address for the test. While the test runs, the kernel does not give the
 // port to processes that ask for any free port, as the tests of other packages do at the same time. The
-// test can listen on it by number as often as it likes; while nothing listens, connections are refused.
+// test can bind the port explicitly any number of times; while nothing listens, connections are refused.
 func Address(t testing.TB) string {
 	t.Helper()
 	address, release, err := hold()

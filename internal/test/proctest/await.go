@@ -106,7 +106,7 @@ func Within(t testing.TB, limit time.Duration, what string, condition func() boo
 	deadline := time.Now().Add(limit)
 	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", limit, what)
+			t.Fatalf("timed out after %v waiting for: %s", limit, what)
 		}
 		time.Sleep(10 * time.Millisecond) // polling interval
 	}

@@ -111,7 +111,7 @@ func (c *Cluster) append(m harness.Member) {
 	n.Log = n.Dir + ".log"
 }
 
-// smallLog is the default for clusters without a table [log]. An idle node fills four segments with
+// smallLog is the default for clusters without a [log] table. An idle node fills four segments with
 // zeros, and with segments of 64 MiB a short test would do little else.
 const smallLog = "[log]\nsegment = \"2MiB\"\n"
 
@@ -122,7 +122,7 @@ const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
 // by default a command's outcome is unknown after 2.5 s. It is below waittest.Timeout, so clients get a response.
 const longTimeout = "[limits]\nrequest_timeout = \"50s\"\n"
 
-// withDefaults adds smallLog and patient to a configuration.
+// withDefaults adds smallLog and longTimeout to a configuration.
 func withDefaults(tables string) string {
 	switch {
 	case strings.Contains(tables, "request_timeout"):

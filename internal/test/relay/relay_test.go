@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/relay"
 )
 
-// Most users of a relay would also pass if it injected no fault.
+// Most tests that use a relay would still pass if it injected no faults, so check that it does.
 func TestFaultsTakeEffect(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		echo := relay.Start(nettest.Listen(t), func(ctx context.Context, c net.Conn) { relay.Copy(ctx, c, c) })

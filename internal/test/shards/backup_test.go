@@ -35,8 +35,8 @@ import (
 
 const backupKeys = 20
 
-// backupOnDisk has the commands of counterService, with an on-disk state.
-func backupOnDisk() server.Service {
+// onDiskCounterService has the commands of counterService, with an on-disk state.
+func onDiskCounterService() server.Service {
 	values := func(tx *bbolt.Tx) *bbolt.Bucket { return tx.Bucket([]byte("values")) }
 	retain := func(tx *bbolt.Tx, owns func(string) bool) (err error) {
 		for key := range bolt.Ascend(values(tx), nil) {
@@ -54,7 +54,7 @@ func backupOnDisk() server.Service {
 		statemachine.Read("size", func(tx *bbolt.Tx, _ struct{}) (int, error) { return values(tx).Inspect().KeyN, nil }).AllShards())
 }
 
-func backupMust(t *testing.T, err error) {
+func noError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func (c *cluster) incrementAll(want int) {
 	}
 	total := 0
 	for n, err := range size.Each(c.t.Context(), c.Servers[0], struct{}{}) {
-		backupMust(c.t, err)
+		noError(c.t, err)
 		total += n
 	}
 	if total != backupKeys {
@@ -83,10 +83,10 @@ func (c *cluster) incrementAll(want int) {
 func (c *cluster) takeBackup(wanted admin.Backup) (file string, next admin.Backup, err error) {
 	body, _ := json.Marshal(wanted)
 	response, err := c.httpClient.Post("http://"+c.Members[0].Admin+"/v1/backup", "application/json", bytes.NewReader(body))
-	backupMust(c.t, err)
+	noError(c.t, err)
 	content, err := io.ReadAll(response.Body)
 	file = filepath.Join(c.t.TempDir(), "backup")
-	backupMust(c.t, errors.Join(err, response.Body.Close(), os.WriteFile(file, content, 0o600)))
+	noError(c.t, errors.Join(err, response.Body.Close(), os.WriteFile(file, content, 0o600)))
 	_, err = backup.ReadFile(file, func(g *backup.Group, _ *backup.Reader) error {
 		next.Have = append(next.Have, admin.Have{Group: g.ID, Index: g.Index, Term: g.Term})
 		return nil
@@ -107,13 +107,13 @@ func (c *cluster) restoreBackup(nodes, count int, files ...string) *cluster {
 	return start(c.t, c.service, nodes, count, func(cfg *config.Config) {
 		cfg.State.Storage = c.storage
 		target.ID, target.Dir, target.SegmentBytes = cfg.Node.ID, cfg.Node.Data, cfg.Log.Segment
-		backupMust(c.t, errors.Join(restore.Write(c.t.Context(), target, files), restore.Finish(target.Dir)))
+		noError(c.t, errors.Join(restore.Write(c.t.Context(), target, files), restore.Finish(target.Dir)))
 	})
 }
 
 func (c *cluster) splitBackup(count int) string {
 	file, _, err := c.takeBackup(admin.Backup{})
-	backupMust(c.t, err)
+	noError(c.t, err)
 	newMachine := func() (statemachine.Machine, error) {
 		m, err := c.service.NewMachine()
 		if err != nil || c.storage != "disk" {
@@ -121,7 +121,7 @@ func (c *cluster) splitBackup(count int) string {
 		}
 		return diskstate.New(m, diskstate.Options{NoSync: true})
 	}
-	backupMust(c.t, split.Run(c.t.Context(),
+	noError(c.t, split.Run(c.t.Context(),
 		split.Options{Source: file, Target: file + ".split", Count: count, NewMachine: newMachine, Progress: io.Discard}))
 	return file + ".split"
 }
@@ -133,16 +133,16 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 	for _, i := range nodes {
 		c.Kill(i)
 		s, err := recovery.Read(c.Dirs[i])
-		backupMust(c.t, err)
+		noError(c.t, err)
 		survivors = append(survivors, s)
 	}
 	v, err := recovery.Assess(survivors)
-	backupMust(c.t, err)
+	noError(c.t, err)
 	if got := v.Target.Groups[1].Shards; got != c.count || !slices.ContainsFunc(v.Groups[1:], func(g recovery.Choice) bool { return !g.HasQuorum }) {
 		c.t.Fatalf("found %d shards, want %d and a lost quorum: %+v", got, c.count, v.Groups)
 	}
 	file := filepath.Join(c.t.TempDir(), "recovered")
-	backupMust(c.t, backup.CreateFile(file, backup.Header{IsRecovered: true}, func(w *backup.Writer, scratch string) (err error) {
+	noError(c.t, backup.CreateFile(file, backup.Header{IsRecovered: true}, func(w *backup.Writer, scratch string) (err error) {
 		for _, g := range v.Groups {
 			err = errors.Join(err, g.Best.Export(w, []uint64{g.Group}, scratch, func(uint64) {}))
 		}
@@ -161,7 +161,7 @@ func TestSplitRestoreAndRecoverWithMapsOnDisk(t *testing.T) {
 
 func TestSplitRestoreAndRecoverOnDisk(t *testing.T) {
 	proctest.Long(t)
-	splitRestoreAndRecover(t, backupOnDisk(), "")
+	splitRestoreAndRecover(t, onDiskCounterService(), "")
 }
 
 func splitRestoreAndRecover(t *testing.T, service server.Service, storage string) {
@@ -173,7 +173,7 @@ func splitRestoreAndRecover(t *testing.T, service server.Service, storage string
 		c = c.restoreBackup(4, 4, c.splitBackup(4))
 		c.incrementAll(3)
 		_, err := c.Servers[0].Node().Group(2).Snapshot(t.Context())
-		backupMust(t, err)
+		noError(t, err)
 		c.incrementAll(4)
 		c.restoreBackup(3, 4, c.recoverBackup(0, 1)).incrementAll(5)
 	})
@@ -185,7 +185,7 @@ func TestRecoverAfterEviction(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 4)
 		c.incrementAll(1)
-		backupMust(t, private.Of(c.Servers[0].Node()).Decommission(t.Context(), 3, true))
+		noError(t, private.Of(c.Servers[0].Node()).Decommission(t.Context(), 3, true))
 		c.await("member 3 to evict its shards", func() bool { return len(c.Servers[2].Node().Groups()) == 1 })
 		file := c.recoverBackup(0, 2)
 		if evicted, err := recovery.Read(c.Dirs[2]); err != nil || len(evicted.Groups) != 1 {
@@ -206,7 +206,7 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 		c := start(t, counterService(), 5, 4)
 		c.incrementAll(1)
 		full, next, err := c.takeBackup(admin.Backup{})
-		backupMust(t, err)
+		noError(t, err)
 		_, idle, err := c.takeBackup(next)
 		if err != nil || len(idle.Have) > 0 {
 			t.Fatalf("an idle cluster sent %v, %v", idle.Have, err)
@@ -214,27 +214,27 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 		c.incrementAll(2)
 		c.Kill(1) // group 4 is on the members 2, 3 and 4, so the relay must switch to member 3
 		log, _, err := c.takeBackup(next)
-		backupMust(t, err)
+		noError(t, err)
 		c.Kill(3)
 		for _, wanted := range []admin.Backup{{}, next} {
 			if _, _, err := c.takeBackup(wanted); !errors.Is(err, backup.ErrAborted) || !strings.Contains(err.Error(), "groups 4") {
-				t.Errorf("a backup without the quorum of group 4: %v", err)
+				t.Errorf("backup without a quorum in group 4: got %v, want ErrAborted for that group", err)
 			}
 		}
 		c.restoreBackup(3, 4, full, log).incrementAll(3)
 	})
 }
 
-// The log of a replica that has just arrived starts after the position of a continuous backup.
+// The log of a newly moved replica starts after the position of a continuous backup.
 func TestIncrementalBackupContinuesAfterMove(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Raft.Balance = false })
 		c.await("a leader", func() bool { return private.Of(private.Of(c.Servers[0].Node()).ClientGroup(2)).Replica() != nil })
 		// The leader compacts its log when it takes a snapshot for a move. Member 3 neither leads nor moves, so it keeps its log.
-		backupMust(t, c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 2))
+		noError(t, c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 2))
 		_, next, err := c.takeBackup(admin.Backup{})
-		backupMust(t, err)
+		noError(t, err)
 		evictAndReturn(c, increment, func(int) {})
 		_, ends, err := c.takeBackup(next)
 		if err != nil || !slices.ContainsFunc(ends.Have, func(h admin.Have) bool { return h.Group == 2 && h.Index > 0 }) {

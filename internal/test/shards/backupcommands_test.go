@@ -39,8 +39,8 @@ func TestBackupCommands(t *testing.T) {
 	const secret = "the-secret-of-the-operator"
 	t.Setenv("OPS_SECRET", secret)
 	t.Setenv("CONNECT_TOKEN", "the-token-of-the-nodes")
-	backupMust(t, os.WriteFile(path("users"), []byte(backupUsers), 0o600))
-	backupMust(t, os.WriteFile(path("token"), []byte(secret), 0o600))
+	noError(t, os.WriteFile(path("users"), []byte(backupUsers), 0o600))
+	noError(t, os.WriteFile(path("token"), []byte(secret), 0o600))
 	newCluster := func(nodes, count int) *proctest.Cluster {
 		extra := proctest.FastRejoin + fmt.Sprintf("[access]\nusers = %q\n", path("users"))
 		if count > 0 {
@@ -52,7 +52,7 @@ func TestBackupCommands(t *testing.T) {
 		t.Helper()
 		c.Ready()
 		cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client}, User: "ops", Password: secret, Timeout: waittest.Timeout})
-		backupMust(t, err)
+		noError(t, err)
 		defer cl.Close()
 		for i := range backupKeys {
 			if got, err := bank.Deposit.Call(t.Context(), cl, bank.DepositArgs{Account: fmt.Sprint("key", i), Cents: 1}); got != want || err != nil {
@@ -72,7 +72,7 @@ func TestBackupCommands(t *testing.T) {
 	single.StartAll()
 	depositAll(single, 1)
 	o.Run("backup --output", path("single"), "--config", single.Config, "--token-file", path("token"))
-	backupMust(t, exec.Command(program, "-split", "4", path("single"), path("split")).Run())
+	noError(t, exec.Command(program, "-split", "4", path("single"), path("split")).Run())
 	expect(0, "count = 4", "backup verify", path("split"))
 	expect(1, "-split 4", "restore", path("single"), "--config", c.Config, "--data", path("unused"))
 	for count, want := range map[int]string{0: "set [shards] count = 4", 6: "set [shards] count = 4", 8: "-split 8"} {
@@ -83,7 +83,7 @@ func TestBackupCommands(t *testing.T) {
 
 	// Take a continuous backup.
 	follow := exec.CommandContext(t.Context(), o.Binary, "backup", "--follow", path("log"), "--config", c.Config, "--token-file", path("token"))
-	backupMust(t, follow.Start())
+	noError(t, follow.Start())
 	awaitCoverage := func() {
 		now := time.Now()
 		c.Await("the backup is current", func() bool {
@@ -96,8 +96,8 @@ func TestBackupCommands(t *testing.T) {
 	until := time.Now().Format(time.RFC3339Nano)
 	depositAll(c, 4)
 	awaitCoverage()
-	backupMust(t, follow.Process.Signal(os.Interrupt))
-	backupMust(t, follow.Wait())
+	noError(t, follow.Process.Signal(os.Interrupt))
+	noError(t, follow.Wait())
 
 	// Recover from the members 1 and 5. Group 2 has lost its quorum, and group 4 all its replicas.
 	recoverFrom := fmt.Sprint("recover --config ", c.Config, " ", c.Nodes[0].Dir, " ", c.Nodes[4].Dir)
@@ -113,12 +113,12 @@ func TestBackupCommands(t *testing.T) {
 
 	// Restore from a pipe. Member 1 is left out, and must not bootstrap empty shards.
 	recovered, err := os.ReadFile(path("recovered"))
-	backupMust(t, err)
+	noError(t, err)
 	c = newCluster(3, 4)
 	for _, n := range c.Nodes[1:] {
 		restore := exec.Command(o.Binary, "restore", "/dev/stdin", "--config", c.Config, "--id", fmt.Sprint(n.ID), "--data", n.Dir)
 		restore.Stdin = bytes.NewReader(recovered)
-		backupMust(t, restore.Run())
+		noError(t, restore.Run())
 	}
 	c.StartAll()
 	depositAll(c, 5)

@@ -50,16 +50,16 @@ func wantErrorText(t *testing.T, err error, text string) {
 	}
 }
 
-// restartToFail restarts node 0, which must not serve, and returns the error that stops it.
-func restartToFail(t *testing.T, c *servertest.Cluster, service server.Service, count int) error {
+// restartError restarts node 0, which must not serve, and returns the error that stops it.
+func restartError(t *testing.T, c *servertest.Cluster, service server.Service, count int) error {
 	t.Helper()
 	c.Kill(0)
-	if err := c.TryRestart(0, service, withShardCount(count), replaceSoon); err != nil {
+	if err := c.TryRestart(0, service, withShardCount(count), fastRejoin); err != nil {
 		return err
 	}
 	defer c.Kill(0)
 	if got, err := increment.Call(t.Context(), c.Servers[0], "other"); err == nil {
-		t.Errorf("a misconfigured node returned %d", got)
+		t.Errorf("a misconfigured node returned %d, want an error", got)
 	}
 	_ = readyWithin(c.Servers[0], time.Minute) // returns when the node fails
 	return c.Servers[0].Err()
@@ -81,8 +81,8 @@ func TestNodeWithWrongShardCountStops(t *testing.T) {
 				if round == 2 {
 					c.Dirs[0] = t.TempDir()
 				}
-				wantErrorText(t, restartToFail(t, c, counterService(), test.configured), test.want)
-				c.RestartWith(0, counterService(), withShardCount(test.created), replaceSoon)
+				wantErrorText(t, restartError(t, c, counterService(), test.configured), test.want)
+				c.RestartWith(0, counterService(), withShardCount(test.created), fastRejoin)
 				incrementWhenReady(t, c.Servers[0], "key", 2+round)
 				if _, err := c.Servers[0].Node().Group(1).Snapshot(t.Context()); err != nil {
 					t.Fatal(err)
@@ -92,9 +92,9 @@ func TestNodeWithWrongShardCountStops(t *testing.T) {
 	}
 }
 
-func replaceSoon(cfg *config.Config) { cfg.Raft.ReplaceAfter = time.Second }
+func fastRejoin(cfg *config.Config) { cfg.Raft.ReplaceAfter = time.Second }
 
-func TestMixedFilesDoNotBootstrap(t *testing.T) {
+func TestMismatchedShardCountsBlockBootstrap(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := servertest.Start(t, counterService(), 0)
 		for range 3 {
@@ -121,8 +121,8 @@ func TestUpgradeCanAddKeysButNotMoveThem(t *testing.T) {
 		c.Kill(1)
 		c.RestartWith(1, keyedBy("From"), c.configure...)
 		incrementWhenReady(t, c.Servers[1], "key", 1)
-		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("To"), 2), `command "move" as "field 2", but the cluster has recorded "field 1"`)
-		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("From"), 4), "has [shards] count = 4")
+		wantErrorText(t, restartError(t, c.Cluster, keyedBy("To"), 2), `command "move" as "field 2", but the cluster has recorded "field 1"`)
+		wantErrorText(t, restartError(t, c.Cluster, keyedBy("From"), 4), "has [shards] count = 4")
 		c.Restart(0) // a rollback to a binary without the command
 		incrementWhenReady(t, c.Servers[0], "key", 2)
 	})
@@ -157,7 +157,7 @@ func TestShardedClusterRejectsUnsupportedRequests(t *testing.T) {
 		// A node without [shards] forwards its clients' writes like this, until it has applied the catalog.
 		request, _ := increment.With("key")
 		if _, err := n.Group(1).Propose(ctx, request.Command); !errors.Is(err, shard.ErrNotOwner) {
-			t.Errorf("a client's write to group 1: %v", err)
+			t.Errorf("client write to group 1: got %v, want ErrNotOwner", err)
 		}
 
 		var tooMany node.Change
@@ -168,7 +168,7 @@ func TestShardedClusterRejectsUnsupportedRequests(t *testing.T) {
 		_, removeErr := n.Group(2).ChangeMembership(ctx, node.Change{Remove: []uint64{3}}, nil)
 		for i, err := range []error{addErr, removeErr, n.CreateGroup(ctx, 9), n.RemoveGroup(ctx, 2), private.Of(n).Decommission(ctx, 3, true)} {
 			if !errors.Is(err, node.ErrInvalidChange) {
-				t.Errorf("change %d: %v", i, err)
+				t.Errorf("change %d: got %v, want ErrInvalidChange", i, err)
 			}
 		}
 	})
@@ -178,7 +178,7 @@ func TestShardedClusterRejectsUnsupportedRequests(t *testing.T) {
 func TestRejoinAfterEviction(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
-		c := start(t, counterService(), 3, 4, replaceSoon, func(cfg *config.Config) {
+		c := start(t, counterService(), 3, 4, fastRejoin, func(cfg *config.Config) {
 			cfg.Members[cfg.Node.ID-1].Zone = fmt.Sprint("zone-", cfg.Node.ID)
 		})
 		joined := c.Servers[c.join(0)].Node()

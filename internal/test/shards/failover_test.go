@@ -77,14 +77,14 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 	}
 }
 
-// clientAt returns a client that knows all nodes, and is connected to the given one.
+// clientAt returns a client with the addresses of all nodes, starting with the given one.
 func (c failover) clientAt(first int) *client.Client {
 	options := client.Options{Dialer: nettest.Dialer(c.t)}
 	for i := range c.Members {
 		options.Addresses = append(options.Addresses, c.Members[(first+i)%len(c.Members)].Client)
 	}
 	opened, err := client.Open(options)
-	backupMust(c.t, err)
+	noError(c.t, err)
 	c.t.Cleanup(func() { _ = opened.Close() })
 	return opened
 }
@@ -100,12 +100,12 @@ func TestRequestsResumeAfterFailover(t *testing.T) {
 			killLeader(t, counterService, func(c failover) func() error {
 				caller, ctx := callerOf(c), c.t.Context()
 				_, err := increment.Call(ctx, caller, "k")
-				backupMust(c.t, err)
+				noError(c.t, err)
 				return func() (readErr error) {
 					var read sync.WaitGroup
 					read.Go(func() { _, readErr = get.Call(ctx, caller, "k") })
 					if value, err := increment.Call(ctx, caller, "k"); value != 2 {
-						c.t.Errorf("the second increment returned %d, %v", value, err)
+						c.t.Errorf("second increment = %d, %v; want 2", value, err)
 					}
 					read.Wait()
 					return readErr
@@ -135,7 +135,7 @@ func TestWatchResumesAfterFailover(t *testing.T) {
 						}
 					}
 				}()
-				backupMust(c.t, <-results)
+				noError(c.t, <-results)
 				return func() error {
 					if _, err := increment.Call(ctx, c.Servers[c.follower], "k"); err != nil {
 						return err
@@ -189,7 +189,7 @@ func TestTimerAndEffectResumeAfterFailover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			killLeader(t, service, func(c failover) func() error {
 				_, err := call(c.t.Context(), c.Servers[c.leader], "k")
-				backupMust(c.t, err)
+				noError(c.t, err)
 				time.Sleep(delay - 10*time.Millisecond) // The timer is due during the election.
 				isLeaderDead.Store(true)
 				return func() error {

@@ -71,7 +71,7 @@ func (c *cluster) publish(via statemachine.Caller, topics ...string) {
 	c.t.Helper()
 	for _, topic := range topics {
 		_, err := publish.Call(c.t.Context(), via, topic)
-		backupMust(c.t, err)
+		noError(c.t, err)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestFeedSurvivesLeaderKillsAndMoves(t *testing.T) {
 		}
 		leaving := leader()
 		consumers = append(consumers, consume(t, c.Servers[leaving-1], "a"))
-		backupMust(t, private.Of(outsider.Node()).Decommission(t.Context(), leaving, true))
+		noError(t, private.Of(outsider.Node()).Decommission(t.Context(), leaving, true))
 		c.await("the move", func() bool {
 			write()
 			return c.Servers[leaving-1].Node().Group(2) == nil
@@ -165,36 +165,36 @@ func TestFeedCursorsAfterASplitAndRestore(t *testing.T) {
 		remote := c.Client(dialer)
 		afterSplit := &cluster{count: 2}
 		lost, moved := afterSplit.keyOf(2), afterSplit.keyOf(3)
-		ofLost, ofMoved := consume(t, remote, lost), consume(t, remote, moved)
+		lostConsumer, movedConsumer := consume(t, remote, lost), consume(t, remote, moved)
 		c.publish(remote, lost, moved)
 		file := c.splitBackup(2)
 		c.publish(remote, lost)
-		c.awaitOffset(ofLost, 2)
-		c.awaitOffset(ofMoved, 1)
+		c.awaitOffset(lostConsumer, 2)
+		c.awaitOffset(movedConsumer, 1)
 		offline, err := published.Call(t.Context(), remote, statemachine.FeedArgs{Topic: lost})
-		backupMust(t, err)
+		noError(t, err)
 
 		c = c.restoreBackup(3, 2, file)
 		fresh := c.Client(nettest.Dialer(t))
 		c.publish(fresh, lost, lost, moved)
 		dialer.address.Store(c.Members[0].Client)
-		c.awaitOffset(ofMoved, 2)
-		c.await("the error", func() bool { return len(ofLost.ended) > 0 })
-		if err := <-ofLost.ended; !errors.Is(err, statemachine.ErrHistoryReset) || ofLost.offset.Load() != 2 {
-			t.Errorf("the connected consumer got %v at offset %d", err, ofLost.offset.Load())
+		c.awaitOffset(movedConsumer, 2)
+		c.await("the error", func() bool { return len(lostConsumer.ended) > 0 })
+		if err := <-lostConsumer.ended; !errors.Is(err, statemachine.ErrHistoryReset) || lostConsumer.offset.Load() != 2 {
+			t.Errorf("the connected consumer got %v at offset %d, want ErrHistoryReset at offset 2", err, lostConsumer.offset.Load())
 		}
 		for event, err := range published.Events(t.Context(), fresh, statemachine.FeedArgs{Topic: lost, After: offline.Cursor}) {
 			if !errors.Is(err, statemachine.ErrHistoryReset) {
-				t.Fatalf("the offline consumer got %+v, %v", event, err)
+				t.Fatalf("the offline consumer got %+v, %v; want ErrHistoryReset", event, err)
 			}
 		}
 		var owners []bool
 		for has, err := range hasTopic.Each(t.Context(), fresh, moved) {
-			backupMust(t, err)
+			noError(t, err)
 			owners = append(owners, has)
 		}
 		if !slices.Equal(owners, []bool{false, true}) {
-			t.Errorf("the shards that have the topic: %v", owners)
+			t.Errorf("hasTopic by shard = %v, want [false true]", owners)
 		}
 	})
 }

@@ -154,7 +154,7 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		c.await("quiescence", func() bool { return c.Servers[leader].Node().Group(shard.FirstGroup).Status().Resting })
 		c.Kill(leader)
 		if n, err := increment.Call(ctx, outsider, "other"); n != 1 && node.OutcomeOf(err) != node.Unknown {
-			t.Fatalf("write after the death of a quiesced leader: %d, %v", n, err)
+			t.Fatalf("write after killing a quiesced leader: %d, %v", n, err)
 		}
 		command, _ := increment.With("k")
 		if _, err := session.Propose(ctx, command.Command); err != nil {

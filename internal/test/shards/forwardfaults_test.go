@@ -54,7 +54,7 @@ func TestFatalReadStopsOneReplica(t *testing.T) {
 					_, err = c.first(fatalRead, via, "k")
 				}
 				if err == nil || !strings.Contains(err.Error(), "on purpose") {
-					t.Fatalf("got %v, want the cause", err)
+					t.Fatalf("got %v, want the error of the fatal read", err)
 				}
 				time.Sleep(5 * time.Second) // a retry would reach the next leader in this time
 				if _, err := increment.Call(t.Context(), c.Servers[via], "k"); err != nil {
@@ -103,7 +103,7 @@ func TestUnreadResponsesOnLeaderDoNotBlockForwardedReads(t *testing.T) {
 	})
 }
 
-func TestOversizedArrayFailsAtOnce(t *testing.T) {
+func TestOversizedAllShardsReadFailsFast(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, server.Typed(newCounters, increment, largeReadOfAll), 3, 5)

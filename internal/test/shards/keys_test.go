@@ -36,8 +36,8 @@ var (
 	keysByUser = statemachine.Write("by-user", keysEchoUser).Key("User")
 )
 
-// keysWant returns a function that checks the results of a call. want is the response, or the code of the error.
-func keysWant(t *testing.T, want any) func(any, error) {
+// wantResult returns a function that checks the results of a call. want is the response, or the code of the error.
+func wantResult(t *testing.T, want any) func(any, error) {
 	return func(got any, err error) {
 		t.Helper()
 		if e, ok := errors.AsType[*statemachine.Error](err); ok {
@@ -49,8 +49,8 @@ func keysWant(t *testing.T, want any) func(any, error) {
 	}
 }
 
-// keysSizes returns the number of keys in each shard.
-func keysSizes(ctx context.Context, caller statemachine.Caller) (string, error) {
+// shardSizes returns the number of keys in each shard.
+func shardSizes(ctx context.Context, caller statemachine.Caller) (string, error) {
 	var sizes []int
 	for n, err := range size.Each(ctx, caller, struct{}{}) {
 		if err != nil {
@@ -87,32 +87,32 @@ func keysInGo(t *testing.T, c *cluster) {
 	// Authentication is disabled, so this client predicts the wrong user.
 	named, _ := client.Open(client.Options{Addresses: []string{c.Members[0].Client}, Dialer: nettest.Dialer(t), User: "a"})
 	defer named.Close()
-	keysWant(t, "")(keysByUser.Call(ctx, named, keysArgs{User: "d"}))
+	wantResult(t, "")(keysByUser.Call(ctx, named, keysArgs{User: "d"}))
 
 	for i, caller := range []statemachine.Starter{remote, session, c.Servers[3]} {
-		keysWant(t, i+1)(increment.Start(ctx, caller, "a")(ctx))
-		keysWant(t, i+1)(increment.Call(ctx, caller, "b"))
-		keysWant(t, i+1)(get.Call(ctx, caller, "a"))
-		keysWant(t, "[1 1]")(keysSizes(ctx, caller))
-		keysWant(t, "")(keysPair.Call(ctx, caller, keysArgs{From: "a", To: "b{a}"}))
-		keysWant(t, "CROSSSLOT")(keysPair.Call(ctx, caller, keysArgs{From: "b", To: "c"}))
-		keysWant(t, "ALLSHARDS")(size.Call(ctx, caller, struct{}{}))
+		wantResult(t, i+1)(increment.Start(ctx, caller, "a")(ctx))
+		wantResult(t, i+1)(increment.Call(ctx, caller, "b"))
+		wantResult(t, i+1)(get.Call(ctx, caller, "a"))
+		wantResult(t, "[1 1]")(shardSizes(ctx, caller))
+		wantResult(t, "")(keysPair.Call(ctx, caller, keysArgs{From: "a", To: "b{a}"}))
+		wantResult(t, "CROSSSLOT")(keysPair.Call(ctx, caller, keysArgs{From: "b", To: "c"}))
+		wantResult(t, "ALLSHARDS")(size.Call(ctx, caller, struct{}{}))
 		for n, err := range size.Watch(ctx, caller.(statemachine.Streamer), struct{}{}) {
-			keysWant(t, "ALLSHARDS")(n, err)
+			wantResult(t, "ALLSHARDS")(n, err)
 		}
 		for n, err := range get.Watch(ctx, caller.(statemachine.Streamer), "a") {
-			keysWant(t, i+1)(n, err)
+			wantResult(t, i+1)(n, err)
 			break
 		}
 	}
-	keysWant(t, "WRONGSHARD")(increment.Call(ctx, remote.Group(2), "a"))
-	keysWant(t, "WRONGSHARD")(increment.Call(ctx, c.Servers[0].Group(2), "a"))
+	wantResult(t, "WRONGSHARD")(increment.Call(ctx, remote.Group(2), "a"))
+	wantResult(t, "WRONGSHARD")(increment.Call(ctx, c.Servers[0].Group(2), "a"))
 	for i, write := range []func(context.Context, []byte) (client.Result, error){remote.Write, session.Do} {
 		r, err := write(ctx, client.Command("increment", "d"))
-		keysWant(t, fmt.Sprintf(":%d\r\n", i+1))(string(r.Answer), err)
+		wantResult(t, fmt.Sprintf(":%d\r\n", i+1))(string(r.Answer), err)
 	}
-	keysWant(t, "[1 2]")(keysSizes(ctx, remote.Group(1).At(client.Lease)))
-	keysWant(t, nil)(nil, session.Close(ctx))
+	wantResult(t, "[1 2]")(shardSizes(ctx, remote.Group(1).At(client.Lease)))
+	wantResult(t, nil)(nil, session.Close(ctx))
 	if _, err := increment.Call(ctx, session, "a"); !errors.Is(err, client.ErrSessionExpired) {
 		t.Errorf("closed session: %v", err)
 	}
@@ -231,20 +231,20 @@ func TestKeysClientLearnsShardCount(t *testing.T) {
 				c = start(t, counterService(), 3, count).Cluster
 			}
 			dialer.target.Store(c.Members[0].Client)
-			keysWant(t, 1)(increment.Call(ctx, remote, "a"))
-			keysWant(t, map[int]string{0: "[1]", 2: "[0 1]", 4: "[0 0 0 1]"}[count])(keysSizes(ctx, remote))
+			wantResult(t, 1)(increment.Call(ctx, remote, "a"))
+			wantResult(t, map[int]string{0: "[1]", 2: "[0 1]", 4: "[0 0 0 1]"}[count])(shardSizes(ctx, remote))
 
 			dialer.writes.Store(0)
-			keysWant(t, 2)(increment.Call(ctx, remote, "a"))
+			wantResult(t, 2)(increment.Call(ctx, remote, "a"))
 			if n := dialer.writes.Load(); n != 1 {
-				t.Errorf("%d shards: a write took %d requests", count, n)
+				t.Errorf("%d shards: a write took %d requests, want 1", count, n)
 			}
 
 			dialer.losesReply.Store(true)
-			keysWant(t, 3)(increment.Call(ctx, remote, "a"))
+			wantResult(t, 3)(increment.Call(ctx, remote, "a"))
 			dialer.losesReply.Store(true) // on a sharded cluster, this is the reply to the lookup
-			answer, err := remote.Call(ctx, statemachine.Request{Command: client.Command("increment", "a")})
-			keysWant(t, ":4\r\n")(string(answer), err)
+			reply, err := remote.Call(ctx, statemachine.Request{Command: client.Command("increment", "a")})
+			wantResult(t, ":4\r\n")(string(reply), err)
 			for i := range c.Servers {
 				c.Kill(i)
 			}

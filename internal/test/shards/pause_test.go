@@ -52,7 +52,7 @@ func TestMovePausesNoLongerThanLeaderTransfer(t *testing.T) {
 		transfer := c.longestPause(func() {
 			for i := range time.Duration(30) {
 				g := c.Servers[0].Node().Group(shard.FirstGroup)
-				backupMust(t, g.TransferLeadership(t.Context(), g.Leader()%3+1))
+				noError(t, g.TransferLeadership(t.Context(), g.Leader()%3+1))
 				time.Sleep(time.Until(time.Now().Truncate(tick).Add(4*tick + i%10*tick/10))) // covers each part of a tick
 			}
 		})
@@ -60,9 +60,9 @@ func TestMovePausesNoLongerThanLeaderTransfer(t *testing.T) {
 			for range 4 {
 				leader := c.dispatcher().Leader()
 				n := c.Servers[leader-1].Node()
-				backupMust(t, private.Of(n).Decommission(t.Context(), leader, true))
+				noError(t, private.Of(n).Decommission(t.Context(), leader, true))
 				c.await("the eviction", func() bool { return n.Group(shard.FirstGroup) == nil })
-				backupMust(t, private.Of(n).Decommission(t.Context(), leader, false))
+				noError(t, private.Of(n).Decommission(t.Context(), leader, false))
 			}
 		})
 		t.Logf("longest pause: %v during transfers, %v during moves", transfer, move)

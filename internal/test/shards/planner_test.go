@@ -164,7 +164,7 @@ func TestRemovedLeaderFinishesItsEffects(t *testing.T) {
 	submit := statemachine.Write("submit", func(s *jobs, m statemachine.Meta, job string) (string, error) {
 		return s.Pending.Add(m, job), nil
 	}).Key()
-	// Each result submits the next job, so an effect is running whenever the leader is asked to hand over.
+	// Each result submits the next job, so an effect is running whenever a leadership transfer is requested.
 	work := statemachine.Effect("work", func(s *jobs) *statemachine.Outbox[string] { return &s.Pending },
 		func(s *jobs, m statemachine.Meta, job string, _ struct{}, _ error) { s.Pending.Add(m, job) })
 	nettest.Virtual(t, func(t *testing.T) {

@@ -79,7 +79,7 @@ func TestFaultOnAllReplicasKeepsNodesReady(t *testing.T) {
 	}
 }
 
-// Each node in turn loses its replica of a different shard, while every shard continues.
+// Each node in turn loses its replica of a different shard, while every shard stays available.
 func TestFailedReplicaMakesNodeUnreadyWhileAnotherIsHealthy(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()

@@ -40,7 +40,7 @@ func TestStoppingAllNodesCausesNoElectionStorm(t *testing.T) {
 				// A transfer may start before the announcements arrive, and a node may have finished its drain.
 				for group, count := range leaders {
 					if count > 3 {
-						t.Errorf("group %d had %d new leaders", group, count)
+						t.Errorf("group %d had %d leader changes, want at most 3", group, count)
 					}
 				}
 			})

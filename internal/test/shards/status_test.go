@@ -85,7 +85,7 @@ func TestMemberRemoval(t *testing.T) {
 		cancel := func() { c.adminRequest(1, "DELETE", "/v1/decommissions/3") }
 		want("canceled", c.removeMembers(t.Context(), 0, cancel, 3), node.ErrInvalidChange)
 		if view := c.awaitOverview(0, "the cancellation", isHealthyAndSettled); len(view.Placement.Warnings) > 0 {
-			t.Fatalf("a mark remains: %v", view.Placement.Warnings)
+			t.Fatalf("warnings after the canceled removal = %v, want none", view.Placement.Warnings)
 		}
 
 		ctx, interrupt := context.WithCancel(t.Context())
@@ -151,7 +151,7 @@ func TestStatusOfShards(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := c.removeMembers(ctx, int(voters[0]-1), nil, voters[1]); !strings.Contains(fmt.Sprint(err), "a shard has no quorum") {
-			t.Errorf("the removal does not explain its wait: %v", err)
+			t.Errorf("removal error = %v, want it to mention the shard without a quorum", err)
 		}
 	})
 }
@@ -159,14 +159,14 @@ func TestStatusOfShards(t *testing.T) {
 func TestStatusOfOnDiskShards(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c := start(t, backupOnDisk(), 3, 1)
+		c := start(t, onDiskCounterService(), 3, 1)
 		view := c.awaitOverview(0, "the bootstrap", isHealthyAndSettled)
 		const emptyFileBytes = 16 << 10 // the four initial pages of bbolt
 		if size := view.Placement.Shards[0].Bytes; size < emptyFileBytes {
-			t.Errorf("the shard has %d bytes, which excludes its state", size)
+			t.Errorf("shard size = %d bytes, want at least the size of an empty state file", size)
 		}
 		if size := view.Members[0].StateBytes; size < emptyFileBytes {
-			t.Errorf("the state of group 1 has %d bytes", size)
+			t.Errorf("state size of group 1 = %d bytes, want at least the size of an empty state file", size)
 		}
 		response, err := c.httpClient.Post("http://"+c.Members[0].Admin+"/v1/snapshots", "application/json", strings.NewReader(`{"group":2}`))
 		if err != nil {
@@ -174,7 +174,7 @@ func TestStatusOfOnDiskShards(t *testing.T) {
 		}
 		defer response.Body.Close()
 		if body, _ := io.ReadAll(response.Body); !strings.Contains(strings.ReplaceAll(string(body), " ", ""), `"on_disk":true`) {
-			t.Errorf("the response claims a snapshot: %s", body)
+			t.Errorf("snapshot response = %s, want on_disk to be true", body)
 		}
 	})
 }

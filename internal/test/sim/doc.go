@@ -1,4 +1,4 @@
-// Package sim runs whole clusters on a virtual clock, in one goroutine, from one seed.
+// Package sim runs complete clusters on a virtual clock, in one goroutine, from one seed.
 //
 // A cluster runs the production code: package drive with its cores and apply stages, the real WAL on crashfs.Mem, and the real
 // frame encodings. The seed determines the faults. The simulation replaces what package node adds (goroutines, sockets, files)
@@ -8,7 +8,7 @@
 // seed reproduces the same run:
 //
 //	go test ./internal/test/sim                                  a small set of seeds
-//	go test ./internal/test/sim -run TestSeeds -sim.seeds=5000   so many, from -sim.seed on
+//	go test ./internal/test/sim -run TestSeeds -sim.seeds=5000   5000 seeds, starting at -sim.seed
 //	go test ./internal/test/sim -run TestSeeds -sim.seed=17 -sim.seeds=1
 //	go test ./internal/test/sim -run TestShardSeeds -sim.shardseeds=1000
 //

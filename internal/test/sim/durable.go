@@ -152,7 +152,7 @@ func (s *stateStore) Commit() error {
 	return s.g.stage.Commit()
 }
 
-// StartCommit declines some commits, as a node does that is short of memory.
+// StartCommit declines some commits, like a node that is low on memory.
 func (s *stateStore) StartCommit() (write func(), err error) {
 	if s.g.stage.Index()%4 == 0 {
 		return nil, nil

@@ -40,7 +40,7 @@ func (w *world) flapPartition(f fault, r *rand.Rand) {
 		undo = w.partition(func(h uint64) bool { return slices.Contains(minority, h) || h == flapping && !isWithMajority })
 		isWithMajority = !isWithMajority
 		if g := w.someGroup(id, r); r.IntN(2) == 0 && g != nil && g.leads() {
-			g.askTransfer(others[len(others)-1]) // force another term
+			g.requestTransfer(others[len(others)-1]) // force another term
 		}
 		w.after(w.between(timeout/10, 3*timeout), func() {
 			h := w.host(flapping)

@@ -50,7 +50,7 @@ func (w *world) disruptLeader(f fault, g *group, r *rand.Rand) {
 		w.after(f.lasts, w.partition(func(id uint64) bool { return id == h.id }))
 	default:
 		if len(voters) > 0 {
-			g.askTransfer(voters[r.IntN(len(voters))])
+			g.requestTransfer(voters[r.IntN(len(voters))])
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (w *world) removeRest(core []*host) func() string {
 			}
 			why = "group " + idString(o.id) + " still has members that are broken"
 			if g := w.someGroup(o.id, w.rng.check); g.leads() && !stays(g.p.h.id) {
-				g.askTransfer(s.GetVoters()[slices.IndexFunc(s.GetVoters(), stays)])
+				g.requestTransfer(s.GetVoters()[slices.IndexFunc(s.GetVoters(), stays)])
 			}
 		}
 		return why

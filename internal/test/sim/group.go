@@ -76,14 +76,14 @@ func newGroup(p *process, id uint64) *group {
 
 // start starts the group, which may query its peers first (node/start.go).
 func (g *group) start() error {
-	asks, err := g.drive.Start()
-	if err == nil && asks {
+	isDeferred, err := g.drive.Start()
+	if err == nil && isDeferred {
 		g.drive.DeferredStart.Store(drive.NewDeferredStart(g.drive))
 	}
 	return err
 }
 
-// stepStartupAfter schedules the next step of the group's startup, in which it asks its peers or repairs
+// stepStartupAfter schedules the next step of the group's startup, in which it queries its peers or repairs
 // its log.
 func (g *group) stepStartupAfter(d time.Duration) {
 	g.steps++
@@ -153,7 +153,7 @@ func (g *group) Drain() {
 	g.drive.Step(&in)
 	g.inbox.Reuse(&in)
 	if !g.drive.IsDispatcher() {
-		g.notHeard()
+		g.discardUnacceptedMessages()
 	}
 }
 

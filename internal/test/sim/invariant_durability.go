@@ -96,10 +96,10 @@ func (h *host) checkRecovered(log *wal.Log) {
 		if promised := h.promised[id]; promised != nil {
 			h.checkKept(id, promised, found, g.Corruption())
 		}
-		if damage := g.Corruption(); damage != nil {
-			h.note("damage", damage.FirstIndex, damage.LastIndex, damage.Floor, damage.Resume)
-			h.w.stats.damages++
-			h.w.trace.say("n%d g%d %v", h.id, id, damage)
+		if corruption := g.Corruption(); corruption != nil {
+			h.note("damage", corruption.FirstIndex, corruption.LastIndex, corruption.Floor, corruption.Resume)
+			h.w.stats.corruptLogs++
+			h.w.trace.say("n%d g%d %v", h.id, id, corruption)
 		}
 		h.promised[id] = found
 		mayStayEmpty := !h.isInitialReplica() || h.w.oracle.group(id).isShard()
@@ -110,12 +110,12 @@ func (h *host) checkRecovered(log *wal.Log) {
 	h.inFlight, h.repairing = nil, nil
 }
 
-func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.CorruptionError) {
-	if damage != nil {
+func (h *host) checkKept(group uint64, promised, found *logView, corruption *wal.CorruptionError) {
+	if corruption != nil {
 		h.requireRecovery(group, promised)
 		if !h.hadBitFlip && !h.misread && !h.isDegraded() { // else an earlier process may have fenced the log
 			h.w.violated("durability", "node %d, group %d: corruption without an injected fault: %v", h.id, group,
-				damage)
+				corruption)
 		}
 		return
 	}
@@ -196,7 +196,7 @@ func (h *host) checkOpenError(err error) {
 		h.note("cannot open")
 		return
 	}
-	damage, damaged := errors.AsType[*wal.CorruptionError](err)
+	corruption, isCorrupt := errors.AsType[*wal.CorruptionError](err)
 	if h.misread || h.refusesNext(err) {
 		h.note("cannot open")
 		return
@@ -205,10 +205,10 @@ func (h *host) checkOpenError(err error) {
 		h.note("refuses foreign disk")
 		return
 	}
-	if damaged && h.hadBitFlip {
-		h.note("refuses damage", damage.Group, damage.FirstIndex)
+	if isCorrupt && h.hadBitFlip {
+		h.note("refuses damage", corruption.Group, corruption.FirstIndex)
 		for _, o := range h.w.oracle.groups {
-			if others := drive.OtherVoters(o.now().state, h.id); len(others) > 0 && damage.Group == o.id {
+			if others := drive.OtherVoters(o.now().state, h.id); len(others) > 0 && corruption.Group == o.id {
 				h.w.violated("recovery", "node %d fails to start because of corruption, although %v could repair it: %v", h.id,
 					others, err)
 			}

@@ -45,7 +45,7 @@ func (g *group) noteLeader(term uint64) bool {
 //
 // Such a leader is not checked against the committed log, because the leader of a newer term may have
 // committed entries of older terms since. Its voters may be those of any configuration since the last
-// check, as its core may know a newer one by now.
+// check, as its core may have a newer one by now.
 func (g *group) checkLeaderMessages(messages []*pb.Message) {
 	s := g.drive.Core().Status()
 	for _, m := range messages {

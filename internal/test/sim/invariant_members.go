@@ -36,7 +36,7 @@ func (o *groupOracle) checkChange(c *change, index uint64, effective bool) {
 			c.index, index)
 	}
 	c.index, c.effective = index, effective
-	if c.refused && effective {
+	if c.rejected && effective {
 		o.w.violated("membership", "change %d of group %d was rejected (%v), but is committed as entry %d", c.id,
 			o.id, c.err, index)
 	}
@@ -75,8 +75,8 @@ func (g *group) checkMembers(core *replica.Replica) {
 	}
 }
 
-// checkMembersKnown checks the membership of an apply stage against the log.
-func (g *group) checkMembersKnown(d *apply.Membership, index uint64) {
+// checkAppliedMembership checks the membership of an apply stage against the log.
+func (g *group) checkAppliedMembership(d *apply.Membership, index uint64) {
 	if want := g.w.oracle.group(g.id).configAt(index); !sameMembership(d, want.membership) {
 		g.w.violated("membership", "node %d, group %d: membership = %+v at entry %d, want %+v",
 			g.p.h.id, g.id, d, index, want.membership)

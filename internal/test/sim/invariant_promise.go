@@ -12,7 +12,7 @@ import (
 // The promise that leases depend on (internal/raft/replica, lease.go): a member that has heard from a
 // leader votes for no other candidate for an election timeout of its own clock, across restarts too,
 // unless that leader has forced the election. After a hint that the leader has died, only the
-// heartbeats that asked for the promise count.
+// heartbeats that requested the promise count.
 
 // promises tracks a host's obligation not to vote against a group's leader.
 type promises struct {
@@ -46,7 +46,7 @@ func (g *group) notePromises(messages []*pb.Message) {
 				if g.silenceHint == hintDelivered {
 					g.silenceHint = noHint
 				}
-				if asksForPromise(m) {
+				if requestsPromise(m) {
 					h.promises[g.id].promised = h.mono()
 				}
 			}
@@ -66,8 +66,8 @@ func (g *group) notePromises(messages []*pb.Message) {
 	}
 }
 
-// notHeard discards the recorded messages after a loop iteration without a core, because a group that has not started accepts none.
-func (g *group) notHeard() {
+// discardUnacceptedMessages undoes notePromises after a loop iteration without a core: an unstarted group accepts no messages.
+func (g *group) discardUnacceptedMessages() {
 	p := &g.p.h.promises[g.id]
 	if g.drive.Core() == nil || g.isAbsent {
 		*p = g.promises
@@ -75,13 +75,13 @@ func (g *group) notHeard() {
 	g.promises = *p
 }
 
-// asksForPromise reports whether m is the heartbeat of a read round without a waiver. The highest bit of the context marks a poll.
-func asksForPromise(m *pb.Message) bool {
+// requestsPromise reports whether m is the heartbeat of a read round without a waiver. The highest bit of the context marks a poll.
+func requestsPromise(m *pb.Message) bool {
 	context := m.GetContext()
 	return m.GetType() == pb.MsgHeartbeat && len(context) == 8 && context[7]&0x80 == 0 && !m.GetReject()
 }
 
-// suspect gives most replicas a wrong hint that their leader has died. Often the leader of one group is then cut off, and continues
+// suspect gives most replicas a false hint that their leader has died. Often the leader of one group is then isolated, and continues
 // to serve reads for as long as it has a lease.
 func (w *world) suspect(f fault, r *rand.Rand) {
 	for _, h := range w.hosts {

@@ -62,12 +62,12 @@ func (p *process) noteRetirement() {
 	if r := p.node.Retirement(); r != nil && r != p.retirement {
 		p.retirement, p.retiredAt = r, p.w.now
 		p.w.stats.reached.add(retiredUnrepairable, strings.Contains(r.Cause.Error(), "cannot supply the missing entries"))
-		p.checkRetires(r.Cause.Error())
+		p.checkRetirement(r.Cause.Error())
 	}
 }
 
-// checkRetires checks that an intact log is retired only after its replica has ceased to be a voter in every group.
-func (p *process) checkRetires(cause string) {
+// checkRetirement checks that an intact log is retired only after its replica has ceased to be a voter in every group.
+func (p *process) checkRetirement(cause string) {
 	h := p.h
 	h.note("retired")
 	isIntact := !h.hasLost(p.node.ID()) && !h.isDegraded() && !h.misread && !h.emptied

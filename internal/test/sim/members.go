@@ -45,12 +45,12 @@ func (h *host) replicasIn(s *pb.ConfState) []uint64 {
 
 // hasPeers reports whether there may be peers that can repair a corrupt log.
 func (h *host) hasPeers() bool {
-	return !h.isFirst() || h.namesOthers() || len(h.states) > 0 ||
+	return !h.isFirst() || h.hasConfiguredPeers() || len(h.states) > 0 ||
 		slices.ContainsFunc(h.snaps.all, func(s *snapshot) bool { return len(drive.AllIDs(s.ConfState)) > 1 })
 }
 
-// namesOthers reports whether the host's options name other nodes. Each host's options name all hosts.
-func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
+// hasConfiguredPeers reports whether the host's options list other nodes. Each host's options list all hosts.
+func (h *host) hasConfiguredPeers() bool { return len(h.w.hosts) > 1 }
 
 // OnMembershipChange updates the transport's peers, and notifies removed members.
 func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {

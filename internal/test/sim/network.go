@@ -96,7 +96,7 @@ func (p *process) handleFrame(from, group uint64, kind transport.Kind, payload [
 	case drive.KindForward:
 		err = p.node.HandleForward(p.Group(group), group, from, kind, payload)
 	case drive.KindQuery:
-		p.w.stats.passedReads++
+		p.w.stats.forwardedReads++
 		err = p.node.HandleQuery(p.Group(group), group, from, payload)
 	case drive.KindReply:
 		err = p.node.HandleReply(from, payload)

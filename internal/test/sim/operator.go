@@ -35,10 +35,10 @@ type change struct {
 	done     func(error)
 	rejoiner uint64
 
-	ended, refused bool
-	err            error
-	index          uint64 // index of its committed entry, or 0
-	effective      bool   // that entry changed the configuration
+	ended, rejected bool
+	err             error
+	index           uint64 // index of its committed entry, or 0
+	effective       bool   // that entry changed the configuration
 }
 
 var _ drive.ConfCall = (*change)(nil)
@@ -53,10 +53,10 @@ func (c *change) End(err error, isUnknown bool) {
 		c.applied()
 		return
 	}
-	c.err, c.refused = membership.StepError(err, isUnknown), !isUnknown
+	c.err, c.rejected = membership.StepError(err, isUnknown), !isUnknown
 	c.w.trace.say("change %d: %v", c.id, err)
 	c.w.trace.note("change refused", c.at.p.h.id, c.group.id, c.id, boolWord(isUnknown))
-	if c.refused && c.effective {
+	if c.rejected && c.effective {
 		c.w.violated("membership", "change %d of group %d was rejected (%v), but is committed as entry %d", c.id,
 			c.group.id, err, c.index)
 	}
@@ -293,16 +293,16 @@ func (w *world) keepsQuorum(c *change) bool {
 		if err != nil {
 			continue
 		}
-		if !majority(next, func(id uint64) bool { return w.counts(id, c.group.id) || careless && w.isMute(id, c.group.id) }) {
+		if !majority(next, func(id uint64) bool { return w.counts(id, c.group.id) || careless && w.isUnresponsive(id, c.group.id) }) {
 			return false
 		}
 	}
 	return true
 }
 
-// isMute reports whether a replica is gone or has no log yet. It then cannot respond to the poll that precedes a change until
+// isUnresponsive reports whether a replica is gone or has no log yet. It then cannot respond to the poll that precedes a change until
 // it counts toward the quorum.
-func (w *world) isMute(id, group uint64) bool {
+func (w *world) isUnresponsive(id, group uint64) bool {
 	h := w.host(id)
 	if h.hasLost(id) {
 		return h.away == nil || h.away.replicaID != id
@@ -374,7 +374,7 @@ func (w *world) move(f fault, r *rand.Rand) {
 			}
 		})
 	}
-	g.askTransfer(to)
+	g.requestTransfer(to)
 }
 
 // transfer is a requested leadership transfer.
@@ -386,7 +386,7 @@ type transfer struct {
 	changing bool
 }
 
-func (g *group) askTransfer(to uint64) {
+func (g *group) requestTransfer(to uint64) {
 	asked := &transfer{to: to}
 	g.drive.Do(func(core *replica.Replica) { asked.term = core.Status().Term })
 	g.drive.Transfer(to, func(err error) { g.endTransfer(asked, err) })
@@ -410,13 +410,13 @@ func (g *group) endTransfer(t *transfer, err error) {
 	if err == nil {
 		g.w.stats.transfers++
 		g.w.stats.reached.add(transferredInChange, t.changing)
-		g.checkTakenOver(to, t.term)
+		g.checkTransferTarget(to, t.term)
 	}
 }
 
-// checkTakenOver checks that the reported successor has been the leader since the transfer started.
+// checkTransferTarget checks that the reported successor has been the leader since the transfer started.
 // Another node may lead by now.
-func (g *group) checkTakenOver(to, since uint64) {
+func (g *group) checkTransferTarget(to, since uint64) {
 	leaders, s := g.w.oracle.group(g.id).leaders, g.drive.Core().Status()
 	for term := since + 1; term <= s.Term; term++ {
 		if leaders[term].node == to {

@@ -49,12 +49,12 @@ type process struct {
 	ran      []*group // the slice of the last pass, for reuse
 	pass     func()   // runs one pass of the event loop
 	passing  bool     // a pass is scheduled
-	asked    int64    // when probeFreeSpace last probed the disk
+	probedAt int64    // when probeFreeSpace last probed the disk
 
 	rejoinNode    *rejoin.Node
 	rejoin        *rejoin.Rejoin
 	peerFilter    *peerfilter.Filter
-	members       []uint64 // the Peers of admission
+	members       []uint64 // the result of peerFilter.Peers
 	removed       removedPeers
 	handshakes    []handshakeResult // by member
 	isRegistering bool              // a change that registers incarnations is in progress
@@ -93,7 +93,7 @@ func (p *process) options() drive.Options {
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
 		ClusterName: p.h.cluster(), Member: p.h.id, Join: !p.h.isFirst(),
-		HasConfiguredPeers: p.h.namesOthers(), Shards: c.shards}
+		HasConfiguredPeers: p.h.hasConfiguredPeers(), Shards: c.shards}
 	if o.BusyGroups = c.groups + 1; c.busy {
 		o.BusyGroups = 1
 	}
@@ -328,7 +328,7 @@ func (p *process) Fail(err error) {
 func (p *process) Maintain(work func()) {
 	if p.isInRejoin { // its only such work is to fence the log
 		p.w.stats.reached.add(retiredBySuccessor, true)
-		p.checkRetires("it was replaced")
+		p.checkRetirement("it was replaced")
 	}
 	p.writer.queueMaintenance(work)
 }
@@ -427,7 +427,7 @@ func (p *process) close() {
 
 // interrupt advances an in-flight append to a random point before the process dies.
 func (p *process) interrupt() {
-	if p.writer.begun < 0 {
+	if p.writer.startedAt < 0 {
 		return
 	}
 	switch p.w.rng.disk.IntN(4) {
@@ -452,8 +452,8 @@ func (p *process) interrupt() {
 // probeFreeSpace replaces the log's timer that probes a full disk once a second. A log without goroutines
 // has no timer, so an empty append does the probing.
 func (p *process) probeFreeSpace() {
-	if p.node.WAL().Full() && p.w.now-p.asked >= int64(time.Second) {
-		p.asked = p.w.now
+	if p.node.WAL().Full() && p.w.now-p.probedAt >= int64(time.Second) {
+		p.probedAt = p.w.now
 		if err := p.node.WAL().Append(nil, false); err != nil {
 			p.w.trace.say("n%d probes for free space: %v", p.h.id, err)
 		}
@@ -462,7 +462,7 @@ func (p *process) probeFreeSpace() {
 
 func (p *process) group(id uint64) *group { return p.groups[id-1] }
 
-// Group returns what package drive sees of a group. It returns nil for a shard that the process does not run.
+// Group returns the drive.Group with the given ID. It returns nil for a shard that the process does not run.
 func (p *process) Group(id uint64) *drive.Group {
 	if g := p.group(id); !g.isAbsent {
 		return g.drive.Group

@@ -75,7 +75,7 @@ func (w *world) isRemoved(h *host) bool {
 			return false
 		}
 		for _, c := range o.asked {
-			if !c.refused && c.index == 0 && c.adds(h.id) {
+			if !c.rejected && c.index == 0 && c.adds(h.id) {
 				return false // a pending change may add it again
 			}
 		}

@@ -28,7 +28,7 @@ func (w *world) bootstrapByMistake() {
 	second.run()
 	for _, h := range second.hosts {
 		if !h.isInAnyGroup() {
-			switchOff(h) // it may be empty, and would then join a cluster whose oracle does not know it
+			switchOff(h) // it may be empty, and would then join a cluster whose oracle does not track it
 		}
 	}
 
@@ -39,7 +39,7 @@ func (w *world) bootstrapByMistake() {
 		switchOff(second.host(h.id))
 		returned = append(returned, h)
 		w.heal(returned)
-		w.failIfUnmet("conflict", w.wait(returned, func() string { return second.unawareOf(h) }))
+		w.failIfUnmet("conflict", w.wait(returned, func() string { return second.undetectedConflict(h) }))
 		w.checkAdvice(h.uuid)
 		if !hasServed && w.holds(func(h *host, group uint64) bool { return slices.Contains(returned, h) && h.counts(group) }) {
 			w.awaitProgress(returned)
@@ -65,8 +65,8 @@ func (h *host) isInAnyGroup() bool {
 	return slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return drive.IsMember(o.now().state, h.replicaID) })
 }
 
-// unawareOf describes a node that serves clients although a node of an older cluster lists its member. It returns "" if there is none.
-func (w *world) unawareOf(older *host) string {
+// undetectedConflict describes a node that serves clients although a node of an older cluster lists its member, or returns "".
+func (w *world) undetectedConflict(older *host) string {
 	if older.view(1).last() < firstIndex {
 		return ""
 	}
@@ -81,22 +81,22 @@ func (w *world) unawareOf(older *host) string {
 // checkAdvice checks the advice of connect status while both clusters run. It must identify the cluster with this UUID as the
 // original, and give only the advice for two clusters, which preserves every directory.
 func (w *world) checkAdvice(uuid string) {
-	var answers []overview.Response
+	var responses []overview.Response
 	isMixed := false
 	for _, h := range slices.Concat(w.other.hosts, w.hosts) {
 		if h.proc != nil {
-			answers = append(answers, overview.Response{Member: admin.Member{ID: h.id}, Status: h.proc.status()})
+			responses = append(responses, overview.Response{Member: admin.Member{ID: h.id}, Status: h.proc.status()})
 			isMixed = isMixed || h.uuid != uuid
 		}
 	}
 	if !isMixed {
 		return
 	}
-	rows := overview.Rows(answers, 1)
+	rows := overview.Rows(responses, 1)
 	if histories := overview.Histories(rows); len(histories) != 2 || histories[0].UUID != uuid {
 		w.violated("advice", "the first cluster is %s, and the status lists %+v", uuid, histories)
 	}
-	if advice := overview.Next(answers, rows, 1); len(advice) != 1 || advice[0].Situation != overview.TwoClusters || advice[0].Command != "" {
+	if advice := overview.Next(responses, rows, 1); len(advice) != 1 || advice[0].Situation != overview.TwoClusters || advice[0].Command != "" {
 		w.violated("advice", "there are two clusters, and the status advises %+v", advice)
 	}
 }

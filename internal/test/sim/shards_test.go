@@ -47,7 +47,7 @@ func drawShardPlan(seed uint64) plan {
 	return p
 }
 
-// TestShardSeeds runs sharded clusters, and checks that the runs reach the situations that they exist for.
+// TestShardSeeds runs sharded clusters, and checks that the runs reach the coverage points for sharding.
 func TestShardSeeds(t *testing.T) {
 	fulltest.Only(t)
 	var total reached
@@ -72,7 +72,7 @@ func TestShardSeeds(t *testing.T) {
 		t.Logf("%v: %d", s, total[s])
 		isExpected := *shardSeeds >= 1000 || (*shardSeeds >= 20 && s <= staleStepRejected)
 		if isExpected && total[s] == 0 {
-			t.Errorf("no run has reached %q", s)
+			t.Errorf("no run reached %q", s)
 		}
 	}
 }
@@ -80,6 +80,6 @@ func TestShardSeeds(t *testing.T) {
 func TestSameShardSeedSameRun(t *testing.T) {
 	first, second := simulate(t, 1, drawShardPlan(1), noMutant, nil), simulate(t, 1, drawShardPlan(1), noMutant, nil)
 	if first.hash != second.hash {
-		t.Errorf("one seed gives the hashes %x and %x", first.hash, second.hash)
+		t.Errorf("two runs of one seed have hashes %x and %x, want equal", first.hash, second.hash)
 	}
 }

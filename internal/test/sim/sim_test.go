@@ -86,7 +86,7 @@ func (s settings) length() time.Duration { return time.Duration(*s.seconds) * ti
 func TestSeeds(t *testing.T) {
 	var virtual time.Duration
 	var total stats
-	began, elections, committed, events, hash := time.Now(), 0, 0, uint64(0), uint64(0)
+	started, elections, committed, events, hash := time.Now(), 0, 0, uint64(0), uint64(0)
 	for seed := *flags.seed; seed < *flags.seed+uint64(*flags.seeds); seed++ {
 		p := flags.plan(t, seed)
 		r := simulate(t, seed, p, noMutant, nil)
@@ -115,8 +115,8 @@ func TestSeeds(t *testing.T) {
 			total.outcomes[k] += n
 		}
 		total.repeats += r.stats.repeats
-		total.passedReads += r.stats.passedReads
-		total.damages += r.stats.damages
+		total.forwardedReads += r.stats.forwardedReads
+		total.corruptLogs += r.stats.corruptLogs
 		total.repaired += r.stats.repaired
 		total.refetched += r.stats.refetched
 		total.reopened += r.stats.reopened
@@ -131,14 +131,14 @@ func TestSeeds(t *testing.T) {
 			total.reached[s] += n
 		}
 	}
-	took := time.Since(began).Seconds()
+	took := time.Since(started).Seconds()
 	t.Logf("%d seeds, %.0f virtual seconds in %.1f s (%.0f per second), %d events, %d elections, "+
 		"%d entries, hash %x, %d corrupt logs, %d repaired, %d lost snapshots, %d states reopened, outcomes %v, %d retries, %d read frames, "+
 		"%d membership changes, %d transfers, %d quiescences, %d blocking snapshots (%d unpermitted), %d rollbacks, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
-		hash, total.damages, total.repaired, total.refetched, total.reopened, total.outcomes,
-		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.blockingSnapshots, total.unpermitted, total.rollbacks,
-		total.caughtUp,
+		hash, total.corruptLogs, total.repaired, total.refetched, total.reopened, total.outcomes,
+		total.repeats, total.forwardedReads, total.changes, total.transfers, total.quiesces, total.blockingSnapshots, total.unpermitted,
+		total.rollbacks, total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)
 }
@@ -179,11 +179,11 @@ func TestSameSeedSameRun(t *testing.T) {
 		first := simulate(t, seed, p, noMutant, nil)
 		second := simulate(t, seed, p, noMutant, nil)
 		if first.hash != second.hash || first.events != second.events {
-			t.Errorf("seed %d gives the hashes %x and %x, %d and %d events", seed, first.hash,
+			t.Errorf("seed %d: runs diverged: hashes %x and %x, %d and %d events", seed, first.hash,
 				second.hash, first.events, second.events)
 		}
 		if other := simulate(t, seed+100, p, noMutant, nil); other.hash == first.hash {
-			t.Errorf("seeds %d and %d give the same run", seed, seed+100)
+			t.Errorf("seeds %d and %d produced identical runs", seed, seed+100)
 		}
 	}
 }

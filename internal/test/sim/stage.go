@@ -24,7 +24,7 @@ func (s *checkedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(
 	}
 	g.w.oracle.applied(g, index)
 	if e.GetType() != pb.EntryNormal {
-		g.checkMembersKnown(s.Membership(), index)
+		g.checkAppliedMembership(s.Membership(), index)
 	}
 	return nil
 }
@@ -41,7 +41,7 @@ func (s *checkedStage) Restore(at apply.Position, r io.Reader) error {
 		s.Init(at, s.Membership().Members)
 	}
 	s.g.w.oracle.restored(s.g, at.Index)
-	s.g.checkMembersKnown(s.Membership(), at.Index)
+	s.g.checkAppliedMembership(s.Membership(), at.Index)
 	return nil
 }
 

@@ -123,7 +123,7 @@ func (h *host) refusesNext(err error) bool {
 	for i, formats := range [...][2]int{{nextEntry, presentEntry}, {nextSnapshot, newestSnapshot}} {
 		if strings.Contains(err.Error(), fmt.Sprintf("format %d, this version reads format %d: "+
 			"written by a different version of Connect", formats[0], formats[1])) {
-			h.w.stats.refused[i]++
+			h.w.stats.rejected[i]++
 			h.note("refuses the next format", uint64(formats[0]))
 			return true
 		}

@@ -16,24 +16,24 @@ import (
 // if all nodes can read a format before any writes it, and that no data is missing at the end.
 func TestMixedVersions(t *testing.T) {
 	fulltest.Only(t)
-	var refused [2]int
+	var rejected [2]int
 	for seed := uint64(1); seed <= 30; seed++ {
 		p := drawPlan(seed, 20*time.Second, faultUpgrade, faultChange, faultChange, faultOutage)
 		r := simulate(t, seed, p, noMutant, nil)
 		if r.violation != nil {
 			t.Fatalf("seed %d: %v", seed, r.violation)
 		}
-		if p.config.rollout == readFirst && r.stats.refused != [2]int{} {
-			t.Errorf("seed %d: %v rejections, want none because all nodes can read the format", seed, r.stats.refused)
+		if p.config.rollout == readFirst && r.stats.rejected != [2]int{} {
+			t.Errorf("seed %d: %v rejections, want none because all nodes can read the format", seed, r.stats.rejected)
 		}
-		for i, n := range r.stats.refused {
-			refused[i] += n
+		for i, n := range r.stats.rejected {
+			rejected[i] += n
 		}
 	}
-	if slices.Contains(refused[:], 0) {
-		t.Errorf("rejected %v entries and snapshots, want some of each", refused)
+	if slices.Contains(rejected[:], 0) {
+		t.Errorf("rejected %v entries and snapshots, want some of each", rejected)
 	}
-	t.Logf("rejected %v entries and snapshots", refused)
+	t.Logf("rejected %v entries and snapshots", rejected)
 }
 
 // TestNextFormats checks the simulated next formats against the production decoders.

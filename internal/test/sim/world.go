@@ -42,11 +42,11 @@ type stats struct {
 	faults            [faultKinds]int
 	outcomes          [3]int
 	repeats           int // client retries of session commands
-	damages           int
+	corruptLogs       int
 	repaired          int
 	changes           int // membership changes applied on the node that received the request
 	quiesces          int
-	passedReads       int    // read frames forwarded to a leader while their node wrote a snapshot
+	forwardedReads    int    // read frames forwarded to a leader while their node wrote a snapshot
 	transfers         int    // successful leadership transfers
 	blockingSnapshots int    // slow snapshots that paused the apply stage
 	unpermitted       int    // blocking snapshots without a permit
@@ -55,7 +55,7 @@ type stats struct {
 	refetched         int    // snapshots fetched by groups that needed one to start
 	rollbacks         int    // disks rolled back to an older copy
 	caughtUp          int    // groups that regained all acknowledged entries after a rollback
-	refused           [2]int // entries and snapshots of the next release that the current one rejected
+	rejected          [2]int // entries and snapshots of the next release that the current one rejected
 	reached           reached
 }
 
@@ -81,7 +81,7 @@ func (v *violation) Error() string {
 	return fmt.Sprintf("%s violated at %v: %s%s", v.invariant, v.at, v.detail, v.stack)
 }
 
-// violated ends the run. The product recovers from panics of a group, so the first violation is kept.
+// violated ends the run. Production code recovers from panics of a group, so the first violation is kept.
 func (w *world) violated(invariant, format string, args ...any) {
 	if w.found == nil {
 		w.found = &violation{invariant: invariant, detail: fmt.Sprintf(format, args...), at: time.Duration(w.now)}

@@ -20,7 +20,7 @@ type writer struct {
 	batch     []drive.AppendRequest
 	updates   []wal.Update
 	work      []func() // queued maintenance
-	begun     int64    // start time of the current write, or -1
+	startedAt int64    // start time of the current write, or -1
 	waiting   bool     // the disk is full
 	scheduled bool
 	delivers  bool // the responses of a batch are being sent
@@ -28,21 +28,21 @@ type writer struct {
 	runFunc, endFunc func() // run and end as method values, to avoid allocations
 }
 
-// saveDelay mirrors diskFullBatchDelay in node/logwriter.go.
-const saveDelay = 10 * time.Millisecond
+// diskFullDelay mirrors diskFullBatchDelay in node/logwriter.go.
+const diskFullDelay = 10 * time.Millisecond
 
 func newWriter(p *process) *writer {
-	a := &writer{p: p, drive: drive.NewWriter(p.node), begun: -1}
+	a := &writer{p: p, drive: drive.NewWriter(p.node), startedAt: -1}
 	a.runFunc, a.endFunc = a.run, a.end
 	return a
 }
 
 // syncing returns the elapsed time of the current write, or 0.
 func (a *writer) syncing() time.Duration {
-	if a.begun < 0 {
+	if a.startedAt < 0 {
 		return 0
 	}
-	return time.Duration(a.p.w.now - a.begun)
+	return time.Duration(a.p.w.now - a.startedAt)
 }
 
 func (a *writer) put(r drive.AppendRequest) {
@@ -56,13 +56,13 @@ func (a *writer) queueMaintenance(work func()) {
 }
 
 func (a *writer) kick() {
-	if a.scheduled || a.begun >= 0 || a.p.failed != nil {
+	if a.scheduled || a.startedAt >= 0 || a.p.failed != nil {
 		return
 	}
 	a.scheduled = true
 	delay := a.p.w.between(time.Microsecond, 20*time.Microsecond)
 	if a.p.node.Disk.Full() && len(a.queue) > 0 {
-		delay = saveDelay
+		delay = diskFullDelay
 	}
 	a.p.after(delay, a.runFunc)
 }
@@ -70,7 +70,7 @@ func (a *writer) kick() {
 // run performs queued maintenance, and then starts writing the next batch.
 func (a *writer) run() {
 	a.scheduled = false
-	if a.p.failed != nil || a.begun >= 0 { // maintenance may have scheduled an extra run
+	if a.p.failed != nil || a.startedAt >= 0 { // maintenance may have scheduled an extra run
 		return
 	}
 	a.maintain()
@@ -103,7 +103,7 @@ func (a *writer) collect() {
 // begin schedules the completion of the write after a random disk latency.
 func (a *writer) begin() {
 	h, c := a.p.h, &a.p.w.plan.config
-	a.begun = a.p.w.now
+	a.startedAt = a.p.w.now
 	took := a.p.w.between(c.diskMin, c.diskMax)
 	if a.p.w.rng.process.IntN(100) == 0 {
 		took *= 10
@@ -122,7 +122,7 @@ func (a *writer) end() {
 		return
 	}
 	err := a.write()
-	a.begun = -1
+	a.startedAt = -1
 	a.waiting = errors.Is(err, wal.ErrDiskFull)
 	a.p.node.SetWaitingForSpace(a.waiting)
 	switch {
@@ -167,7 +167,7 @@ func (a *writer) write() error {
 
 // drain flushes the queued appends and the commit indexes when the node closes.
 func (a *writer) drain() {
-	if a.begun >= 0 && a.write() != nil {
+	if a.startedAt >= 0 && a.write() != nil {
 		return // the log has failed, or the disk is full and a closing node does not wait
 	}
 	for len(a.queue) > 0 {

@@ -26,7 +26,7 @@ type purseChange struct {
 	Note   string
 }
 
-// delayingDialer makes connections that call stall before each write. They lose and reorder nothing.
+// delayingDialer makes connections that call stall before each write. They never drop or reorder data.
 type delayingDialer struct {
 	server.Dialer
 	stall func(address string, data []byte)
@@ -50,7 +50,7 @@ func (c delayingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// The leader is cut off, and receives a forwarded write only after it has returned. Meanwhile the retry gets a temporary error.
+// The leader is partitioned, and receives a forwarded write only after it reconnects. Meanwhile the retry gets a temporary error.
 func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
 	fulltest.Only(t)
 	errNoFunds := statemachine.NewError("NOFUNDS", "the balance is too low")
@@ -71,15 +71,15 @@ func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
 			members = append(members, config.Member{ID: id + 1, Peer: nettest.Address(t), Client: nettest.Address(t),
 				Admin: nettest.Address(t), HTTP: nettest.Address(t)})
 		}
-		members[0].Leads = config.LeadsPreferred // it takes the leadership at 10 s, and again at 20 s
-		var isCut atomic.Bool
+		members[0].Leads = config.LeadsPreferred // it becomes leader at 10 s, and again at 20 s
+		var isPartitioned atomic.Bool
 		var servers []*server.Server
 		for _, m := range members {
 			cfg := config.Default()
 			cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(members), config.Node{ID: m.ID, Data: t.TempDir()}
 			cfg.Log.Segment = 2 << 20
 			stall := func(address string, data []byte) {
-				if isCut.Load() && (m.ID == 1 || address == members[0].Peer) {
+				if isPartitioned.Load() && (m.ID == 1 || address == members[0].Peer) {
 					if until(18); m.ID == 2 && bytes.Contains(data, []byte("the rent")) {
 						until(21)
 					}
@@ -112,7 +112,7 @@ func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
 			t.Fatal(status, text)
 		}
 		until(16)
-		isCut.Store(true)
+		isPartitioned.Store(true)
 		status, text := post("withdraw", `{"amount":-70,"note":"the rent"}`)
 		post("deposit", `{"amount":100}`)
 		until(25)
