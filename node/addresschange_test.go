@@ -18,8 +18,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// placed returns a member with three new addresses.
-func placed(id uint64) node.Member {
+// memberWithNewAddresses returns a member with three new addresses.
+func memberWithNewAddresses(id uint64) node.Member {
 	at := network.Address()
 	return node.Member{ID: id, Address: at, Client: at + "1", Admin: at + "2"}
 }
@@ -38,7 +38,7 @@ func newFleet(t *testing.T, first, voters, learners int) *fleet {
 	s := &fleet{testCluster: newTestCluster(t, 0, nil), files: map[uint64][]node.Member{}, first: first}
 	var file []node.Member
 	for id := range uint64(first + voters + learners) {
-		file = append(file, placed(id+1))
+		file = append(file, memberWithNewAddresses(id+1))
 	}
 	s.deploy(file, idsIn(file)...)
 	s.up(idsIn(file)...)
@@ -53,12 +53,12 @@ func newFleet(t *testing.T, first, voters, learners int) *fleet {
 		s.registered()
 	}
 	s.add(1, 1)
-	s.settles(file)
+	s.awaitAddresses(file)
 	return s
 }
 
-// newPlacedFleet is a cluster of size voters whose addresses are all in the membership.
-func newPlacedFleet(t *testing.T, size int) *fleet {
+// newStoredAddressFleet is a cluster of size voters whose addresses are all in the membership.
+func newStoredAddressFleet(t *testing.T, size int) *fleet {
 	s := newFleet(t, size, 0, 0)
 	for _, g := range s.nodes[1].Groups() {
 		changeMembers(t, g, node.Change{Readdress: s.files[1]})
@@ -76,11 +76,11 @@ func idsIn(file []node.Member) (ids []uint64) {
 	return ids
 }
 
-// moving returns a file in which some members have new addresses.
-func moving(file []node.Member, ids ...uint64) []node.Member {
+// withNewAddresses returns a file in which some members have new addresses.
+func withNewAddresses(file []node.Member, ids ...uint64) []node.Member {
 	file = slices.Clone(file)
 	for _, id := range ids {
-		file[id-1] = placed(id)
+		file[id-1] = memberWithNewAddresses(id)
 	}
 	return file
 }
@@ -137,8 +137,8 @@ func (s *fleet) copied() *fleet {
 	return c
 }
 
-// settles waits until the running nodes serve and report the addresses of a file, and checks that no change follows.
-func (s *fleet) settles(file []node.Member) {
+// awaitAddresses waits until the running nodes serve and report the addresses of a file, and checks that no change follows.
+func (s *fleet) awaitAddresses(file []node.Member) {
 	s.t.Helper()
 	running := slices.Sorted(maps.Keys(s.nodes))
 	s.serves(1, running...)
@@ -178,31 +178,31 @@ func TestAddressesChangeThroughConfig(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	fleets := map[string]func(*testing.T) *fleet{
-		"stored":  func(t *testing.T) *fleet { return newPlacedFleet(t, 3) },
+		"stored":  func(t *testing.T) *fleet { return newStoredAddressFleet(t, 3) },
 		"grown":   func(t *testing.T) *fleet { return newFleet(t, 1, 2, 0) },
 		"learner": func(t *testing.T) *fleet { return newFleet(t, 2, 0, 1) },
 	}
-	for name, begin := range fleets {
+	for name, setup := range fleets {
 		moves := [][]uint64{{1, 2, 3}, {2, 3}, {3}}
 		if name != "grown" {
 			moves = moves[:1]
 		}
 		for _, moved := range moves {
 			t.Run(fmt.Sprint(name, moved), virtually(func(t *testing.T) {
-				s := begin(t)
+				s := setup(t)
 				old := s.files[1]
-				file := moving(old, moved...)
+				file := withNewAddresses(old, moved...)
 				s.down(1, 2, 3)
 				s.deploy(file, 1, 2, 3)
 				s.up(1, 2, 3)
-				s.settles(file)
+				s.awaitAddresses(file)
 				s.wantTotal(1)
 
 				// The new address of member 3 is stored, so a stale file does not matter.
 				s.down(1)
 				s.deploy([]node.Member{file[0], file[1], old[2]}, 1)
 				s.up(1)
-				s.settles(file)
+				s.awaitAddresses(file)
 			}))
 		}
 	}
@@ -210,31 +210,31 @@ func TestAddressesChangeThroughConfig(t *testing.T) {
 
 func TestOnlyMemberMoves(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		s := newPlacedFleet(t, 1)
+		s := newStoredAddressFleet(t, 1)
 		s.down(1)
-		s.deploy(moving(s.files[1], 1), 1)
+		s.deploy(withNewAddresses(s.files[1], 1), 1)
 		s.up(1)
-		s.settles(s.files[1])
+		s.awaitAddresses(s.files[1])
 	})
 }
 
 func TestMajorityMovesWhileTheRestIsDown(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		s := newPlacedFleet(t, 3)
-		file := moving(s.files[1], 1, 2)
+		s := newStoredAddressFleet(t, 3)
+		file := withNewAddresses(s.files[1], 1, 2)
 		s.down(1, 2, 3)
 		s.deploy(file, 1, 2)
 		s.up(1, 2)
-		s.settles(file)
+		s.awaitAddresses(file)
 		s.up(3) // with the old file
-		s.settles(file)
+		s.awaitAddresses(file)
 		s.wantTotal(1)
 	})
 }
 
 func TestRotatedAddressesAreStored(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		s := newPlacedFleet(t, 3)
+		s := newStoredAddressFleet(t, 3)
 		file := append(slices.Clone(s.files[1][1:]), s.files[1][0])
 		for i := range file {
 			file[i].ID = uint64(i + 1)
@@ -242,48 +242,48 @@ func TestRotatedAddressesAreStored(t *testing.T) {
 		s.down(1, 2, 3)
 		s.deploy(file, 1, 2, 3)
 		s.up(1, 2, 3)
-		s.settles(file)
+		s.awaitAddresses(file)
 	})
 }
 
 // The members move one at a time, and each file has only its own node's new addresses. The last node cannot distinguish that from a move
-// of the whole cluster, so it needs an explicit change. Its file must not revert the other moves.
+// of the entire cluster, so it needs an explicit change. Its file must not revert the other moves.
 func TestStaleConfigDoesNotRevertAddresses(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		s := newPlacedFleet(t, 3)
+		s := newStoredAddressFleet(t, 3)
 		now := slices.Clone(s.files[1])
 		for id := uint64(1); id <= 3; id++ {
 			s.down(id)
-			s.deploy(moving(s.files[id], id), id)
+			s.deploy(withNewAddresses(s.files[id], id), id)
 			s.up(id)
 			if now[id-1] = s.files[id][id-1]; id == 3 {
 				for _, g := range s.nodes[1].Groups() {
 					changeMembers(t, g, node.Change{Readdress: now[2:]})
 				}
 			}
-			s.settles(now)
+			s.awaitAddresses(now)
 		}
 		s.down(1, 2, 3)
 		s.up(1, 2, 3)
-		s.settles(now)
+		s.awaitAddresses(now)
 	})
 }
 
 // Each member's file is authoritative for its own address, whichever node stores its addresses first.
-func TestRenumberedFilesDisagree(t *testing.T) {
+func TestAddressChangeWithConflictingConfigs(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	for name, wrong := range map[string][]node.Member{"mistaken": {placed(3)}, "missing": nil} {
+	for name, wrong := range map[string][]node.Member{"mistaken": {memberWithNewAddresses(3)}, "missing": nil} {
 		for _, isLate := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " late ", isLate), virtually(func(t *testing.T) {
 				s := newFleet(t, 1, 2, 0)
-				file := moving(s.files[1], 1, 2, 3)
+				file := withNewAddresses(s.files[1], 1, 2, 3)
 				s.down(1, 2, 3)
 				s.deploy(append(file[:2:2], wrong...), 1, 2)
 				s.deploy(file, 3)
 				s.up(1, 2)
 				if isLate {
-					s.settles(file[:2])
+					s.awaitAddresses(file[:2])
 				}
 				if isLate && wrong != nil { // the mistake is stored by now
 					s.down(1, 2)
@@ -291,7 +291,7 @@ func TestRenumberedFilesDisagree(t *testing.T) {
 					s.up(1, 2)
 				}
 				s.up(3)
-				s.settles(file)
+				s.awaitAddresses(file)
 				s.wantTotal(1)
 			}))
 		}
@@ -324,18 +324,18 @@ func TestNewPortsKeepAnAddedMember(t *testing.T) {
 				s.cutOff.Store(0)
 				file = file[2:]
 			}
-			s.settles(file)
+			s.awaitAddresses(file)
 		}))
 	}
 }
 
 // A member that the others reach through a relay has not moved.
-func TestStoredRelayStays(t *testing.T) {
+func TestStoredRelayAddressIsKept(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		s := newPlacedFleet(t, 3)
+		s := newStoredAddressFleet(t, 3)
 		stored := s.files[1]
 		s.down(3)
-		s.deploy(moving(stored, 3), 3)
+		s.deploy(withNewAddresses(stored, 3), 3)
 		relay, err := network.Listen(stored[2].Address)
 		if err != nil {
 			t.Fatal(err)
@@ -347,7 +347,7 @@ func TestStoredRelayStays(t *testing.T) {
 		}
 		s.serve(3)
 		s.startOther(2, 3)
-		s.settles(stored)
+		s.awaitAddresses(stored)
 	})
 }
 
@@ -362,7 +362,7 @@ func TestCopiesNeverDialTheOriginals(t *testing.T) {
 			production := newFleet(t, 1, 2, 1)
 			original := production.files[1]
 			production.down(1, 2, 3, 4)
-			staging, file := production.copied(), moving(original, 1, 2, 3, 4)[:test.named]
+			staging, file := production.copied(), withNewAddresses(original, 1, 2, 3, 4)[:test.named]
 			production.up(1, 2, 3, 4)
 			started := idsIn(file[:test.started])
 			staging.deploy(file, started...)
@@ -372,16 +372,16 @@ func TestCopiesNeverDialTheOriginals(t *testing.T) {
 				for _, id := range started {
 					staging.within("the members are known", func() bool { _, ok := staging.groups[id].Member(4); return ok })
 					for _, m := range original {
-						if is, _ := staging.groups[id].Member(m.ID); is.Client == m.Client || is.Admin == m.Admin {
-							t.Errorf("copy %d sends clients to %+v", id, is)
+						if got, _ := staging.groups[id].Member(m.ID); got.Client == m.Client || got.Admin == m.Admin {
+							t.Errorf("copy %d sends clients to %+v", id, got)
 						}
 					}
 				}
 				if test.started > 1 {
-					staging.settles(file[:test.started])
+					staging.awaitAddresses(file[:test.started])
 					staging.add(1, 100)
 				}
-				production.settles(original)
+				production.awaitAddresses(original)
 				staging.down(started...)
 			}
 			production.wantTotal(1)
@@ -395,22 +395,22 @@ func TestCopiesNeverDialTheOriginals(t *testing.T) {
 }
 
 // The file of staging still has the address of member 3 of production.
-func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
+func TestCopiesWithAStaleAddressAreRejected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	for name, begin := range map[string]func(*testing.T) *fleet{
+	for name, setup := range map[string]func(*testing.T) *fleet{
 		"initial members": func(t *testing.T) *fleet { return newFleet(t, 3, 0, 0) },
-		"stored":          func(t *testing.T) *fleet { return newPlacedFleet(t, 3) },
+		"stored":          func(t *testing.T) *fleet { return newStoredAddressFleet(t, 3) },
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
-			production := begin(t)
+			production := setup(t)
 			original := production.files[1]
 			production.down(1, 2, 3)
 			staging := production.copied()
 			production.up(1, 2, 3)
 			production.ready()
 			production.connected()
-			staging.deploy(moving(original, 1, 2), 1, 2)
+			staging.deploy(withNewAddresses(original, 1, 2), 1, 2)
 			staging.up(1, 2)
 			staging.ready()
 			staging.add(1, 100)
@@ -424,7 +424,7 @@ func TestCopiesWithAForgottenAddressAreRefused(t *testing.T) {
 			production.up(3)
 			time.Sleep(3 * time.Second)
 			production.up(1, 2)
-			production.settles(original)
+			production.awaitAddresses(original)
 			production.wantTotal(1)
 		}))
 	}

@@ -104,7 +104,7 @@ func TestBacklogStaysWithinRequestTimeout(t *testing.T) {
 	}
 }
 
-func TestBacklogInOneBatchIsNoStall(t *testing.T) {
+func TestBacklogInOneBatchIsNotAStall(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		_, groups := startCostly(t, 1, 1, 1)
 		goMany(groups[1], 500, "20ms")
@@ -146,7 +146,7 @@ func TestReadyNamesHangingCommand(t *testing.T) {
 				hang(groups[1])
 				time.Sleep(60 * tick)
 				if got := fmt.Sprint(groups[1].Ready()); !strings.Contains(got, want) {
-					t.Errorf("Ready() = %s", got)
+					t.Errorf("Ready() = %s, want it to name the blocked command", got)
 				}
 			})
 		})

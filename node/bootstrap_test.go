@@ -83,11 +83,11 @@ func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 		c.options.Others = c.options.Members // nodes 4 and 5 have node 3 in their files
 		c.start(4)
 		c.start(5)
-		c.says(3, "probably bootstrapped by mistake")
+		c.awaitReadyError(3, "probably bootstrapped by mistake")
 		c.stop(3)
 		c.start(3)
-		c.says(3, "probably bootstrapped by mistake")
-		c.wantEnded(3)
+		c.awaitReadyError(3, "probably bootstrapped by mistake")
+		c.wantRetired(3)
 
 		c.wipe(3)
 		c.options.Others = []node.Member{c.joining[4], c.joining[5]}
@@ -116,7 +116,7 @@ func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 	})
 }
 
-// All nodes boot without their volumes, and bootstrap. One real disk makes them reject clients, and a real quorum serves again.
+// All nodes boot without their volumes, and bootstrap. Remounting one volume makes them reject clients; a quorum restores service.
 func TestBootstrapWithoutTheVolumes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
@@ -128,11 +128,11 @@ func TestBootstrapWithoutTheVolumes(t *testing.T) {
 		s.dir = volumes
 		s.start(1, all)
 		time.Sleep(longEnough)
-		s.refuse("probably bootstrapped by mistake", 2, 3)
+		s.wantRejected("probably bootstrapped by mistake", 2, 3)
 		s.start(2, all)
 		time.Sleep(longEnough)
 		s.serve(1, 2)
-		s.refuse(uuid, 3)
+		s.wantRejected(uuid, 3)
 		if err := s.nodes[3].Err(); err != nil {
 			t.Errorf("the conflict has stopped node 3: %v", err)
 		}

@@ -29,8 +29,8 @@ func (s *site) bootstrapWithout(lost uint64) {
 	s.stop(all...)
 }
 
-// age gives a cluster later terms and a longer log, and leaves it running.
-func (s *site) age(first []uint64, ids ...uint64) {
+// advanceTerms gives a cluster later terms and a longer log, and leaves it running.
+func (s *site) advanceTerms(first []uint64, ids ...uint64) {
 	s.t.Helper()
 	for range 4 {
 		for _, id := range ids {
@@ -62,11 +62,11 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 				s.replaceAfter = time.Second
 				s.bootstrapWithout(3)
 				if !otherIsAhead {
-					s.age(all, 1, 2)
+					s.advanceTerms(all, 1, 2)
 					s.stop(1, 2)
 				}
 				if s.bootstrap(other...); otherIsAhead {
-					s.age(other, other...)
+					s.advanceTerms(other, other...)
 				}
 				time.Sleep(longEnough)
 				before := s.positions(other...)
@@ -86,7 +86,7 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 					t.Errorf("node 1 reports %v", got)
 				}
 				if len(other) == 1 {
-					s.refuse("probably bootstrapped by mistake", 3)
+					s.wantRejected("probably bootstrapped by mistake", 3)
 				}
 				if err := s.nodes[3].Err(); err != nil {
 					t.Errorf("the conflict has stopped node 3: %v", err)
@@ -109,7 +109,7 @@ func TestBootstrappedNodeCannotBeAdded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.bootstrap(1, 2, 3)
-		s.age([]uint64{1, 2, 3}, 1, 2, 3)
+		s.advanceTerms([]uint64{1, 2, 3}, 1, 2, 3)
 		s.bootstrap(4)
 		before := s.positions(4)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*longEnough)

@@ -93,8 +93,8 @@ func (s *site) serve(ids ...uint64) {
 	}
 }
 
-// refuse checks that the nodes reject all requests with the given reason, and do not suggest replacing a member.
-func (s *site) refuse(why string, ids ...uint64) {
+// wantRejected checks that the nodes reject all requests with the given reason, and do not suggest replacing a member.
+func (s *site) wantRejected(why string, ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
 		g := s.nodes[id].Group(1)
@@ -139,7 +139,7 @@ func TestSeparateClustersWithSharedConfig(t *testing.T) {
 			}
 			time.Sleep(longEnough)
 			s.serve(test.serve...)
-			s.refuse("two clusters", slices.DeleteFunc(all, func(id uint64) bool { return slices.Contains(test.serve, id) })...)
+			s.wantRejected("two clusters", slices.DeleteFunc(all, func(id uint64) bool { return slices.Contains(test.serve, id) })...)
 		}))
 	}
 }
@@ -156,7 +156,7 @@ func TestOneOfTwoClustersIsKept(t *testing.T) {
 		time.Sleep(longEnough)
 		s.stop(2)
 		time.Sleep(longEnough)
-		s.refuse("there are two clusters", 1)
+		s.wantRejected("there are two clusters", 1)
 
 		s.addresses[3] = s.addresses[2]
 		s.start(1, []uint64{1}, 3)
@@ -183,7 +183,7 @@ func TestNonMembersDoNotStopCluster(t *testing.T) {
 				s.start(id, slices.Concat(test.cluster, test.outsiders))
 			}
 			time.Sleep(longEnough)
-			s.refuse("two clusters", test.outsiders...)
+			s.wantRejected("two clusters", test.outsiders...)
 			s.stop(test.outsiders...)
 			time.Sleep(longEnough)
 			s.serve(test.cluster...)
@@ -204,7 +204,7 @@ func TestMisconfiguredLeaderDoesNotStopFollowers(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.bootstrap(4, 5)
-		s.refuse("two clusters", 1)
+		s.wantRejected("two clusters", 1)
 		s.serve(2, 3)
 	})
 }
@@ -223,7 +223,7 @@ func TestMemberThatBootstrappedAgainDoesNotServe(t *testing.T) {
 		}
 		time.Sleep(longEnough)
 		s.serve(1, 2)
-		s.refuse("two clusters", 3)
+		s.wantRejected("two clusters", 3)
 	})
 }
 
@@ -239,12 +239,12 @@ func TestOnlyNodeAtMemberAddressRejoins(t *testing.T) {
 		staging.start(1, all)
 		staging.start(2, all)
 		time.Sleep(longEnough)
-		staging.refuse(production.addresses[3], 1, 2)
+		staging.wantRejected(production.addresses[3], 1, 2)
 		production.serve(all...)
 
 		production.wipe(1)
 		time.Sleep(longEnough)
-		staging.refuse(production.addresses[3], 1, 2)
+		staging.wantRejected(production.addresses[3], 1, 2)
 		production.start(1, all)
 		time.Sleep(longEnough)
 		lost := production.nodes[1]

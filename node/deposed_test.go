@@ -57,8 +57,8 @@ func TestDeposedLeaderDoesNotCompleteMembershipChange(t *testing.T) {
 		c.cutOff(old, false)
 		in.set(false)
 		m := changeMembers(t, group(old), at("first:1"))
-		if is, _ := m.Member(old); is.Client != "first:1" {
-			t.Errorf("member = %+v, want client address first:1", is)
+		if got, _ := m.Member(old); got.Client != "first:1" {
+			t.Errorf("member = %+v, want client address first:1", got)
 		}
 	})
 }

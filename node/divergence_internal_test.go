@@ -18,13 +18,13 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		g := n.newGroup(6, blank{}, nil)
-		become := func(version uint64, voters ...uint64) {
+		setVoters := func(version uint64, voters ...uint64) {
 			members := apply.New(blank{})
 			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
 			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
 			g.onMembershipChange(members.Membership(), false)
 		}
-		become(1, 1, 3)
+		setVoters(1, 1, 3)
 		_, _ = g.divergence.Machine.Apply(statemachine.Meta{Index: 1}, nil)
 		g.tasks.start()
 		defer g.tasks.stop()
@@ -33,7 +33,7 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait() // become must not race with the apply stage
+			synctest.Wait() // setVoters must not race with the apply stage
 			return own
 		}
 		wrong := exchange(&divergence.Checksums{})
@@ -42,7 +42,7 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 		if !strings.Contains(g.describeDivergences(), "node 3") {
 			t.Fatal("different responses are not reported")
 		}
-		become(2, 1)
+		setVoters(2, 1)
 		exchange(wrong) // was in flight during the removal
 		if status := g.describeDivergences(); status != "" {
 			t.Errorf("a removed member is still reported: %s", status)

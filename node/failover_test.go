@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// failoverTick is the default tick. A failover that takes less has waited for no timer.
+// failoverTick is the default tick. A faster failover cannot have waited for a timer.
 const failoverTick = 100 * time.Millisecond
 
 // newFailoverCluster returns a cluster whose nodes are past the startup period in which they withhold votes.

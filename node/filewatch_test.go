@@ -24,7 +24,7 @@ func (c *testCluster) delete(paths ...string) {
 	}
 }
 
-// The oldest segment is deleted under the only voter. The node replaces it by a snapshot, so the next start loses nothing.
+// The only voter's oldest segment is deleted at runtime. The node replaces it by a snapshot, so the next start loses nothing.
 func TestOldSegmentDeletedWhileRunning(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, smallSegments)
@@ -40,7 +40,7 @@ func TestOldSegmentDeletedWhileRunning(t *testing.T) {
 		c.restart()
 		c.ready()
 		if got := c.add(1, 1); got != 8 {
-			t.Errorf("the total is %d, want 8", got)
+			t.Errorf("total = %d, want 8", got)
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestDirectoryDeletedWhileRunning(t *testing.T) {
 }
 
 // A leader whose directory is moved away transfers leadership, and recovers when the directory is restored.
-func TestDirectoryMovedAndBack(t *testing.T) {
+func TestDirectoryMovedAndRestored(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -110,7 +110,7 @@ func TestSnapshotsDeletedWhileRunning(t *testing.T) {
 	})
 }
 
-// The directory with the snapshots is deleted under the only voter, whose log no longer has their entries.
+// The only voter's snapshot directory is deleted at runtime, after its log was compacted.
 func TestSnapshotDirectoryDeletedWhileRunning(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
@@ -127,7 +127,7 @@ func TestSnapshotDirectoryDeletedWhileRunning(t *testing.T) {
 		c.restart()
 		c.ready()
 		if got := c.add(1, 0); got != want {
-			t.Errorf("the total is %d, want %d", got, want)
+			t.Errorf("total = %d, want %d", got, want)
 		}
 	})
 }
@@ -138,11 +138,11 @@ func TestSnapshotsDenied(t *testing.T) {
 		c.ready()
 		dir := filepath.Join(c.nodeOptions(1).Dir, "snap")
 		c.delete(dir)
-		if err := os.WriteFile(dir, nil, 0o600); err != nil { // unlike a mode, this also stops root
+		if err := os.WriteFile(dir, nil, 0o600); err != nil { // unlike permissions, this also blocks root
 			t.Fatal(err)
 		}
 		if _, err := c.groups[1].Snapshot(background(t)); err == nil {
-			t.Fatal("a snapshot without a directory succeeds")
+			t.Fatal("Snapshot succeeded without a directory, want an error")
 		}
 		c.within("the node names the directory", func() bool {
 			err := private.Of(c.nodes[1]).SnapshotDirError()
@@ -161,14 +161,14 @@ func TestDirectoryOfAnotherNode(t *testing.T) {
 		swapped.Dir, renamed.ClusterID = c.nodeOptions(2).Dir, "other"
 		for want, o := range map[string]node.Options{"node 2 may need it": swapped, `set it back to "test"`: renamed} {
 			if _, err := open(o); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("Open returns %v, want %q", err, want)
+				t.Errorf("Open = %v, want %q", err, want)
 			}
 		}
 	})
 }
 
 // A move to another file system and back leaves a copy at the old place. The node still writes to the deleted files.
-func TestCopyOfTheDirectoryIsPutBack(t *testing.T) {
+func TestDirectoryReplacedByCopyWhileRunning(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()

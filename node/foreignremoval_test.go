@@ -17,12 +17,12 @@ func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}
 			s.bootstrap(all...)
-			s.age(all, all...)
+			s.advanceTerms(all, all...)
 			if err := s.nodes[3].Group(1).TransferLeadership(background(t), 3); err != nil {
 				t.Fatal(err)
 			}
 			s.bootstrap(4, 5)
-			s.age([]uint64{4, 5}, 4, 5)
+			s.advanceTerms([]uint64{4, 5}, 4, 5)
 			s.start(4, []uint64{4, 5}, joining...)
 			s.start(5, []uint64{4, 5}, joining...)
 			time.Sleep(longEnough)

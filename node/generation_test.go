@@ -11,7 +11,7 @@ import (
 )
 
 // Two of three nodes move to a new generation. They reject the third, which could otherwise continue as a follower.
-func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
+func TestNodesOfAnotherGenerationAreRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
@@ -31,7 +31,7 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 			t.Errorf("node %d leads in generation %q; node 3 has generation %q", leader, c.nodes[leader].Generation(),
 				c.nodes[3].Generation())
 		}
-		refused := func(n *node.Node, peer uint64) bool {
+		isRejected := func(n *node.Node, peer uint64) bool {
 			for _, p := range n.Peers() {
 				if p.ID == peer {
 					return !p.Connected && strings.Contains(p.LastError, "was restored or recovered without node 3")
@@ -39,7 +39,7 @@ func TestNodesOfAnotherGenerationAreRefused(t *testing.T) {
 			}
 			return false
 		}
-		c.within("both sides report the cause", func() bool { return refused(c.nodes[1], 3) && refused(c.nodes[3], 2) })
+		c.within("both sides report the cause", func() bool { return isRejected(c.nodes[1], 3) && isRejected(c.nodes[3], 2) })
 		c.within("the node of the previous generation reports the cause", func() bool {
 			err := c.groups[3].Ready()
 			if err == nil {
@@ -116,7 +116,7 @@ func TestNewNodesAdoptTheGeneration(t *testing.T) {
 		c.stop(1)
 		write(generation.New(first))
 		c.start(1)
-		c.within("node 2 is refused", func() bool {
+		c.within("node 2 is rejected", func() bool {
 			p := c.nodes[2].Peers()
 			return len(p) == 1 && strings.Contains(p[0].LastError, "recovered without node 2")
 		})
@@ -134,7 +134,7 @@ func TestWaitingReplicaFollowsARecovery(t *testing.T) {
 		c.stop(2)
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "looking for the leader")
+		c.awaitReadyError(3, "looking for the leader")
 		c.stop(1)
 		g := generation.New("")
 		for id := uint64(1); id <= 2; id++ {

@@ -60,7 +60,7 @@ func TestRepeatedPausesCauseAtMostOneElection(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		if elections := g.Status().Term - before.Term; elections > 1 {
-			t.Errorf("%d elections", elections)
+			t.Errorf("got %d elections, want at most 1", elections)
 		}
 	})
 }
@@ -80,10 +80,10 @@ func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
 		// With -node.jitter, the measured round trips differ slightly from the configured ones.
 		if s := c.nodes[before.Leader].Slowness(); s == nil || s.Cause != node.SlowNetwork ||
 			s.Own.Round(10*time.Millisecond) != 200*time.Millisecond {
-			t.Errorf("the slow node reports %+v", s)
+			t.Errorf("Slowness = %+v, want SlowNetwork with 200ms", s)
 		}
 		if elections := follower.Group(1).Status().Term - before.Term; elections != 1 {
-			t.Errorf("%d elections", elections)
+			t.Errorf("got %d elections, want 1", elections)
 		}
 	})
 }

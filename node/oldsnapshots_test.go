@@ -18,7 +18,7 @@ import (
 // itself.
 func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		const kindControl, kindAnswer = 7, 8
+		const kindControl, kindResponse = 7, 8
 		_, g, leader := underFakeLeader(t)
 		for i, request := range []string{`{"ask":"offer"}`, `{"ask":"send","to":3,"message":"AAAA"}`, `{"ask":"sending","to":3}`} {
 			id := binary.LittleEndian.AppendUint64(nil, uint64(i+1))
@@ -26,12 +26,12 @@ func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
 				t.Fatal(err)
 			}
 			f := leader.next(t)
-			for f.kind != kindAnswer {
+			for f.kind != kindResponse {
 				f = leader.next(t)
 			}
-			var answer struct{ Code string }
-			body, answers := bytes.CutPrefix(f.payload, id)
-			if err := json.Unmarshal(body, &answer); err != nil || !answers || answer.Code == "" {
+			var response struct{ Code string }
+			body, hasID := bytes.CutPrefix(f.payload, id)
+			if err := json.Unmarshal(body, &response); err != nil || !hasID || response.Code == "" {
 				t.Errorf("response to %s = %q, want its ID and an error code", request, f.payload)
 			}
 		}

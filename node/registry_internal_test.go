@@ -21,7 +21,7 @@ func TestLowestGroupDeterminesAddress(t *testing.T) {
 		want := func(address string) {
 			t.Helper()
 			if got := n.Peers(); len(got) != 1 || got[0].ID != 2 || got[0].Address != address {
-				t.Errorf("the peers are %+v, want node 2 at %s", got, address)
+				t.Errorf("Peers = %+v, want node 2 at %s", got, address)
 			}
 		}
 		n.registry.update(7, directory("127.0.0.1:1"))
@@ -56,11 +56,11 @@ func TestReportedAddressExpiresWhenLowestGroupChanges(t *testing.T) {
 			}
 			n.registry.update(lowest, directory(6, "127.0.0.1:4"))
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:4" {
-				t.Errorf("the peers are %+v, want node 2 at 127.0.0.1:4", got)
+				t.Errorf("Peers = %+v, want node 2 at 127.0.0.1:4", got)
 			}
 			n.registry.handleMoved(2, lowest, 9, []Member{{ID: 2, Address: "127.0.0.1:5"}})
 			if got := n.Peers(); len(got) != 1 || got[0].Address != "127.0.0.1:5" {
-				t.Errorf("the peers are %+v, want node 2 at 127.0.0.1:5", got)
+				t.Errorf("Peers = %+v, want node 2 at 127.0.0.1:5", got)
 			}
 		}))
 	}
@@ -74,17 +74,17 @@ func (full) Commit([]statemachine.Record) error         { return errors.New("no 
 func (full) View() func([]byte) ([]byte, error)         { return full{}.Query }
 func (full) Close() error                               { return nil }
 
-// The registry forgets the members of a group that could not start. They would stay peers after they have left all other groups.
+// The registry drops the members of a group that failed to start. Otherwise they would stay peers after they have left all other groups.
 func TestGroupThatFailsToStartHasNoMembers(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		if _, err := n.StartGroup(2, full{}); err == nil {
-			t.Fatal("started, although its state cannot be committed")
+			t.Fatal("StartGroup succeeded although Commit fails, want an error")
 		}
 		n.registry.mu.Lock()
 		defer n.registry.mu.Unlock()
 		if n.registry.mu.Knows(1) || n.registry.mu.Lowest != 0 {
-			t.Errorf("node 1 is known: %v, the lowest group is %d", n.registry.mu.Knows(1), n.registry.mu.Lowest)
+			t.Errorf("Knows(1) = %v, Lowest = %d; want false and 0", n.registry.mu.Knows(1), n.registry.mu.Lowest)
 		}
 	})
 }

@@ -90,7 +90,7 @@ func TestSingleNodeServesWithoutItsSuperblocks(t *testing.T) {
 }
 
 // A member is reinstalled with an earlier release, whose handshake does not indicate that its log is empty.
-func TestEmptyNodeOfAnEarlierReleaseStopsNoCluster(t *testing.T) {
+func TestEmptyNodeOfAnEarlierReleaseDoesNotStopCluster(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newSite(t)
 		s.bootstrap(1, 2, 3)

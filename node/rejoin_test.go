@@ -40,16 +40,16 @@ func (c *testCluster) swapDisk(id uint64, path string) {
 	}
 }
 
-// wantEnded checks which retired directories (*.ended) a node's data directory contains.
-func (c *testCluster) wantEnded(id uint64, want ...string) {
+// wantRetired checks which retired directories (*.ended) a node's data directory contains.
+func (c *testCluster) wantRetired(id uint64, want ...string) {
 	c.t.Helper()
 	if got, err := fs.Glob(os.DirFS(c.nodeOptions(id).Dir), "*.ended"); err != nil || !slices.Equal(got, want) {
 		c.t.Errorf("node %d: retired directories = %v, %v; want %v", id, got, err, want)
 	}
 }
 
-// says waits until Ready of the node's first group returns an error that contains text, and returns that error.
-func (c *testCluster) says(id uint64, text string) (err error) {
+// awaitReadyError waits until Ready of the node's first group returns an error that contains text, and returns that error.
+func (c *testCluster) awaitReadyError(id uint64, text string) (err error) {
 	c.t.Helper()
 	c.within(fmt.Sprintf("node %d reports %q", id, text), func() bool {
 		err = c.groups[id].Ready()
@@ -58,9 +58,9 @@ func (c *testCluster) says(id uint64, text string) (err error) {
 	return err
 }
 
-// needs verifies that a member votes in the first group. It stops other members until the quorum depends on this one, and then checks the
-// total.
-func (c *testCluster) needs(id uint64, total uint64) {
+// requireVoter verifies that a member votes in the first group. It stops other members until the quorum depends on this one, and then
+// checks the total.
+func (c *testCluster) requireVoter(id uint64, total uint64) {
 	c.t.Helper()
 	c.ready()
 	c.within("the change is complete", func() bool {
@@ -100,9 +100,9 @@ func TestWipedMembersRejoinAllGroups(t *testing.T) {
 			c.wipe(id)
 			c.start(id)
 		}
-		begun := time.Now()
+		start := time.Now()
 		c.ready()
-		if took := time.Since(begun); took < replaceAfter || took > 2*replaceAfter {
+		if took := time.Since(start); took < replaceAfter || took > 2*replaceAfter {
 			t.Errorf("rejoin took %v, want slightly more than %v", took, replaceAfter)
 		}
 		c.everywhere(2, true)
@@ -112,7 +112,7 @@ func TestWipedMembersRejoinAllGroups(t *testing.T) {
 				return n.Group(2).Ready() == nil && !m.Joint && len(m.NewDisks) == 0
 			})
 			wantMembers(t, n.Group(2).Membership(), []uint64{1, 2, 3, 4, 5}, nil)
-			c.wantEnded(id)
+			c.wantRetired(id)
 		}
 		least, most := l.end()
 		for id := range c.nodes {
@@ -199,13 +199,13 @@ func TestAllDirectoriesAreLostInTurn(t *testing.T) {
 		}
 		c.change(1, node.Change{Remove: []uint64{2}})
 		wantMembers(t, c.groups[1].Membership(), []uint64{1, 3}, nil)
-		c.says(2, "removed")
+		c.awaitReadyError(2, "removed")
 		time.Sleep(20 * time.Second)
 		if err := c.nodes[2].Err(); err != nil {
 			t.Errorf("the node that was removed has stopped: %v", err)
 		}
 		c.stop(2)
-		c.needs(3, 5)
+		c.requireVoter(3, 5)
 		text := regexp.MustCompile(`incarnation(=\d+| \w+, not \w+)|\S+\.(snap|wal)\b`).ReplaceAllString(log.String(), "")
 		if long := regexp.MustCompile(`.*\b([0-9]{19}|[0-9a-f]{16})\b.*`).FindString(text); long != "" {
 			t.Errorf("the output contains a replica ID: %s", long)
@@ -219,8 +219,8 @@ func TestFilesKeptAfterWALReset(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
-		damage func(c *testCluster, log string) error
-		ended  []string
+		corrupt func(c *testCluster, log string) error
+		retired []string
 	}{
 		"the tail is lost": {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, []string{"wal.ended"}},
 		"the log is gone":  {func(_ *testCluster, log string) error { return os.RemoveAll(log) }, []string{"snap.ended"}},
@@ -249,29 +249,29 @@ func TestFilesKeptAfterWALReset(t *testing.T) {
 			c.stop(3)
 			c.stop(2)
 			dir := c.nodeOptions(3).Dir
-			if err := test.damage(c, filepath.Join(dir, "wal")); err != nil {
+			if err := test.corrupt(c, filepath.Join(dir, "wal")); err != nil {
 				t.Fatal(err)
 			}
 			s := c.startWatched(3)
 			time.Sleep(3 * replaceAfter)
-			if err := c.says(3, "no other leader is reported by nodes 1 2"); !errors.Is(err, node.ErrRejoining) {
+			if err := c.awaitReadyError(3, "no other leader is reported by nodes 1 2"); !errors.Is(err, node.ErrRejoining) {
 				t.Errorf("%v is not ErrRejoining", err)
 			}
-			c.wantEnded(3) // there is no quorum yet
+			c.wantRetired(3) // there is no quorum yet
 			c.start(2)
 			c.ready()
-			c.wantEnded(3, test.ended...)
+			c.wantRetired(3, test.retired...)
 			s.Close()
 			fetched := false
 			for e := range s.C {
 				fetched = fetched || e.Kind == node.SnapshotReceived
 			}
-			if want := slices.Contains(test.ended, "snap.ended"); fetched != want {
+			if want := slices.Contains(test.retired, "snap.ended"); fetched != want {
 				t.Errorf("a snapshot was fetched: %t, want %t", fetched, want)
 			}
 			c.stop(3)
 			c.start(3)
-			c.needs(3, 3)
+			c.requireVoter(3, 3)
 		}))
 	}
 }
@@ -291,7 +291,7 @@ func TestRemovedGroupDoesNotDelayWALReset(t *testing.T) {
 		c.loseEndOfLog(3)
 		c.within("the group is removed", func() bool { return c.nodes[1].RemoveGroup(background(t), 2) == nil })
 		c.start(3)
-		c.needs(3, 0)
+		c.requireVoter(3, 0)
 	})
 }
 
@@ -308,7 +308,7 @@ func TestOldDiskIsRemounted(t *testing.T) {
 			c.stop(3)
 			c.swapDisk(3, disk)
 			c.start(3)
-			c.says(3, "waiting until the member's previous replica")
+			c.awaitReadyError(3, "waiting until the member's previous replica")
 			switch moment {
 			case "during the rejoin":
 				c.within("the new replica is a learner", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
@@ -324,7 +324,7 @@ func TestOldDiskIsRemounted(t *testing.T) {
 				c.stop(3)
 				c.start(3)
 			}
-			c.needs(3, 4)
+			c.requireVoter(3, 4)
 			now, _ := c.groups[3].Member(3)
 			if isOld := now.Incarnation == before.Voters[2].Incarnation; isOld == (moment == "after the rejoin") {
 				t.Errorf("the old replica is the voter: %t", isOld)
@@ -346,14 +346,14 @@ func TestDiskIsUnmountedDuringFirstElection(t *testing.T) {
 		node.Campaign(c.groups[1])
 		c.add(c.leader(), 4)
 		c.start(3)
-		c.says(3, "the data directory is empty")
+		c.awaitReadyError(3, "the data directory is empty")
 		c.stop(3)
 		c.swapDisk(3, disk)
 		c.start(3)
 		if m := c.registered().Voters[2]; m.Incarnation != c.nodes[3].Incarnation() {
 			t.Errorf("member 3 is registered with the incarnation %x, and has %x", m.Incarnation, c.nodes[3].Incarnation())
 		}
-		c.needs(3, 4)
+		c.requireVoter(3, 4)
 	})
 }
 
@@ -380,7 +380,7 @@ func TestOldDiskRejoinsGroupWithoutData(t *testing.T) {
 			return !m.Joint && self.Incarnation == c.nodes[3].Incarnation()
 		})
 		c.serves(2, 3)
-		c.needs(3, 0)
+		c.requireVoter(3, 0)
 	})
 }
 
@@ -396,7 +396,7 @@ func TestReplicaIsLostDuringRejoin(t *testing.T) {
 			c.start(3)
 			c.within("the new replica is a learner", func() bool { return c.groups[1].Membership().Version > version && !c.groups[1].Membership().Joint })
 		}
-		c.needs(3, 0)
+		c.requireVoter(3, 0)
 		c.within("one replica of each member is left", func() bool { return node.Replicas(c.groups[3]) == 3 })
 	})
 }
@@ -413,7 +413,7 @@ func TestRejoinKeepsMemberRole(t *testing.T) {
 		c.ready()
 		wantMembers(t, c.groups[4].Membership(), []uint64{1, 2, 3}, []uint64{4})
 		c.change(1, node.Change{Promote: []uint64{4}})
-		c.needs(4, 0)
+		c.requireVoter(4, 0)
 	})
 }
 
@@ -429,7 +429,7 @@ func TestOperatorApprovesRejoin(t *testing.T) {
 		before := c.registered()
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "waiting for an operator")
+		c.awaitReadyError(3, "waiting for an operator")
 		time.Sleep(10 * time.Minute)
 		if now := c.groups[1].Membership(); now.Version != before.Version {
 			t.Errorf("the membership changed without approval: %s", &now)
@@ -438,7 +438,7 @@ func TestOperatorApprovesRejoin(t *testing.T) {
 			m := c.change(1, node.Change{Add: []node.Member{c.options.Members[2]}, Remove: []uint64{3}})
 			wantMembers(t, m, []uint64{1, 2, 3}, nil)
 		}
-		c.needs(3, 2)
+		c.requireVoter(3, 2)
 	})
 }
 

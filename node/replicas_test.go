@@ -109,7 +109,7 @@ func TestNewReplicaFindsMembersThatMovedSinceItsSnapshot(t *testing.T) {
 		c.stop(3)
 		c.loseEndOfLog(3)
 		c.start(3)
-		c.needs(3, 0)
+		c.requireVoter(3, 0)
 	})
 }
 
@@ -126,7 +126,7 @@ func TestInitialMemberOfGrownClusterRejoins(t *testing.T) {
 		c.stop(1)
 		c.loseEndOfLog(1)
 		c.start(1)
-		c.needs(1, 0)
+		c.requireVoter(1, 0)
 	})
 }
 
@@ -215,8 +215,8 @@ func (f *filed) Restore(r io.Reader) error {
 func (f *filed) View() func([]byte) ([]byte, error) { return new(f.sum).Query }
 func (f *filed) Close() error                       { return nil }
 
-// startFiled starts a node whose first group has its state on disk.
-func (c *testCluster) startFiled(id uint64) {
+// startOnDisk starts a node whose first group has its state on disk.
+func (c *testCluster) startOnDisk(id uint64) {
 	c.t.Helper()
 	g, err := c.open(id).StartGroup(1, &filed{})
 	if err != nil {
@@ -225,8 +225,8 @@ func (c *testCluster) startFiled(id uint64) {
 	c.groups[id] = g
 }
 
-// newFiledCluster returns three ready nodes with on-disk states.
-func newFiledCluster(t *testing.T) *testCluster {
+// newOnDiskCluster returns three ready nodes with on-disk states.
+func newOnDiskCluster(t *testing.T) *testCluster {
 	c := newTestCluster(t, 0, func(o *node.Options) {
 		smallSegments(o)
 		for id := range uint64(3) {
@@ -234,7 +234,7 @@ func newFiledCluster(t *testing.T) *testCluster {
 		}
 	})
 	for id := range uint64(3) {
-		c.startFiled(id + 1)
+		c.startOnDisk(id + 1)
 	}
 	c.ready()
 	return c
@@ -243,21 +243,21 @@ func newFiledCluster(t *testing.T) *testCluster {
 // A node has an on-disk state, and its log is mounted late. It must not adopt the generation of a cluster that was recovered without it.
 func TestStateWithoutALogKeepsItsGeneration(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newFiledCluster(t)
+		c := newOnDiskCluster(t)
 		c.add(3, 1)
 		c.stopAllBut(0)
 		log, away := filepath.Join(c.nodeOptions(3).Dir, "wal"), filepath.Join(t.TempDir(), "wal")
 		if err := errors.Join(generation.Write(c.nodeOptions(1).Dir, generation.New("")), os.Rename(log, away)); err != nil {
 			t.Fatal(err)
 		}
-		c.startFiled(1)
-		c.startFiled(3)
+		c.startOnDisk(1)
+		c.startOnDisk(3)
 		time.Sleep(replaceAfter)
 		c.stop(3)
 		if err := errors.Join(os.RemoveAll(log), os.Rename(away, log)); err != nil {
 			t.Fatal(err)
 		}
-		c.startFiled(3)
+		c.startOnDisk(3)
 		if got := c.nodes[3].Generation(); got != "" {
 			t.Errorf("Generation = %s, want it unchanged", got)
 		}
@@ -275,7 +275,7 @@ func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 		return err
 	}
 	for name, test := range map[string]struct {
-		damage    func(c *testCluster, dir string) error
+		corrupt   func(c *testCluster, dir string) error
 		isRetired bool
 	}{
 		"the tail is lost":               {func(c *testCluster, _ string) error { c.loseEndOfLog(3); return nil }, false},
@@ -283,7 +283,7 @@ func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 		"a crash before the new log":     {func(_ *testCluster, dir string) error { return retire(dir, "wal", "state") }, true},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
-			c := newFiledCluster(t)
+			c := newOnDiskCluster(t)
 			c.registered()
 			c.add(3, 6)
 			if _, err := c.groups[3].Snapshot(background(t)); err != nil {
@@ -294,17 +294,17 @@ func TestStateOnDiskAcrossAWALReset(t *testing.T) {
 			c.stop(3)
 			dir := c.nodeOptions(3).Dir
 			before, err := os.ReadFile(filepath.Join(dir, "state", "1", "sum"))
-			if err = errors.Join(err, test.damage(c, dir)); err != nil {
+			if err = errors.Join(err, test.corrupt(c, dir)); err != nil {
 				t.Fatal(err)
 			}
-			c.startFiled(3)
+			c.startOnDisk(3)
 			c.ready()
 			if kept, err := os.ReadFile(filepath.Join(dir, "state.ended", "1", "sum")); bytes.Equal(kept, before) != test.isRetired {
 				t.Errorf("retired state = %q, %v; want it to equal the old state: %t", kept, err, test.isRetired)
 			}
 			c.stop(3)
-			c.startFiled(3)
-			c.needs(3, 6)
+			c.startOnDisk(3)
+			c.requireVoter(3, 6)
 		}))
 	}
 }
@@ -329,7 +329,7 @@ func TestSnapshotsOnSeparateDiskAreRetired(t *testing.T) {
 		c.ready()
 		c.stop(3)
 		c.start(3)
-		c.needs(3, 3)
+		c.requireVoter(3, 3)
 	})
 }
 
@@ -374,7 +374,7 @@ func TestRejoinedMembersPreventSecondBootstrap(t *testing.T) {
 				c.ready()
 			}
 			c.change(2, node.Change{Remove: []uint64{1}})
-			c.within("the others refuse node 1", func() bool {
+			c.within("the others reject node 1", func() bool {
 				return c.groups[1].Ready() != nil && !slices.ContainsFunc(c.nodes[1].Peers(), func(p transport.PeerStats) bool { return p.Connected })
 			})
 			c.wipe(1)
@@ -397,7 +397,7 @@ func TestAddingMemberDoesNotApproveRejoin(t *testing.T) {
 		before := c.registered()
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "waiting for an operator")
+		c.awaitReadyError(3, "waiting for an operator")
 		if now := c.change(1, node.Change{Add: c.options.Members}); now.Version != before.Version {
 			t.Errorf("the members have changed: %s", &now)
 		}
@@ -448,11 +448,11 @@ func TestOnlyCopyOfGroupIsNotRetired(t *testing.T) {
 		c.loseEndOfLog(3)
 		c.start(3)
 		time.Sleep(5 * replaceAfter)
-		c.wantEnded(3)
-		c.says(3, "until group 2 has a quorum")
-		c.says(3, "start the node with an empty data directory")
+		c.wantRetired(3)
+		c.awaitReadyError(3, "until group 2 has a quorum")
+		c.awaitReadyError(3, "start the node with an empty data directory")
 		c.wipe(3)
 		c.start(3)
-		c.needs(3, 0)
+		c.requireVoter(3, 0)
 	})
 }

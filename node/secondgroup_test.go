@@ -19,7 +19,7 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 			s.wipe(id)
 		}
 		s.bootstrap(all...)
-		s.age(all, all...) // after a restart the cluster is no longer watched as a new one
+		s.advanceTerms(all, all...) // after a restart the cluster no longer counts as newly bootstrapped
 
 		s.start(4, []uint64{1, 2, 3, 4})
 		time.Sleep(5 * longEnough)

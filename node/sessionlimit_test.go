@@ -18,8 +18,8 @@ func announcingCluster(t *testing.T) *testCluster {
 	return c
 }
 
-// openAtOnce opens sessions on all nodes at the same time.
-func openAtOnce(t *testing.T, c *testCluster, count int) []*node.Session {
+// openConcurrently opens sessions on all nodes at the same time.
+func openConcurrently(t *testing.T, c *testCluster, count int) []*node.Session {
 	ctx, sessions := background(t), make([]*node.Session, count)
 	var opening sync.WaitGroup
 	for i := range sessions {
@@ -55,10 +55,10 @@ func wantEvicted(t *testing.T, sessions []*node.Session, want int64) {
 	}
 }
 
-// No node alone opens more than 4,096.
+// The group has more than 4,096 sessions, although no single node opens that many.
 func TestGroupKeepsMoreSessionsWhenTheyAreInUse(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		wantEvicted(t, openAtOnce(t, announcingCluster(t), 5000), 0)
+		wantEvicted(t, openConcurrently(t, announcingCluster(t), 5000), 0)
 	})
 }
 
@@ -67,13 +67,13 @@ func TestIdleSessionsAreEvictedForNewOnes(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := announcingCluster(t)
-		idle := openAtOnce(t, c, 4096)
+		idle := openConcurrently(t, c, 4096)
 		time.Sleep(121 * time.Second) // virtual time
 		if _, err := c.groups[1].Propose(background(t), number(1)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait() // the leader responds to the write before it recounts the active sessions
-		openAtOnce(t, c, 100)
+		openConcurrently(t, c, 100)
 		wantEvicted(t, idle, 100)
 	})
 }
@@ -88,6 +88,6 @@ func TestSessionLimitDoesNotGrowWithOldMember(t *testing.T) {
 		c.start(3)
 		c.ready()
 		time.Sleep(100 * tick)
-		wantEvicted(t, openAtOnce(t, c, 4200), 4200-4096)
+		wantEvicted(t, openConcurrently(t, c, 4200), 4200-4096)
 	})
 }

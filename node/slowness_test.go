@@ -105,7 +105,7 @@ func TestDrainSkipsSlowMember(t *testing.T) {
 	})
 }
 
-func TestSlownessThatFollowsTheLeadershipMovesItOnce(t *testing.T) {
+func TestLeaderInducedSlownessCausesOneTransfer(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSlowCluster(t)
 		term := c.groups[c.leader()].Status().Term

@@ -26,10 +26,10 @@ func (s *slowOpen) Open(dir string) ([]statemachine.Record, error) {
 
 func TestRejoinedMemberReportsThatItsStateIsLoading(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newFiledCluster(t)
+		c := newOnDiskCluster(t)
 		c.registered()
 		c.wipe(3)
-		c.startFiled(3)
+		c.startOnDisk(3)
 		c.ready()
 		c.stop(3)
 
@@ -42,7 +42,7 @@ func TestRejoinedMemberReportsThatItsStateIsLoading(t *testing.T) {
 		})
 		synctest.Wait()
 		if err := n.Group(1).Ready(); !strings.HasSuffix(fmt.Sprint(err), "loading the state") {
-			t.Errorf("Ready returns %v", err)
+			t.Errorf("Ready = %v, want a state loading error", err)
 		}
 		close(release)
 		starting.Wait()
@@ -81,7 +81,7 @@ func TestRejoinedMemberIsNotRejoiningDuringReplay(t *testing.T) {
 			t.Fatalf("the replay is not blocked: %+v", s)
 		}
 		if err := g.Ready(); err == nil || errors.Is(err, node.ErrRejoining) || errors.Is(err, node.ErrNotAdded) {
-			t.Errorf("Ready returns %v", err)
+			t.Errorf("Ready = %v, want an error other than ErrRejoining and ErrNotAdded", err)
 		}
 	})
 }
@@ -108,7 +108,7 @@ func TestCloseDuringRestoreIsNotReportedAsCorruption(t *testing.T) {
 		var running sync.WaitGroup
 		running.Go(func() {
 			if _, err := n.StartGroup(1, &opaqueRestore{sluggish{goOn: release}}); !errors.Is(err, node.ErrClosed) {
-				t.Errorf("StartGroup returns %v, want ErrClosed", err)
+				t.Errorf("StartGroup = %v, want ErrClosed", err)
 			}
 		})
 		synctest.Wait()

@@ -76,22 +76,22 @@ func TestTransferEndsWhenItsGroupIsRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	moving, end := g.snapshots.inFlight.begin(SnapshotTransfer{Peer: 2, Sending: true}, &g.drive.GroupRemoved)
+	progress, end := g.snapshots.inFlight.begin(SnapshotTransfer{Peer: 2, Sending: true}, &g.drive.GroupRemoved)
 	defer end()
 	one, body := make([]byte, 1), zeros{make(chan struct{}, 1)}
-	if _, err := (outgoing{file, moving}).Read(one); err != nil {
+	if _, err := (outgoing{file, progress}).Read(one); err != nil {
 		t.Fatal(err)
 	}
 	received := make(chan error, 1)
 	go func() {
-		_, err := io.Copy(io.Discard, incoming{countingReader{body, moving}, &g.snapshots})
+		_, err := io.Copy(io.Discard, incoming{countingReader{body, progress}, &g.snapshots})
 		received <- err
 	}()
 	<-body.read
 	if err := n.RemoveGroup(t.Context(), 6); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (outgoing{file, moving}).Read(one); !errors.Is(err, ErrGroupRemoved) {
+	if _, err := (outgoing{file, progress}).Read(one); !errors.Is(err, ErrGroupRemoved) {
 		t.Errorf("sending: got %v, want %v", err, ErrGroupRemoved)
 	}
 	select {

@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// OnDiskOf simulates a dedicated disk of size() bytes for the data directory. Writes beyond that size do not fail.
-func OnDiskOf(o *Options, size func(dataDir string) int64) {
+// SimulateDiskSize simulates a dedicated disk of size() bytes for the data directory. Writes beyond that size do not fail.
+func SimulateDiskSize(o *Options, size func(dataDir string) int64) {
 	o.spaceOf = func(dir string) (vfs.Space, bool) {
 		data := filepath.Dir(dir)
 		total := size(data)

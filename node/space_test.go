@@ -67,7 +67,7 @@ func newSmallDisks(t *testing.T, members int, size int64) *smallDisks {
 			o.Members = append(o.Members, node.Member{ID: uint64(id + 1), Address: network.Address()})
 		}
 		o.SegmentBytes, o.SnapshotBytes = 128<<10, 512<<10
-		node.OnDiskOf(o, func(dir string) int64 { return c.size[filepath.Base(dir)[0]-'0'].Load() })
+		node.SimulateDiskSize(o, func(dir string) int64 { return c.size[filepath.Base(dir)[0]-'0'].Load() })
 	})
 	for id := range members {
 		c.start(uint64(id + 1))
@@ -84,7 +84,7 @@ func (c *smallDisks) start(id uint64) {
 	c.groups[id] = g
 }
 
-// accepts proposes a command, lets the nodes react, and reports false if it was refused for lack of space.
+// accepts proposes a command, lets the nodes react, and reports false if it was rejected for lack of space.
 func (c *smallDisks) accepts(command []byte) bool {
 	c.t.Helper()
 	_, err := c.groups[1].Propose(background(c.t), command)
@@ -98,12 +98,12 @@ func (c *smallDisks) accepts(command []byte) bool {
 // fill proposes commands of the given size until they are rejected repeatedly. It fails if the files outgrow a disk.
 func (c *smallDisks) fill(size int) (added int) {
 	c.t.Helper()
-	for refused := 0; refused < 3; {
+	for rejected := 0; rejected < 3; {
 		if c.accepts(make([]byte, size)) {
-			added, refused = added+size, 0
+			added, rejected = added+size, 0
 		} else {
-			refused++
-			time.Sleep(time.Second) // virtual: for an early snapshot
+			rejected++
+			time.Sleep(time.Second) // virtual time; wait for an early snapshot
 		}
 		for id := range c.nodes {
 			if used := node.FilesSize(c.nodeOptions(id).Dir); used > c.size[id].Load() {
@@ -129,7 +129,7 @@ func TestClusterRecoversFromFullDisks(t *testing.T) {
 			t.Errorf("a disk of %d bytes accepted only %d", smallDisk, added)
 		}
 		if !c.accepts([]byte("clear")) {
-			t.Fatal("the command that deletes data is refused")
+			t.Fatal("the command that deletes data is rejected")
 		}
 		for _, n := range c.nodes {
 			c.within("the node has free space again", func() bool { return n.DiskShortage() <= node.DiskLow })
@@ -148,7 +148,7 @@ func TestLeaderDoesNotFillTheDisksOfItsQuorum(t *testing.T) {
 			for _, n := range c.nodes {
 				n.ReleaseDiskReserve()
 			}
-			time.Sleep(time.Second) // virtual: for the new levels
+			time.Sleep(time.Second) // virtual time; wait for the new levels
 		}
 		if !c.accepts([]byte("clear")) {
 			t.Fatal("the command that deletes data is rejected")
@@ -158,20 +158,20 @@ func TestLeaderDoesNotFillTheDisksOfItsQuorum(t *testing.T) {
 }
 
 // Small commands that add data cannot use up the space that deleting needs.
-func TestReserveOutlastsSmallCommands(t *testing.T) {
+func TestSmallCommandsDoNotExhaustReserve(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 1, smallDisk)
 		size := c.fill(largeCommand) + c.fill(1<<10)
 		c.awaitShortage(node.DiskReadOnly)
 		if _, err := c.groups[1].Snapshot(background(t)); err != nil {
-			t.Errorf("a snapshot of the whole state: %v", err)
+			t.Errorf("Snapshot of the full state: %v", err)
 		}
 		if r, err := c.groups[1].Read(background(t), nil, node.Stale(0)); err != nil || total(r.Answer) != uint64(size) {
 			t.Errorf("the state has %d bytes, want %d: %v", total(r.Answer), size, err)
 		}
 		c.nodes[1].ReleaseDiskReserve()
 		if !c.accepts([]byte("clear")) {
-			t.Fatal("the command that deletes data is refused after the release")
+			t.Fatal("the command that deletes data is rejected after the release")
 		}
 		c.stop(1) // restart from the only snapshot
 		c.start(1)
@@ -199,7 +199,7 @@ func TestSnapshotThatDoesNotFitIsNotWritten(t *testing.T) {
 			t.Errorf("%d bytes of snapshots are on the disk, and the state was written %d times: want 0 and 1", files, writes)
 		}
 		if !c.accepts([]byte("clear")) {
-			t.Fatal("the command that deletes data is refused")
+			t.Fatal("the command that deletes data is rejected")
 		}
 		if _, err := g.Snapshot(background(t)); err != nil {
 			t.Errorf("a snapshot of the smaller state: %v", err)
@@ -294,7 +294,7 @@ func TestQuietGroupDoesNotLetTheLogFillTheDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !c.accepts(make([]byte, 96<<10)) || !c.accepts([]byte("clear")) {
-				t.Fatalf("round %d: a command is refused", i)
+				t.Fatalf("round %d: a command is rejected", i)
 			}
 			if used := node.FilesSize(c.nodeOptions(1).Dir); used > smallDisk {
 				t.Fatalf("round %d: the node has %d bytes of files", i, used)

@@ -43,7 +43,7 @@ func TestBurstLeavesSpaceForDeletes(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				time.Sleep(3 * time.Second) // virtual: for measurements and early snapshots
+				time.Sleep(3 * time.Second) // virtual time; wait for measurements and early snapshots
 				if added < smallDisk/16 || added > smallDisk/2 {
 					t.Errorf("a disk of %d bytes has accepted %d", smallDisk, added)
 				}

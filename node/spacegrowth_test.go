@@ -47,7 +47,7 @@ func testGrowth(t *testing.T, textsPerCommand int, mustFit bool) {
 		c := &smallDisks{testCluster: newTestCluster(t, 0, func(o *node.Options) {
 			o.Members = []node.Member{{ID: 1, Address: network.Address()}}
 			o.SegmentBytes = 128 << 10
-			node.OnDiskOf(o, func(string) int64 { return diskBytes })
+			node.SimulateDiskSize(o, func(string) int64 { return diskBytes })
 			private.Of(o).SetDiskExemptions(func(command []byte) bool { return string(command) == string(remove.Command) }, nil)
 		})}
 		typed, err := sm.NewMachine(func() *texts { return new(texts) }, addTexts, deleteTexts)
@@ -66,7 +66,7 @@ func testGrowth(t *testing.T, textsPerCommand int, mustFit bool) {
 		for rejected := 0; rejected < 5; {
 			if !c.accepts(add.Command) {
 				rejected++
-				time.Sleep(time.Second) // virtual: for commits and measurements
+				time.Sleep(time.Second) // virtual time; wait for commits and measurements
 			}
 		}
 		synctest.Wait()

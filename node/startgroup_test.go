@@ -114,8 +114,8 @@ func TestAddedMembersBootstrapAGroup(t *testing.T) {
 	}
 }
 
-// The first member still lists only itself, and starts the new group before it knows from group 1 that the cluster has grown.
-func TestFirstMemberDoesNotBootstrapAnExistingGroupAlone(t *testing.T) {
+// The initial member still lists only itself, and starts the new group before it has loaded the larger membership of group 1.
+func TestInitialMemberDoesNotBootstrapAnExistingGroupAlone(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()
@@ -136,13 +136,13 @@ func TestFirstMemberDoesNotBootstrapAnExistingGroupAlone(t *testing.T) {
 		c.serve(1)
 		c.wantVoters([]uint64{1, 2, 3}, 1)
 		if got := c.addTo(1, 2, 1); got != 8 {
-			t.Errorf("the sum is %d, want 8", got)
+			t.Errorf("sum = %d, want 8", got)
 		}
 	})
 }
 
-// startFiledSecond starts group 2 with an on-disk state.
-func (c *testCluster) startFiledSecond(nodes ...uint64) {
+// startSecondOnDisk starts group 2 with an on-disk state.
+func (c *testCluster) startSecondOnDisk(nodes ...uint64) {
 	c.t.Helper()
 	for _, id := range nodes {
 		if _, err := c.nodes[id].StartGroup(2, &filed{}); err != nil {
@@ -158,7 +158,7 @@ func stoppedClusterWithState(t *testing.T, size int, n uint64) *testCluster {
 	if size > 1 {
 		c.registered()
 	}
-	c.startFiledSecond(ids(c.options.Members)...)
+	c.startSecondOnDisk(ids(c.options.Members)...)
 	c.serves(2, ids(c.options.Members)...)
 	c.addTo(1, 2, n)
 	time.Sleep(time.Second)
@@ -202,9 +202,9 @@ func TestStateOfAnotherClusterIsNotUsed(t *testing.T) {
 			for id := range uint64(3) {
 				c.start(id + 1)
 			}
-			c.startFiledSecond(1, 2)
+			c.startSecondOnDisk(1, 2)
 			c.ready() // node 3 has reset its WAL by now
-			c.startFiledSecond(3)
+			c.startSecondOnDisk(3)
 			c.serves(2, 3)
 
 			r, err := c.nodes[3].Group(2).Read(background(t), nil, node.Linearizable)
@@ -224,7 +224,7 @@ func TestSingleNodeRejectsTheStateOfAnotherCluster(t *testing.T) {
 		dir := c.mountState(1, other)
 		c.start(1)
 		if _, err := c.nodes[1].StartGroup(2, &filed{}); !strings.Contains(fmt.Sprint(err), "belongs to the cluster with UUID") {
-			t.Errorf("StartGroup returns %v", err)
+			t.Errorf("StartGroup = %v, want a cluster UUID mismatch", err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "2", "sum")); err != nil {
 			t.Errorf("the state was moved: %v", err)
@@ -248,7 +248,7 @@ func TestLateVoterElectsALeaderAfterOneLostDisk(t *testing.T) {
 		c.startOther(2, 3)
 		c.serves(2, 1, 2, 3)
 		if got := c.addTo(3, 2, 1); got != 8 {
-			t.Errorf("the sum is %d, want 8", got)
+			t.Errorf("sum = %d, want 8", got)
 		}
 	})
 }

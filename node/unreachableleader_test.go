@@ -15,28 +15,28 @@ import (
 func TestLegacyRelayFramesAreRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		_, _, peer := underFakeLeader(t)
-		ask := func(kind, answer transport.Kind, body []byte) []byte {
+		request := func(kind, responseKind transport.Kind, body []byte) []byte {
 			t.Helper()
 			id := binary.LittleEndian.AppendUint64(nil, uint64(kind))
 			if err := peer.Send(1, 1, kind, append(id, body...)); err != nil {
 				t.Fatal(err)
 			}
 			for {
-				if f := peer.next(t); f.kind == answer && bytes.HasPrefix(f.payload, id) {
+				if f := peer.next(t); f.kind == responseKind && bytes.HasPrefix(f.payload, id) {
 					return f.payload[len(id):]
 				}
 			}
 		}
-		const reply, control, controlAnswer, pass, query = 2, 7, 8, 13, 14
+		const reply, control, controlResponse, pass, query = 2, 7, 8, 13, 14
 		for kind, body := range map[transport.Kind][]byte{
 			pass:  replica.AppendCommand([]byte{1}, replica.Command{Data: []byte("command")}),
 			query: {1, 0, 0, 1, 'q'},
 		} {
-			if got := ask(kind, reply, body); got[0] != 1 || got[1] != codeNotLeader {
+			if got := request(kind, reply, body); got[0] != 1 || got[1] != codeNotLeader {
 				t.Errorf("reply to frame kind %d = %q, want codeNotLeader", kind, got)
 			}
 		}
-		got := ask(control, controlAnswer, []byte(`{"ask":"members"}`))
+		got := request(control, controlResponse, []byte(`{"ask":"members"}`))
 		if !bytes.Contains(got, []byte(`"leader":2`)) || bytes.Contains(got, []byte(`"passes"`)) {
 			t.Errorf("members response = %s, want leader 2 and no relay support", got)
 		}
@@ -44,7 +44,7 @@ func TestLegacyRelayFramesAreRejected(t *testing.T) {
 }
 
 // A node that is partitioned from the leader receives no entries, so CatchUp must wait until it reconnects.
-func TestNodeWithoutTheLeaderHasNotCaughtUp(t *testing.T) {
+func TestCatchUpWaitsWhilePartitionedFromLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, tick)
 		group := func(id uint64) *node.Group { return c.nodes[id].Group(1) }

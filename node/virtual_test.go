@@ -8,8 +8,8 @@ import (
 )
 
 // The nodes of these tests have real goroutines and files, but a virtual clock and a network in memory. The clock advances only
-// while every goroutine waits, so a slow machine or disk cannot cause an election or a timeout, and a test that waits for ever
-// fails at once. tcp_test.go has real sockets.
+// while every goroutine waits, so a slow machine or disk cannot cause an election or a timeout, and a test that blocks forever
+// fails immediately. tcp_test.go has real sockets.
 
 // network is shared by all tests. No two of them have the same address.
 var network memnet.Network

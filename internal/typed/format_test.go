@@ -18,11 +18,11 @@ func (c *color) UnmarshalText([]byte) error       { return nil }
 // Formatting a value that only a newer binary defines returns an error instead of panicking.
 func TestUnformattableResponse(t *testing.T) {
 	d, green := typed.Declare("color", true, reflect.TypeFor[struct{}](), reflect.TypeFor[color]()), color(2)
-	answer, err := d.AppendResponse(nil, reflect.ValueOf(&green).Elem(), nil)
+	response, err := d.AppendResponse(nil, reflect.ValueOf(&green).Elem(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if tree, _, err := d.Tree(answer); err == nil {
+	if tree, _, err := d.Tree(response); err == nil {
 		t.Errorf("Tree = %v, want an error", tree)
 	}
 }

@@ -197,7 +197,7 @@ func TestOnlyFieldsWithTheirInitialValueAreSkipped(t *testing.T) {
 		}
 		reader, into := typeAndCopy(t, old{})
 		if reader.Read(bytes.NewReader(snapshot.Bytes()), into) == nil {
-			t.Errorf("%q: fields are skipped whose initial values are not known", missing)
+			t.Errorf("%q: Read skipped fields with unknown initial values, want an error", missing)
 		}
 		err := reader.Read(value.Skipping(bytes.NewReader(snapshot.Bytes()), initial), into)
 		if got := into.Interface().(old); err == nil != (missing == "") || err == nil && (got.Slots[1].N != 7 || got.List[0].N != 1) {
@@ -225,7 +225,7 @@ func TestDifferenceDeepInAStateIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found := value.Compare(of.Layout(), layoutOf(t, &treeBefore{})).FindInState(&snapshot, nil, nil); len(found) != 1 {
-		t.Errorf("found %v", found)
+		t.Errorf("FindInState = %v, want one difference", found)
 	}
 }
 

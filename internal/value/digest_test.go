@@ -113,7 +113,7 @@ func TestDigestOfALargeStateIsBounded(t *testing.T) {
 	}
 	before := digestOf(t, d)
 	if before.Work > 50_000 {
-		t.Errorf("%d values were read", before.Work)
+		t.Errorf("Work = %d, want at most 50000", before.Work)
 	}
 	if d.List[len(d.List)-1] = 1; slices.Equal(digestOf(t, d).Sums, before.Sums) {
 		t.Error("the last element of a long list is not read")

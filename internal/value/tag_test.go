@@ -64,18 +64,18 @@ func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := typ.ParseJSON(want, reflect.ValueOf(&got).Elem()); err != nil || !reflect.DeepEqual(got, expected) {
-			t.Errorf("%s is read as %+v, %v", want, got, err)
+			t.Errorf("ParseJSON(%s) = %+v, %v; want the result of json.Unmarshal", want, got, err)
 		}
 	}
 
 	var got taggedFields
 	err = typ.ParseJSON([]byte(`{"id":7,"text":"12"}`), reflect.ValueOf(&got).Elem())
 	if err != nil || got.ID != 7 || got.Text != "12" {
-		t.Errorf("values without the extra quotes are read as %+v, %v", got, err)
+		t.Errorf("ParseJSON of values without the extra quotes = %+v, %v; want ID 7 and Text 12", got, err)
 	}
 	for _, bad := range []string{`{"id":"x"}`, `{"id":""}`, `{"id":"1 2"}`, `{"id":"-1"}`, `{"flag":"1"}`, `{"array":["1"]}`} {
 		if typ.ParseJSON([]byte(bad), reflect.ValueOf(new(taggedFields)).Elem()) == nil {
-			t.Errorf("%s is accepted", bad)
+			t.Errorf("ParseJSON(%s) succeeded, want an error", bad)
 		}
 	}
 }

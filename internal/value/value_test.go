@@ -246,7 +246,7 @@ type reserve struct {
 func TestParseArgs(t *testing.T) {
 	of := typeOf(t, reserve{})
 	if least, most := of.Arity(); least != 3 || most < 1000 || of.Usage() != "seat who for [count] [tags...]" {
-		t.Errorf("%d to %d words: %s", least, most, of.Usage())
+		t.Errorf("Arity = %d, %d; Usage = %s", least, most, of.Usage())
 	}
 	parse := func(words ...string) (reserve, error) {
 		var r reserve

@@ -59,7 +59,7 @@ func TestEveryBoltMethodIsClassified(t *testing.T) {
 	}
 }
 
-func TestBoltFindingsAreTheMarkedLines(t *testing.T) {
+func TestBoltFindingsMatchWantComments(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	name := filepath.FromSlash("testdata/jobs/jobs.go")

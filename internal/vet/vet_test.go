@@ -15,7 +15,7 @@ import (
 
 var wantMark = regexp.MustCompile(`/[/*] want (.+?)( \*/.*)?$`)
 
-func TestFindingsAreTheMarkedLines(t *testing.T) {
+func TestFindingsMatchWantComments(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	want := map[string]string{}
@@ -59,7 +59,7 @@ func TestExamplesHaveNoFindings(t *testing.T) {
 	}
 }
 
-func TestMissingSourceIsNotBrokenSource(t *testing.T) {
+func TestErrNoSourceExcludesCompileErrors(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := vet.Check(t.Context(), dir, "."); !errors.Is(err, vet.ErrNoSource) {
 		t.Errorf("without a module: got %v", err)

@@ -48,7 +48,7 @@ func TestLockOutlivesItsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := (OS{}).Lock(name); !errors.Is(err, ErrLocked) {
-		t.Errorf("the second Lock returns %v, want ErrLocked", err)
+		t.Errorf("second Lock = %v, want ErrLocked", err)
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)

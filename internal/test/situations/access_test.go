@@ -62,7 +62,7 @@ func accessRows() []row {
 			cause: func(d *drill) {
 				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))
 				for _, member := range []string{"Member 1", "Member 2", "Member 3"} {
-					d.advised(overview.UsersRejected, member)
+					d.awaitAdvice(overview.UsersRejected, member)
 				}
 			},
 			manualFix: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
@@ -114,8 +114,8 @@ func expireMajority(d *drill) {
 		for validity := time.Second; !d.startsWithin(n, validity); validity *= 2 {
 		}
 	}
-	d.advised(overview.CertificateExpired, "Member 2")
-	d.advised(overview.CertificateExpired, "Member 3")
+	d.awaitAdvice(overview.CertificateExpired, "Member 2")
+	d.awaitAdvice(overview.CertificateExpired, "Member 3")
 	if code := d.try("connect recover " + overview.ShellQuote(d.Nodes[0].Dir) + d.flags); code != 1 || strings.Contains(d.shown, "--apply") ||
 		!strings.Contains(d.shown, "expired") {
 		d.t.Errorf("connect recover exited with code %d:\n%s", code, d.shown)

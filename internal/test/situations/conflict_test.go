@@ -35,7 +35,7 @@ func bootstrapUnmounted(d *drill) {
 	first.Dir = strings.TrimSuffix(first.Dir, otherDir)
 	d.Start(first)
 	d.Await("the new cluster rejects its clients", func() bool { return d.Nodes[1].Report().Conflict != "" })
-	d.advised(overview.TwoClusters, "(members 2 3) is newer")
+	d.awaitAdvice(overview.TwoClusters, "(members 2 3) is newer")
 	if !strings.Contains(d.shown, " ago, members 2 3, last index ") {
 		d.t.Errorf("the clusters are not listed:\n%s", d.shown)
 	}
@@ -49,7 +49,7 @@ func conflictRows() []row {
 			manualFix: func(d *drill) {
 				kill(1, 2, 3)(d)
 				if d.try("connect recover "+overview.ShellQuote(d.Nodes[0].Dir)+" "+overview.ShellQuote(d.Nodes[1].Dir)+d.flags) == 0 {
-					d.t.Fatalf("connect recover accepts directories of two clusters:\n%s", d.shown)
+					d.t.Fatalf("connect recover accepted directories of two clusters:\n%s", d.shown)
 				}
 				d.Wipe(d.Nodes[1])
 				d.Wipe(d.Nodes[2])

@@ -101,20 +101,20 @@ func (d *drill) paste(line string) {
 }
 
 // connect runs a connect subcommand against the cluster.
-func (d *drill) connect(words string) {
+func (d *drill) connect(args string) {
 	d.t.Helper()
-	d.paste("connect " + words + d.flags)
+	d.paste("connect " + args + d.flags)
 }
 
 // printed returns the line of the last output that has the given prefix.
-func (d *drill) printed(begin string) string {
+func (d *drill) printed(prefix string) string {
 	d.t.Helper()
 	for line := range strings.Lines(d.shown) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, begin) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, prefix) {
 			return line
 		}
 	}
-	d.t.Fatalf("no line begins with %q:\n%s", begin, d.shown)
+	d.t.Fatalf("no line begins with %q:\n%s", prefix, d.shown)
 	return ""
 }
 
@@ -135,11 +135,11 @@ func (d *drill) await(what string, condition func() bool) {
 	})
 }
 
-// advised waits until connect status reports a situation with the given text, and returns the suggested command.
-func (d *drill) advised(s overview.Situation, words string) (command string) {
+// awaitAdvice waits until connect status reports a situation with the given text, and returns the suggested command.
+func (d *drill) awaitAdvice(s overview.Situation, text string) (command string) {
 	d.t.Helper()
-	advice := regexp.MustCompile(`(?m)^  \[` + string(s) + `\] .*` + regexp.QuoteMeta(words) + `.*\n(?:    (.*)\n)?`)
-	d.await(fmt.Sprintf("connect status reports %s with %q", s, words), func() bool {
+	advice := regexp.MustCompile(`(?m)^  \[` + string(s) + `\] .*` + regexp.QuoteMeta(text) + `.*\n(?:    (.*)\n)?`)
+	d.await(fmt.Sprintf("connect status reports %s with %q", s, text), func() bool {
 		if d.beforePoll != nil {
 			d.beforePoll()
 		}

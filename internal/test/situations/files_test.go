@@ -31,7 +31,7 @@ func fileRows() []row {
 				d.StartAll()
 			},
 			then: func(d *drill) {
-				command := d.advised(overview.LogDeleted, "To wait until all members are ready")
+				command := d.awaitAdvice(overview.LogDeleted, "To wait until all members are ready")
 				restartThird(d)
 				d.paste(command)
 			}},

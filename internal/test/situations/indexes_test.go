@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// These files select tableService and its mistakes; see has.
+// These files select tableService and its injected bugs; see has.
 const (
 	usesTable  = ".uses-table"
 	editsKey   = ".edits-key"
@@ -47,7 +47,7 @@ func tableService() server.Service {
 
 func indexRows() []row {
 	return []row{
-		{situation: overview.IndexMismatch, hasTable: true, advice: "index row of group 1", manualFix: correct(editsKey), cause: func(d *drill) {
+		{situation: overview.IndexMismatch, hasTable: true, advice: "index row of group 1", manualFix: fixBug(editsKey), cause: func(d *drill) {
 			d.await("node 1 has applied a write", func() bool { return strings.HasPrefix(d.send(d.Nodes[0], "incr"), ":") })
 			d.connect("snapshot 1")
 			d.Kill(d.Nodes[0])

@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-func shortDiskRows() []row {
+func lowDiskRows() []row {
 	return []row{{situation: overview.DiskLow,
 		config: "[log]\nsegment = \"512KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n",
 		cause:  outgrowDisk, advice: "another member is the leader", command: "connect snapshot 3 ",

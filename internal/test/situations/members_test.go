@@ -38,10 +38,10 @@ func memberRows() []row {
 		{situation: overview.Removed, variant: "by mistake", advice: "start it with an empty directory", manualFix: emptyDisk(3),
 			cause: func(d *drill) {
 				d.connect("member remove 3")
-				d.advised(overview.Removed, "")
+				d.awaitAdvice(overview.Removed, "")
 				restartThird(d)
 			},
-			then: func(d *drill) { d.paste(d.advised(overview.NotAdded, "Node 3")) }},
+			then: func(d *drill) { d.paste(d.awaitAdvice(overview.NotAdded, "Node 3")) }},
 		{situation: overview.OtherCluster, advice: "check the cluster ID", manualFix: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
 		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, advice: "Check its addresses", manualFix: func(d *drill) {

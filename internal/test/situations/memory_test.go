@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// The counter declares no command that frees memory, so only the printed command lets a write through.
+// The counter declares no command that frees memory, so writes are accepted only after the suggested command runs.
 func memoryRows() []row {
 	return []row{{situation: overview.MemoryFull,
 		config: "[limits]\nmemory = \"1GiB\"\n",
@@ -28,6 +28,6 @@ func fillMemory(d *drill) {
 	})
 	d.Await("the member is full", func() bool { return d.Nodes[2].Report().Memory.Full })
 	if reply := d.send(d.Nodes[2], "incr"); !strings.HasPrefix(reply, "-MEMORYFULL") {
-		d.t.Fatalf("the full member responds to a write with %q", reply)
+		d.t.Fatalf("write on the full member = %q, want -MEMORYFULL", reply)
 	}
 }

@@ -68,7 +68,7 @@ func loseTwoLogs(d *drill) {
 		}
 	}
 	d.StartAll()
-	d.advised(overview.LogsLost, "")
+	d.awaitAdvice(overview.LogsLost, "")
 	if strings.Contains(d.shown, "--attempt") {
 		d.t.Errorf("a node reports its own advice:\n%s", d.shown)
 	}

@@ -53,8 +53,8 @@ const (
 	hoards         = ".hoards"      // each write leaves 750 MiB of live heap, which is never touched
 )
 
-func has(mistake string) bool {
-	_, err := os.Stat(os.Args[slices.Index(os.Args, "-data")+1] + mistake)
+func has(bug string) bool {
+	_, err := os.Stat(os.Args[slices.Index(os.Args, "-data")+1] + bug)
 	return err == nil
 }
 

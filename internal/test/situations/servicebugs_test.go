@@ -12,11 +12,11 @@ import (
 
 func serviceRows() []row {
 	return []row{
-		{situation: overview.ServiceStopped, variant: "on one", advice: "Restart the node", manualFix: correct(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "on one", advice: "Restart the node", manualFix: fixBug(panics), cause: func(d *drill) {
 			d.enableBug(d.Nodes[2], panics)
 			d.write()
 		}},
-		{situation: overview.ServiceStopped, variant: "on all", advice: "fix the program", manualFix: correct(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "on all", advice: "fix the program", manualFix: fixBug(panics), cause: func(d *drill) {
 			for _, n := range d.Nodes {
 				d.enableBug(n, panics)
 			}
@@ -60,7 +60,7 @@ func serviceRows() []row {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
-		{situation: overview.SnapshotsFail, advice: "failed: a mistake", manualFix: correct(failsSnapshots), cause: func(d *drill) {
+		{situation: overview.SnapshotsFail, advice: "failed: a mistake", manualFix: fixBug(failsSnapshots), cause: func(d *drill) {
 			d.enableBug(d.Nodes[0], failsSnapshots)
 			d.write()
 			for range 2 {
@@ -69,7 +69,7 @@ func serviceRows() []row {
 			d.wantFailure("status")
 			d.connect("status --wait")
 		}},
-		{situation: overview.PartlyRestored, advice: "drain the reader", manualFix: correct(stopsEarly), cause: func(d *drill) {
+		{situation: overview.PartlyRestored, advice: "drain the reader", manualFix: fixBug(stopsEarly), cause: func(d *drill) {
 			d.enableBug(d.Nodes[0], bloats)
 			d.enableBug(d.Nodes[0], stopsEarly)
 			d.write()
@@ -79,7 +79,7 @@ func serviceRows() []row {
 			d.connect("status --wait --may-differ")
 			d.wantFailure("status --wait")
 		}},
-		{situation: overview.MembersDiverged, advice: "Member 3 has diverged from the majority", manualFix: correct(miscounts), cause: func(d *drill) {
+		{situation: overview.MembersDiverged, advice: "Member 3 has diverged from the majority", manualFix: fixBug(miscounts), cause: func(d *drill) {
 			d.enableBug(d.Nodes[2], miscounts)
 			d.await("the members detect the divergence", func() bool {
 				d.write()
@@ -100,11 +100,11 @@ func (d *drill) enableBug(n *proctest.Node, bug string) {
 	d.must(os.WriteFile(n.Dir+bug, nil, 0o600))
 }
 
-// correct disables a bug, and restarts the nodes that had it.
-func correct(mistake string) func(*drill) {
+// fixBug disables a bug, and restarts the nodes that had it.
+func fixBug(bug string) func(*drill) {
 	return func(d *drill) {
 		for _, n := range d.Nodes {
-			if os.Remove(n.Dir+mistake) == nil {
+			if os.Remove(n.Dir+bug) == nil {
 				d.Kill(n)
 			}
 		}

@@ -32,7 +32,7 @@ type row struct {
 func table() []row {
 	return slices.Concat(
 		bootRows(),
-		shortDiskRows(),
+		lowDiskRows(),
 		memoryRows(),
 
 		backlogRows(),
@@ -88,7 +88,7 @@ func runRows(t *testing.T, rows []row) {
 			t.Parallel()
 			d := newDrill(t, &r)
 			r.cause(d)
-			command := d.advised(r.situation, r.advice)
+			command := d.awaitAdvice(r.situation, r.advice)
 			if !strings.HasPrefix(command, r.command) || (command == "") != (r.command == "") {
 				t.Fatalf("command = %q, want %q", command, r.command)
 			}

@@ -15,32 +15,32 @@ import (
 // churn adds a node to the members and then removes one of the others. While the commands run, nodes are
 // killed one at a time; a command that fails because of that is repeated.
 func (r *run) churn(ctx context.Context) (string, error) {
-	joins := r.spare()
-	if err := r.newcomer(joins); err != nil {
+	joining := r.spare()
+	if err := r.startJoiningNode(joining); err != nil {
 		return "", err
 	}
-	added, err := r.runWithKills(ctx, "member", "add", joins.Admin)
+	added, err := r.runWithKills(ctx, "member", "add", joining.Admin)
 	if err == nil {
-		err = r.votes(ctx, joins, true)
+		err = r.awaitVoterStatus(ctx, joining, true)
 	}
 	if err != nil {
-		return "", r.stuck(ctx, fmt.Sprintf("adding node %d failed", joins.id()), err)
+		return "", r.stuck(ctx, fmt.Sprintf("adding node %d failed", joining.id()), err)
 	}
-	leaves := r.cluster.Nodes[r.random.IntN(len(r.cluster.Nodes)-1)]
-	if leader, _ := r.cluster.leader(ctx); leader != nil && leader != joins && r.random.IntN(2) == 0 {
-		leaves = leader
+	leaving := r.cluster.Nodes[r.random.IntN(len(r.cluster.Nodes)-1)]
+	if leader, _ := r.cluster.leader(ctx); leader != nil && leader != joining && r.random.IntN(2) == 0 {
+		leaving = leader
 	}
-	removed, err := r.runWithKills(ctx, "member", "remove", fmt.Sprint(leaves.id()))
+	removed, err := r.runWithKills(ctx, "member", "remove", fmt.Sprint(leaving.id()))
 	if err == nil {
-		err = r.dismiss(ctx, leaves)
+		err = r.awaitRemoval(ctx, leaving)
 	}
 	if err != nil {
-		return "", r.stuck(ctx, fmt.Sprintf("removing node %d failed", leaves.id()), err)
+		return "", r.stuck(ctx, fmt.Sprintf("removing node %d failed", leaving.id()), err)
 	}
 	if added+removed == 0 {
 		return "", notHappened("no kill happened during the changes")
 	}
-	return fmt.Sprintf("added node %d and removed node %d, with %d and %d kills", joins.id(), leaves.id(),
+	return fmt.Sprintf("added node %d and removed node %d, with %d and %d kills", joining.id(), leaving.id(),
 		added, removed), nil
 }
 
@@ -65,70 +65,70 @@ const killsMax = 3
 
 // runWithKills repeats a command until it succeeds, and kills nodes while it runs. It returns how many
 // kills hit a running command.
-func (r *run) runWithKills(ctx context.Context, args ...string) (met int, _ error) {
+func (r *run) runWithKills(ctx context.Context, args ...string) (hits int, _ error) {
 	deadline := time.Now().Add(2 * commandMax)
 	for {
 		c, err := r.cli.Start(ctx, r.cluster.cliArgs(args...), 0)
 		if err != nil {
-			return met, err
+			return hits, err
 		}
-		for met < killsMax && c.Running() {
+		for hits < killsMax && c.Running() {
 			n, err := r.killDuringChange(ctx, c.Running)
-			met += n
+			hits += n
 			if err != nil {
 				c.Wait()
-				return met, err
+				return hits, err
 			}
 		}
 		err = c.Err()
 		if err == nil || time.Now().After(deadline) || ctx.Err() != nil {
-			return met, errors.Join(err, ctx.Err())
+			return hits, errors.Join(err, ctx.Err())
 		}
 		Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 // killDuringChange waits briefly. If a change is still in progress, it kills and restarts a node, half of the time the leader.
-func (r *run) killDuringChange(ctx context.Context, continues func() bool) (met int, _ error) {
+func (r *run) killDuringChange(ctx context.Context, inProgress func() bool) (hits int, _ error) {
 	p := r.some(1)[0]
 	if leader, _ := r.cluster.leader(ctx); leader != nil && r.random.IntN(2) == 0 {
 		p = leader
 	}
 	Sleep(ctx, r.between(time.Millisecond, 300*time.Millisecond))
-	if !continues() {
+	if !inProgress() {
 		return 0, nil
 	}
 	r.kills = append(r.kills, r.clock.now())
 	kill(p)
-	if continues() {
-		met = 1
+	if inProgress() {
+		hits = 1
 	}
 	Sleep(ctx, r.between(10*time.Millisecond, 2*electionTimeout))
 	if err := p.start(); err != nil {
-		return met, err
+		return hits, err
 	}
 	Sleep(ctx, r.between(10*time.Millisecond, 2*electionTimeout))
-	return met, nil
+	return hits, nil
 }
 
-// votes checks whether a node has the expected voter status.
-func (r *run) votes(ctx context.Context, p *process, want bool) error {
+// awaitVoterStatus waits until a node has the expected voter status.
+func (r *run) awaitVoterStatus(ctx context.Context, p *process, want bool) error {
 	return harness.Poll(ctx, unavailableMax, func() error {
 		m, err := r.members(ctx)
 		if err != nil {
 			return err
 		}
-		if _, votes := m.Find(p.id()); votes != want {
-			return fmt.Errorf("voter: %v, want %v", votes, want)
+		if _, isVoter := m.Find(p.id()); isVoter != want {
+			return fmt.Errorf("voter: %v, want %v", isVoter, want)
 		}
 		return nil
 	})
 }
 
-// dismiss waits until a removed node reports its removal, and stops it. That frees its slot.
-func (r *run) dismiss(ctx context.Context, p *process) error {
+// awaitRemoval waits until a removed node reports its removal, and stops it. That frees its slot.
+func (r *run) awaitRemoval(ctx context.Context, p *process) error {
 	r.cluster.Remove(p)
-	if err := r.votes(ctx, p, false); err != nil {
+	if err := r.awaitVoterStatus(ctx, p, false); err != nil {
 		return err
 	}
 	err := harness.Poll(ctx, unavailableMax, func() error {
@@ -157,8 +157,8 @@ func checkRejectsReads(p *process) error {
 	return nil
 }
 
-// newcomer starts a joining node with a new id and an empty directory.
-func (r *run) newcomer(p *process) error {
+// startJoiningNode starts a joining node with a new id and an empty directory.
+func (r *run) startJoiningNode(p *process) error {
 	if err := os.RemoveAll(p.Dir); err != nil {
 		return err
 	}

@@ -30,26 +30,26 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 	if err := p.start(); err != nil {
 		return "", err
 	}
-	began := time.Now()
+	start := time.Now()
 	kills, err := r.killUntilReady(ctx, p, r.random.IntN(2)*killsMax)
 	if err != nil {
 		return "", err
 	}
-	if err := r.rejoins(ctx, p, old); err != nil {
+	if err := r.awaitRejoin(ctx, p, old); err != nil {
 		return "", r.stuck(ctx, fmt.Sprintf("node %d with a wiped disk", p.id()), err)
 	}
-	return fmt.Sprintf("node %d, a voter again after %v and %d kills", p.id(), round(time.Since(began)), kills), nil
+	return fmt.Sprintf("node %d, a voter again after %v and %d kills", p.id(), round(time.Since(start)), kills), nil
 }
 
-// killUntilReady kills and restarts nodes until it has made `most` kills or the wiped node is ready.
-func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
-	continues := func() bool { return ctx.Err() == nil && wiped.admin.Ready(ctx) != nil }
-	if most > 0 {
+// killUntilReady kills and restarts nodes until it has made maxKills kills or the wiped node is ready.
+func (r *run) killUntilReady(ctx context.Context, wiped *process, maxKills int) (kills int, _ error) {
+	inProgress := func() bool { return ctx.Err() == nil && wiped.admin.Ready(ctx) != nil }
+	if maxKills > 0 {
 		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after expires
 	}
-	for kills < most && continues() {
-		met, err := r.killDuringChange(ctx, continues)
-		if kills += met; err != nil {
+	for kills < maxKills && inProgress() {
+		hits, err := r.killDuringChange(ctx, inProgress)
+		if kills += hits; err != nil {
 			return kills, err
 		}
 	}
@@ -95,9 +95,9 @@ func (r *run) registered(ctx context.Context) error {
 	return nil
 }
 
-// rejoins waits until a wiped node is ready. By then it must be a voter with its new directory. It must
+// awaitRejoin waits until a wiped node is ready. By then it must be a voter with its new directory. It must
 // never serve a read from its empty state.
-func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
+func (r *run) awaitRejoin(ctx context.Context, p *process, old uint64) error {
 	var wrong error
 	err := harness.Poll(ctx, unavailableMax, func() error {
 		if wrong = checkNoEmptyRead(p); wrong != nil {
@@ -116,7 +116,7 @@ func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 	if err != nil {
 		return err
 	}
-	if found, votes := own.Find(p.id()); !votes || found.Incarnation == old {
+	if found, isVoter := own.Find(p.id()); !isVoter || found.Incarnation == old {
 		return fmt.Errorf("the node is ready, but its new replica is not a voter: %+v", own)
 	}
 	// The next fault assumes that the change has finished.

@@ -76,10 +76,10 @@ func TestStructureViolationsAreDetected(t *testing.T) {
 	} {
 		k := &key{name: "k", structure: &structures[test.of]}
 		for i, step := range test.steps {
-			call, answer, _ := strings.Cut(step, " = ")
+			call, response, _ := strings.Cut(step, " = ")
 			what, args, _ := strings.Cut(call, " ")
-			o := operation{Key: "k", Kind: kind(what), Args: args, Value: answer, Outcome: applied, Call: int64(2 * i), Return: int64(2*i + 1)}
-			if answer == "?" {
+			o := operation{Key: "k", Kind: kind(what), Args: args, Value: response, Outcome: applied, Call: int64(2 * i), Return: int64(2*i + 1)}
+			if response == "?" {
 				o.Outcome, o.Return = unknown, never
 			}
 			k.history = append(k.history, o)

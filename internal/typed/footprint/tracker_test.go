@@ -243,13 +243,13 @@ func TestEarlierCopyOfAMap(t *testing.T) {
 	trackerOf(m).Run(&footprint.Read{OnStale: func() { isStale = true }}, func() { s.M.Get(9) })
 	must(m.Apply(statemachine.Meta{Index: 1}, must(undo.With(1000)).Command))
 	if !isStale {
-		t.Errorf("the read is not stale, and now finds %d", s.M.At(9))
+		t.Errorf("the read was not invalidated; At(9) = %d", s.M.At(9))
 	}
 }
 
 type numbers struct{ M statemachine.Map[int, int] }
 
-// ownSnapshots could have fields that the tracker does not know.
+// ownSnapshots could have fields that the tracker cannot inspect.
 type ownSnapshots struct{ Count int }
 
 func (*ownSnapshots) Snapshot(io.Writer) error { return nil }

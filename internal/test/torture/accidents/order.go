@@ -44,17 +44,17 @@ const (
 )
 
 // complete retries a change until it is done, because one attempt may time out on a busy machine.
-func (o *operator) complete(ctx context.Context, words ...string) error {
+func (o *operator) complete(ctx context.Context, args ...string) error {
 	for range attempts - 1 {
-		if code, err := o.Run(ctx, o.withFlags(words)); code != unknown {
+		if code, err := o.Run(ctx, o.withFlags(args)); code != unknown {
 			return err
 		}
 	}
-	return o.run(ctx, words...)
+	return o.run(ctx, args...)
 }
 
 // run runs a command to completion.
-func (o *operator) run(ctx context.Context, words ...string) error {
-	_, err := o.Run(ctx, o.withFlags(words))
+func (o *operator) run(ctx context.Context, args ...string) error {
+	_, err := o.Run(ctx, o.withFlags(args))
 	return err
 }

@@ -38,7 +38,7 @@ type cluster struct {
 	*experiment
 	dir, storage string
 	nodes        map[int]*process
-	// hadJournal is set once the name of that bucket has appeared in a state file.
+	// hadJournal is set once the name of the journal bucket has appeared in a state file.
 	hadJournal atomic.Bool
 
 	// mu serializes the intercepted calls, and guards the following fields.

@@ -67,7 +67,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// TestPowerLossDetectsAMissingFsync tests the test. The model ignores the fsyncs of one file, as if they were removed from the source.
+// TestPowerLossDetectsAMissingFsync validates the harness. The model ignores the fsyncs of one file, as if they were removed from the source.
 func TestPowerLossDetectsAMissingFsync(t *testing.T) {
 	for _, s := range scenarios {
 		for _, file := range s.needsFsync {
@@ -83,7 +83,7 @@ func TestPowerLossDetectsAMissingFsync(t *testing.T) {
 						}
 					}
 				}
-				t.Error("all recoveries have succeeded")
+				t.Error("all recoveries succeeded, want at least one failure")
 			})
 		}
 	}

@@ -36,7 +36,7 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 		if err := errors.Join(r.reap(), r.restartExited()); err != nil {
 			return outcome{}, harnessFailure(err)
 		}
-		reported := r.words(ctx)
+		reported := r.memberReports(ctx)
 		if now := strings.Join(reported, "\n"); now != lastReport {
 			lastReport, since = now, time.Now()
 		}
@@ -44,14 +44,14 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 		if err == nil {
 			return outcome{took: time.Since(begin)}, nil
 		}
-		still := time.Since(since)
-		stuck := time.Since(begin) > recoveryMax || still > stallTimeout
-		if r.mayBeUnavailable() && (stuck || still > unavailableAfter && len(r.attempts) == 0 && suggestsRecover(reported)) {
+		unchangedFor := time.Since(since)
+		stuck := time.Since(begin) > recoveryMax || unchangedFor > stallTimeout
+		if r.mayBeUnavailable() && (stuck || unchangedFor > unavailableAfter && len(r.attempts) == 0 && suggestsRecover(reported)) {
 			return r.checkUnavailable(ctx, reported, err)
 		}
 		if stuck {
 			return outcome{}, fmt.Errorf("the cluster did not recover automatically, although a quorum of the disks kept "+
-				"all data: %w\n%s", err, strings.Join(append(reported, r.undone()...), "\n"))
+				"all data: %w\n%s", err, strings.Join(append(reported, r.pendingOrders()...), "\n"))
 		}
 		if err := r.operate(ctx); err != nil {
 			return outcome{}, harnessFailure(err)
@@ -101,11 +101,11 @@ func suggestsRecover(reported []string) bool {
 func (r *round) checkUnavailable(ctx context.Context, reported []string, why error) (outcome, error) {
 	if status := r.operator.run(ctx, "status"); status == nil {
 		return outcome{}, fmt.Errorf("connect status reports a healthy cluster, but %w\n%s", why,
-			strings.Join(append(reported, r.undone()...), "\n"))
+			strings.Join(append(reported, r.pendingOrders()...), "\n"))
 	}
 	if !suggestsRecover(reported) {
 		return outcome{}, fmt.Errorf("the cluster needs an operator, but no node suggests connect recover: %w\n%s", why,
-			strings.Join(append(reported, r.undone()...), "\n"))
+			strings.Join(append(reported, r.pendingOrders()...), "\n"))
 	}
 	return outcome{unavailable: why.Error()}, nil
 }
@@ -122,8 +122,8 @@ func (r *round) restartExited() error {
 	return nil
 }
 
-// words returns the state that each member reports. For a node in a crash loop, that is its last log line.
-func (r *round) words(ctx context.Context) (list []string) {
+// memberReports returns the state that each member reports. For a node in a crash loop, that is its last log line.
+func (r *round) memberReports(ctx context.Context) (list []string) {
 	for _, m := range r.cluster.Nodes {
 		reported := m.reported(ctx)
 		if strings.Contains(reported, "connection refused") && strings.HasPrefix(m.lastReport, ended) {
@@ -135,8 +135,8 @@ func (r *round) words(ctx context.Context) (list []string) {
 	return list
 }
 
-// undone describes the orders that have not succeeded yet.
-func (r *round) undone() (list []string) {
+// pendingOrders describes the orders that have not succeeded yet.
+func (r *round) pendingOrders() (list []string) {
 	for _, o := range r.orders {
 		list = append(list, fmt.Sprintf("not done: connect %s: %s", strings.Join(o.words, " "), o.last))
 	}

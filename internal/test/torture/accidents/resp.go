@@ -33,14 +33,14 @@ func pipeline(c *resptest.Conn, limit time.Duration, commands ...[]string) ([]an
 	}
 	var replies []any
 	for i := range commands {
-		answer, err := resp.ReadReply(c.In)
-		if text, ok := answer.(resp.ErrorReply); ok {
+		reply, err := resp.ReadReply(c.In)
+		if text, ok := reply.(resp.ErrorReply); ok {
 			err = fmt.Errorf("-%w", text)
 		}
 		if err != nil {
 			return replies, fmt.Errorf("%s: %w", strings.Join(commands[i][:min(2, len(commands[i]))], " "), err)
 		}
-		replies = append(replies, answer)
+		replies = append(replies, reply)
 	}
 	return replies, nil
 }

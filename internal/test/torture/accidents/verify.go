@@ -27,9 +27,9 @@ func (r *round) verify(ctx context.Context) error {
 				continue
 			}
 			if i < len(r.cluster.Nodes) {
-				errs = append(errs, missing(m, group, writes, values))
+				errs = append(errs, checkAcknowledged(m, group, writes, values))
 			}
-			errs = append(errs, differing(m, group, writes, values, seen))
+			errs = append(errs, checkUnacknowledged(m, group, writes, values, seen))
 		}
 	}
 	return errors.Join(errs...)
@@ -59,8 +59,8 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 	return pipeline(c, limit, commands...)
 }
 
-// missing returns an error if a member lacks an acknowledged write.
-func missing(m *machine, group uint64, writes []write, values []any) error {
+// checkAcknowledged returns an error if a member lacks an acknowledged write.
+func checkAcknowledged(m *machine, group uint64, writes []write, values []any) error {
 	var lost []string
 	acknowledged := 0
 	for i, w := range writes {
@@ -76,12 +76,12 @@ func missing(m *machine, group uint64, writes []write, values []any) error {
 		return nil
 	}
 	return fmt.Errorf("%s (node %d) lacks %d of %d acknowledged writes of group %d: %s", m.name, m.ID, len(lost),
-		acknowledged, group, ends(lost))
+		acknowledged, group, firstAndLast(lost))
 }
 
-// differing returns an error if a member lacks an unacknowledged write that another member was seen to have.
+// checkUnacknowledged returns an error if a member lacks an unacknowledged write that another member was seen to have.
 // It adds this member's writes to seen.
-func differing(m *machine, group uint64, writes []write, values []any, seen []bool) error {
+func checkUnacknowledged(m *machine, group uint64, writes []write, values []any, seen []bool) error {
 	var keys []string
 	for i, w := range writes {
 		if !w.acknowledged && values[i] == nil && seen[i] {
@@ -93,11 +93,11 @@ func differing(m *machine, group uint64, writes []write, values []any, seen []bo
 		return nil
 	}
 	return fmt.Errorf("%s (node %d) lacks %d unacknowledged writes of group %d that another member has: %s",
-		m.name, m.ID, len(keys), group, ends(keys))
+		m.name, m.ID, len(keys), group, firstAndLast(keys))
 }
 
-// ends formats the first and the last item of a list.
-func ends(list []string) string {
+// firstAndLast formats the first and the last item of a list.
+func firstAndLast(list []string) string {
 	if len(list) < 3 {
 		return strings.Join(list, ", ")
 	}

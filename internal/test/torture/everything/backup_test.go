@@ -28,11 +28,11 @@ func (r *run) startBackup() {
 		b.starter.Close()
 		if r.t.Failed() {
 			log, _ := os.ReadFile(b.log)
-			r.t.Logf("the backup, end of its output:\n%s", log[max(0, len(log)-4000):])
+			r.t.Logf("tail of the backup log:\n%s", log[max(0, len(log)-4000):])
 		}
 	})
 	r.resumeBackup()
-	// With a full backup from the start, the restore has to replay the log of the whole run.
+	// With a full backup from the start, the restore has to replay the log of the entire run.
 	r.awaitBackup()
 }
 

@@ -64,14 +64,14 @@ func (r *run) fillMemory() {
 }
 
 // recordPeakMemory records the largest resident set that a memory node's process has had. It also fails the test if the process of any
-// node has exited by itself. It works only on Linux.
+// node has exited unexpectedly. It works only on Linux.
 func (r *run) recordPeakMemory(n *proctest.Node) {
 	if runtime.GOOS != "linux" {
 		return
 	}
 	bytes, err := processMemory(n.PID(), "VmHWM")
 	if err != nil {
-		r.t.Fatalf("node %d has exited by itself (%v)", n.ID, err)
+		r.t.Fatalf("node %d has exited unexpectedly (%v)", n.ID, err)
 	}
 	if r.storage(n) == inMemory {
 		r.recordPeak(n.ID, bytes)

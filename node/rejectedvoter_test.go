@@ -15,12 +15,12 @@ func TestVotersServeGroupThatPeerHasNotStarted(t *testing.T) {
 	t.Parallel()
 	for _, voters := range [][]uint64{{1}, {1, 2}} {
 		t.Run(fmt.Sprintf("voters %v", voters), virtually(func(t *testing.T) {
-			refuseVoters(t, voters)
+			testRejectedVoters(t, voters)
 		}))
 	}
 }
 
-func refuseVoters(t *testing.T, voters []uint64) {
+func testRejectedVoters(t *testing.T, voters []uint64) {
 	t.Helper()
 	c := newTestCluster(t, 2, nil)
 	second := map[uint64]*node.Group{}
@@ -64,7 +64,7 @@ func refuseVoters(t *testing.T, voters []uint64) {
 		startSecond(id)
 	}
 	for _, id := range voters {
-		c.within("node 3 refuses the voters", func() bool { return node.RefusedAsRemoved(c.nodes[id], 3) })
+		c.within("node 3 rejects the voters", func() bool { return node.RefusedAsRemoved(c.nodes[id], 3) })
 	}
 	c.within("the voters serve without node 3, which may never start group 2", serves(voters...))
 	startSecond(3)
