@@ -40,9 +40,9 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
-	const words = "waiting until the member's previous replica"
-	if source, err := os.ReadFile("../internal/cluster/rejoin/group.go"); !strings.Contains(string(source), words) {
-		t.Errorf("cluster.sh looks for %q, which a node no longer reports (%v)", words, err)
+	const message = "waiting until the member's previous replica"
+	if source, err := os.ReadFile("../internal/cluster/rejoin/group.go"); !strings.Contains(string(source), message) {
+		t.Errorf("cluster.sh looks for %q, which a node no longer reports (%v)", message, err)
 	}
 	const script = `source cluster.sh help >/dev/null
 		unset SECONDS; SECONDS=0
@@ -52,8 +52,8 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		http() { echo "$READYZ"; }
 		restart 3`
 	for readyz, waits := range map[string]bool{
-		"node: new disk: group 1: " + words: true,
-		"node: no leader":                   false,
+		"node: new disk: group 1: " + message: true,
+		"node: no leader":                     false,
 	} {
 		restart := exec.CommandContext(t.Context(), "bash", "-c", script)
 		restart.Env = append(os.Environ(), "READYZ="+readyz)
@@ -78,7 +78,7 @@ func TestNodeIsRecognizedWithoutProc(t *testing.T) {
 	for shown, want := range map[string]string{"JosM-CM-)": "123\n", "Ann": "none\n"} {
 		out, err := exec.CommandContext(t.Context(), "bash", "-c", script, t.TempDir(), shown).CombinedOutput()
 		if string(out) != want {
-			t.Errorf("ps shows the directory %s: got %q, %v; want %q", shown, out, err, want)
+			t.Errorf("directory %s in ps output: got %q, %v; want %q", shown, out, err, want)
 		}
 	}
 }

@@ -27,9 +27,9 @@ func TestReadinessProbesDoNotQueryMembers(t *testing.T) {
 		defer hung.Close()
 		probe := func() (body string) { // a hundred times in ten seconds
 			for range 100 {
-				begun := time.Now()
-				if _, body = get(t, configs[0], "/readyz"); time.Since(begun) >= 500*time.Millisecond {
-					t.Fatalf("a probe took %v", time.Since(begun))
+				start := time.Now()
+				if _, body = get(t, configs[0], "/readyz"); time.Since(start) >= 500*time.Millisecond {
+					t.Fatalf("probe took %v, want less than 500ms", time.Since(start))
 				}
 				time.Sleep(100 * time.Millisecond)
 			}

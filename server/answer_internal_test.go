@@ -22,11 +22,11 @@ type seat struct {
 	Free bool
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponseEncoding(t *testing.T) {
 	ann := "ann"
 	tests := []struct {
-		answer any
-		v2, v3 string // v3 = "" is the same as v2
+		response any
+		v2, v3   string // v3 = "" is the same as v2
 	}{
 		{nil, "$-1\r\n", "_\r\n"},
 		{1, ":1\r\n", ""},
@@ -85,14 +85,14 @@ func TestAnswers(t *testing.T) {
 			"%3\r\n$3\r\nrow\r\n:2\r\n$6\r\nholder\r\n_\r\n$4\r\nfree\r\n#f\r\n"},
 	}
 	for _, test := range tests {
-		if got, ok := appendAnswer(nil, resp.V2, test.answer); !ok || string(got) != test.v2 {
-			t.Errorf("%#v: got %q, %v; want %q", test.answer, got, ok, test.v2)
+		if got, ok := appendAnswer(nil, resp.V2, test.response); !ok || string(got) != test.v2 {
+			t.Errorf("%#v: got %q, %v; want %q", test.response, got, ok, test.v2)
 		}
 		if test.v3 == "" {
 			test.v3 = test.v2
 		}
-		if got, ok := appendAnswer(nil, resp.V3, test.answer); !ok || string(got) != test.v3 {
-			t.Errorf("%#v in version 3: got %q, %v; want %q", test.answer, got, ok, test.v3)
+		if got, ok := appendAnswer(nil, resp.V3, test.response); !ok || string(got) != test.v3 {
+			t.Errorf("%#v in version 3: got %q, %v; want %q", test.response, got, ok, test.v3)
 		}
 	}
 }
@@ -101,29 +101,29 @@ type ring struct{ Next *ring }
 
 // Unencodable types are rejected when a service is declared. Values behind interfaces can only be rejected when they are encoded.
 func TestUnencodableResponses(t *testing.T) {
-	circle := &ring{}
-	circle.Next = circle
-	for _, answer := range []any{1i, struct{}{}, []any{struct{}{}}, map[string]any{"a": func() {}},
-		struct{ a int }{1}, circle, []any{[]any{make(chan int)}}} {
-		if got, ok := appendAnswer(nil, resp.V2, answer); ok {
-			t.Errorf("%T: got %.100q, want an encoding failure", answer, got)
+	cycle := &ring{}
+	cycle.Next = cycle
+	for _, response := range []any{1i, struct{}{}, []any{struct{}{}}, map[string]any{"a": func() {}},
+		struct{ a int }{1}, cycle, []any{[]any{make(chan int)}}} {
+		if got, ok := appendAnswer(nil, resp.V2, response); ok {
+			t.Errorf("%T: got %.100q, want an encoding failure", response, got)
 		}
 	}
-	for want, answer := range map[string]any{
+	for want, response := range map[string]any{
 		"complex128":         map[string][]complex128{},
 		"chan int":           &struct{ C chan int }{},
 		"unexported field a": [1]struct{ a int }{},
 		"without fields":     struct{}{},
 		"func()":             map[string]func(){},
 	} {
-		if problem := findUnencodable(reflect.TypeOf(answer), nil); !strings.Contains(problem, want) {
-			t.Errorf("%T: %q, want %q", answer, problem, want)
+		if problem := findUnencodable(reflect.TypeOf(response), nil); !strings.Contains(problem, want) {
+			t.Errorf("%T: %q, want %q", response, problem, want)
 		}
 	}
-	for _, answer := range []any{ring{}, errors.New("x"), map[string]struct{}{}, time.Now(), big.NewInt(1),
+	for _, response := range []any{ring{}, errors.New("x"), map[string]struct{}{}, time.Now(), big.NewInt(1),
 		seat{}, []any{}} {
-		if problem := findUnencodable(reflect.TypeOf(answer), nil); problem != "" {
-			t.Errorf("%T is refused: %s", answer, problem)
+		if problem := findUnencodable(reflect.TypeOf(response), nil); problem != "" {
+			t.Errorf("findUnencodable(%T) = %s, want no problem", response, problem)
 		}
 	}
 }

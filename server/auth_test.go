@@ -34,8 +34,8 @@ var testUsers = map[string]string{
 		"token = \"sha256:06c8db7124765a9300d9f8d517f3704b8e12ff779f4f4eb4ec4008dd37597650\"\n",
 }
 
-// usersTime is the longest time that a server takes to reload a changed users file.
-const usersTime = time.Second + time.Millisecond
+// usersReloadTime is the longest time that a server takes to reload a changed users file.
+const usersReloadTime = time.Second + time.Millisecond
 
 const opsToken = "token of ops"
 
@@ -55,8 +55,8 @@ func writeUsers(t *testing.T, path string, names ...string) {
 	}
 }
 
-// guarded opens a server with all test users, and returns its config and the path of the users file.
-func guarded(t *testing.T, service func() server.Service) (*config.Config, string) {
+// openWithAuth opens a server with all test users, and returns its config and the path of the users file.
+func openWithAuth(t *testing.T, service func() server.Service) (*config.Config, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "users.toml")
 	writeUsers(t, path, "default", "reader", "web", "ops")
@@ -66,7 +66,7 @@ func guarded(t *testing.T, service func() server.Service) (*config.Config, strin
 
 func TestRedisClientsAuthenticate(t *testing.T) {
 	t.Parallel()
-	cfg, _ := guarded(t, counterService)
+	cfg, _ := openWithAuth(t, counterService)
 	const (
 		noAuth  = "-NOAUTH Authentication required."
 		wrong   = "-WRONGPASS invalid username-password pair or user is disabled."
@@ -117,7 +117,7 @@ func TestRedisClientsAuthenticate(t *testing.T) {
 func TestBinaryClientsAuthenticate(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, _ := guarded(t, counterService)
+		cfg, _ := openWithAuth(t, counterService)
 		address := cfg.Self().Client
 		as := func(user, password string) *client.Client {
 			return openClientWith(t, client.Options{Addresses: []string{address}, User: user, Password: password, Timeout: waitMax})
@@ -176,7 +176,7 @@ func TestServerWithoutUsersIgnoresPassword(t *testing.T) {
 		_, cfg := open(t, counterService, "")
 		c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, Password: "x", Timeout: waitMax})
 		if r, err := c.Write(t.Context(), client.Command("incr")); string(r.Answer) != ":1\r\n" || err != nil {
-			t.Errorf("%q, %v", r.Answer, err)
+			t.Errorf("Write = %q, %v; want :1", r.Answer, err)
 		}
 	})
 }
@@ -269,10 +269,10 @@ func TestAccessOverHTTP(t *testing.T) {
 			}
 		}
 		if n := strings.Count(log.String(), "access refused"); n == 0 || n > 1+int(time.Since(s.Begun()).Seconds()) {
-			t.Errorf("the log has %d refusals:\n%s", n, log)
+			t.Errorf("logged %d access denials, want at least 1 and at most 1 per second:\n%s", n, log)
 		}
 		if _, err := seats.Holder.Call(t.Context(), s, "1A"); err != nil {
-			t.Errorf("a call in the process: %v", err)
+			t.Errorf("in-process call: %v", err)
 		}
 	})
 }
@@ -281,27 +281,27 @@ func TestAccessOverHTTP(t *testing.T) {
 func TestUsersChangeWhileClientsAreConnected(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, path := guarded(t, counterService)
+		cfg, path := openWithAuth(t, counterService)
 		web, ops := dial(t, cfg), dial(t, cfg)
 		web.expect("auth web \"pass of web\"\r\nincr\r\n", "+OK", ":1")
 		ops.expect("auth ops \"pass of ops\"\r\nget\r\n", "+OK", ":1")
 		web.expect("multi\r\nincr\r\n", "+OK", "+QUEUED")
-		stranger, other := dial(t, cfg), dial(t, cfg)
+		anonymous, other := dial(t, cfg), dial(t, cfg)
 		other.expect("auth web \"pass of web\"\r\n", "+OK")
 		writeUsers(t, path, "ops")
-		time.Sleep(usersTime)
+		time.Sleep(usersReloadTime)
 		other.expect("ping\r\n", "-NOAUTH Authentication required.")
 		web.expect("exec\r\nauth ops \"pass of ops\"\r\nexec\r\nget\r\n", "-NOAUTH Authentication required.", "+OK",
 			"-ERR EXEC without MULTI", ":1")
 		ops.expect("get\r\n", ":1")
-		stranger.expect("auth web \"pass of web\"\r\n", "-WRONGPASS invalid username-password pair or user is disabled.")
+		anonymous.expect("auth web \"pass of web\"\r\n", "-WRONGPASS invalid username-password pair or user is disabled.")
 	})
 }
 
-// guardedClient opens a server with users, and a client of the user web. path is the users file.
-func guardedClient(t *testing.T) (c *client.Client, path string) {
+// openAuthClient opens a server with users, and a client of the user web. path is the users file.
+func openAuthClient(t *testing.T) (c *client.Client, path string) {
 	t.Helper()
-	cfg, path := guarded(t, counterService)
+	cfg, path := openWithAuth(t, counterService)
 	c = openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: "web", Password: "pass of web",
 		Timeout: waitMax})
 	return c, path
@@ -311,23 +311,23 @@ func guardedClient(t *testing.T) (c *client.Client, path string) {
 func TestBinaryClientsLogInAgain(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c, path := guardedClient(t)
+		c, path := openAuthClient(t)
 		for _, users := range [][]string{{"ops", "web"}, {"ops"}, {"ops", "web"}} {
 			writeUsers(t, path, users...)
-			time.Sleep(usersTime)
+			time.Sleep(usersReloadTime)
 			_, err := c.Write(t.Context(), client.Command("incr"))
-			if isThere := len(users) == 2; isThere && err != nil || !isThere && !errors.Is(err, client.ErrRefused) {
+			if userExists := len(users) == 2; userExists && err != nil || !userExists && !errors.Is(err, client.ErrRefused) {
 				t.Fatalf("with the users %v: %v", users, err)
 			}
 		}
 	})
 }
 
-// TestRefusedWritesAreDefinite removes a user during concurrent writes. They must end as refused, not as unknown.
-func TestRefusedWritesAreDefinite(t *testing.T) {
+// TestRejectedWritesAreDefinite removes a user during concurrent writes. They must fail with ErrRefused, not ErrUnknown.
+func TestRejectedWritesAreDefinite(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c, path := guardedClient(t)
+		c, path := openAuthClient(t)
 		if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
 			t.Fatal(err)
 		}
@@ -335,15 +335,15 @@ func TestRefusedWritesAreDefinite(t *testing.T) {
 		var writers sync.WaitGroup
 		for range 20 {
 			writers.Go(func() {
-				for refused := 0; refused < 10; {
+				for rejected := 0; rejected < 10; {
 					_, err := c.Write(t.Context(), client.Command("incr"))
 					if errors.Is(err, client.ErrRefused) {
-						refused++
+						rejected++
 					} else if err != nil {
-						t.Errorf("after %d refusals: %v", refused, err)
+						t.Errorf("after %d rejections: %v", rejected, err)
 						return
 					} else {
-						time.Sleep(20 * time.Millisecond) // each write costs a real sync
+						time.Sleep(20 * time.Millisecond) // each write costs a real fsync
 					}
 				}
 			})
@@ -361,7 +361,7 @@ func TestOpenFailsWithoutUsersFile(t *testing.T) {
 		t.Errorf("Open = %v, want a config error", err)
 	}
 	if entries, _ := os.ReadDir(cfg.Node.Data); len(entries) > 0 {
-		t.Errorf("the data directory has %v", entries)
+		t.Errorf("data directory contains %v, want it empty", entries)
 	}
 }
 
@@ -394,7 +394,7 @@ func TestNodesAuthenticateToEachOther(t *testing.T) {
 		settle()
 		var seen overview.Cluster
 		if as("reader", configs[0], "/v1/cluster", &seen); len(seen.Members) != len(configs) || seen.Verdict != "" {
-			t.Errorf("node 1 does not see that every member is healthy: %+v", seen)
+			t.Errorf("overview on node 1 = %+v, want all members healthy", seen)
 		}
 
 		lost := configs[2]

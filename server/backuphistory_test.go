@@ -39,14 +39,14 @@ func TestBackupDistinguishesNewClusterFromReplacedMembers(t *testing.T) {
 			}
 		}
 
-		// The rest is about clusters with a derived UUID.
+		// The remaining cases cover clusters with a derived UUID.
 		follows := func(incarnations map[uint64]uint64, applied uint64, next *backup.Header) error {
 			var h backup.History
 			next.UUID = ""
 			return errors.Join(h.Add(&backup.Header{Cluster: next.Cluster, Incarnations: incarnations, Applied: applied}), h.Add(next))
 		}
 		if err := follows(map[uint64]uint64{1: 10, 2: 20, 3: 30}, 2, first); !errors.Is(err, backup.ErrHistoryReset) {
-			t.Errorf("after a young cluster: %v, want %v", err, backup.ErrHistoryReset)
+			t.Errorf("after a cluster with a shorter log: %v, want %v", err, backup.ErrHistoryReset)
 		}
 		lostDirectory := map[uint64]uint64{3: first.Incarnations[3]}
 		if err := follows(lostDirectory, 2, first); err != nil {

@@ -61,7 +61,7 @@ func TestLeadershipIsBalanced(t *testing.T) {
 				}
 				for range 2 { // the distribution is stable
 					time.Sleep(server.BalancePeriod + time.Second)
-					if leading := []int{led(servers[0]), led(servers[1]), led(servers[2])}; !slices.Equal(leading, test.want) {
+					if leading := []int{groupsLed(servers[0]), groupsLed(servers[1]), groupsLed(servers[2])}; !slices.Equal(leading, test.want) {
 						t.Errorf("after %v the members lead %v groups, want %v", time.Since(servers[0].Begun()), leading, test.want)
 					}
 				}
@@ -70,8 +70,8 @@ func TestLeadershipIsBalanced(t *testing.T) {
 	}
 }
 
-// led returns how many groups a server leads.
-func led(s *server.Server) (n int) {
+// groupsLed returns how many groups a server leads.
+func groupsLed(s *server.Server) (n int) {
 	for _, g := range s.Node().Groups() {
 		if g.Leader() == g.Status().ID {
 			n++

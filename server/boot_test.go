@@ -19,16 +19,16 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// booting is a directory with a cluster file, and the log of the program that runs there.
-type booting struct {
+// bootFixture is a directory with a cluster file, and the log of the program that runs there.
+type bootFixture struct {
 	t   *testing.T
 	dir string
 	cfg *config.Config
 }
 
-// newBooting writes a cluster file with more appended. DIR in more is replaced by the directory.
-func newBooting(t *testing.T, more string) *booting {
-	b := &booting{t: t, dir: t.TempDir()}
+// newBootFixture writes a cluster file with more appended. DIR in more is replaced by the directory.
+func newBootFixture(t *testing.T, more string) *bootFixture {
+	b := &bootFixture{t: t, dir: t.TempDir()}
 	text, err := os.ReadFile(writeConfig(t, b.dir, strings.ReplaceAll(more, "DIR", filepath.ToSlash(b.dir))))
 	b.must(err)
 	b.cfg, err = config.Parse("cluster.toml", text, config.Overrides{})
@@ -36,27 +36,27 @@ func newBooting(t *testing.T, more string) *booting {
 	return b
 }
 
-func (b *booting) must(err error) {
+func (b *bootFixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *booting) path(name string) string { return filepath.Join(b.dir, name) }
+func (b *bootFixture) path(name string) string { return filepath.Join(b.dir, name) }
 
-// deliver replaces a file atomically.
-func (b *booting) deliver(name string, text []byte) {
+// replaceFile replaces a file atomically.
+func (b *bootFixture) replaceFile(name string, text []byte) {
 	b.must(os.WriteFile(b.path("next"), text, 0o600))
 	b.must(os.Rename(b.path("next"), b.path(name)))
 }
 
-func (b *booting) log() string {
+func (b *bootFixture) log() string {
 	text, _ := os.ReadFile(b.path("log"))
 	return string(text)
 }
 
-func (b *booting) start(args ...string) *program {
+func (b *bootFixture) start(args ...string) *program {
 	log, err := os.Create(b.path("log"))
 	b.must(err)
 	defer log.Close()
@@ -67,15 +67,15 @@ func (b *booting) start(args ...string) *program {
 	return launchProgram(b.t, b.cfg, cmd)
 }
 
-func (b *booting) awaitLog(p *program, words string) {
+func (b *bootFixture) awaitLog(p *program, substring string) {
 	b.t.Helper()
-	p.within("the log has "+words, func() bool { return strings.Contains(b.log(), words) })
+	p.within("the log has "+substring, func() bool { return strings.Contains(b.log(), substring) })
 }
 
 // The test holds the ports and the directory, like a previous process, and releases them one at a time.
 func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	t.Parallel()
-	b := newBooting(t, "")
+	b := newBootFixture(t, "")
 	self := b.cfg.Self()
 	held := map[string]net.Listener{}
 	for _, address := range []string{self.Admin, self.Client, self.Peer} {
@@ -86,11 +86,11 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 	}
 	b.must(os.Symlink(b.path("disk"), b.cfg.Node.Data))
 	p := b.start("-level", "error")
-	awaitCause := func(words string) {
+	awaitCause := func(substring string) {
 		t.Helper()
-		p.within("/readyz reports "+words, func() bool {
+		p.within("/readyz reports "+substring, func() bool {
 			code, text := p.get("/readyz")
-			return code == http.StatusServiceUnavailable && strings.HasPrefix(text, "cannot start yet: ") && strings.Contains(text, words)
+			return code == http.StatusServiceUnavailable && strings.HasPrefix(text, "cannot start yet: ") && strings.Contains(text, substring)
 		})
 		if code, text := p.get("/healthz"); code != http.StatusOK {
 			t.Errorf("/healthz = %d, want 200: %s", code, text)
@@ -121,7 +121,7 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 func TestBootWaitsForCredentials(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	b := newBooting(t, "[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\noperators = \"optional\"\n"+
+	b := newBootFixture(t, "[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\noperators = \"optional\"\n"+
 		"[access]\nusers = \"DIR/users\"\n")
 	authority, ca, err := certs.NewAuthority("test")
 	b.must(err)
@@ -133,7 +133,7 @@ func TestBootWaitsForCredentials(t *testing.T) {
 	users := fmt.Appendf(nil, "[[user]]\nname = \"ops\"\nrole = \"admin\"\ntoken = %q\n", access.HashToken(token))
 	good := map[string][]byte{"ca": ca.Cert, "cert": own.Cert, "key": own.Key, "users": users, "token": []byte(token)}
 	for name, text := range good {
-		b.deliver(name, text)
+		b.replaceFile(name, text)
 	}
 	for _, c := range []struct {
 		file string
@@ -143,22 +143,22 @@ func TestBootWaitsForCredentials(t *testing.T) {
 		{"cert", nil, 2}, {"key", other.Key, 2}, {"ca", ca.Cert[:100], 2},
 		{"users", nil, 2}, {"users", []byte{}, 2}, {"token", nil, 1}, {"token", []byte{}, 1},
 	} {
-		if b.deliver(c.file, c.text); c.text == nil {
+		if b.replaceFile(c.file, c.text); c.text == nil {
 			b.must(os.Remove(b.path(c.file)))
 		}
 		if code := b.start("-wait", "1ms").end(waitMax); code != c.code {
-			t.Errorf("%s: exit code %d when the wait runs out, want %d: %s", c.file, code, c.code, b.log())
+			t.Errorf("%s: exit code %d after the wait timed out, want %d: %s", c.file, code, c.code, b.log())
 		}
 		p := b.start("-format", "json")
 		b.awaitLog(p, `"msg":"cannot start yet`)
-		b.deliver(c.file, good[c.file])
+		b.replaceFile(c.file, good[c.file])
 		p.awaitReady()
 		p.signal(syscall.SIGKILL)
 		p.end(waitMax)
 	}
 
-	b.deliver("cert", other.Cert)
-	b.deliver("key", other.Key)
+	b.replaceFile("cert", other.Cert)
+	b.replaceFile("key", other.Key)
 	if code := b.start().end(waitMax); code != 2 || strings.Contains(b.log(), "cannot start yet") {
 		t.Errorf("the certificate of another node: exit code %d, want 2 at once: %s", code, b.log())
 	}
@@ -167,7 +167,7 @@ func TestBootWaitsForCredentials(t *testing.T) {
 func TestSignalEndsTheWaitAtBoot(t *testing.T) {
 	t.Parallel()
 	for _, missing := range []string{"[tls]\ncert = \"DIR/cert\"\nkey = \"DIR/key\"\nca = \"DIR/ca\"\n", "[access]\nusers = \"DIR/users\"\n"} {
-		b := newBooting(t, missing)
+		b := newBootFixture(t, missing)
 		p := b.start()
 		b.awaitLog(p, "cannot start yet")
 		p.signal(syscall.SIGTERM)
@@ -179,7 +179,7 @@ func TestSignalEndsTheWaitAtBoot(t *testing.T) {
 
 func TestBootFailsImmediatelyOnInvalidFlags(t *testing.T) {
 	t.Parallel()
-	b := newBooting(t, "")
+	b := newBootFixture(t, "")
 	for _, c := range []struct {
 		flag, value string
 		code        int

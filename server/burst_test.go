@@ -30,6 +30,6 @@ func TestBurstDisconnectsNoHealthyClient(t *testing.T) {
 			}
 			all.expectFlat("", fmt.Sprint("*4|pmessage|*|a|", i), fmt.Sprint("*4|pmessage|*|b|", i))
 		}
-		expectInfo(t, cfg, fmt.Sprint("pubsub_and_tracking_bytes:", (clients+1)*385)) // of the subscriptions
+		expectInfo(t, cfg, fmt.Sprint("pubsub_and_tracking_bytes:", (clients+1)*385)) // only the subscriptions remain
 	})
 }

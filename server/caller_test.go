@@ -58,7 +58,7 @@ func TestCallerIdentityAndOnDisconnect(t *testing.T) {
 			clients[i] = dialAt(t, s.ClientAddr().String())
 			clients[i].expectFlat(`auth ops "pass of ops"`, "+OK")
 		}
-		ann, bob, passer, watcher := clients[0], clients[1], clients[2], clients[3]
+		ann, bob, readOnly, watcher := clients[0], clients[1], clients[2], clients[3]
 		ann.expectFlat("client setname ann", "+OK")
 		ann.expectFlat("use hall", "+OK")
 		ann.expectFlat("enter", "+in:hall")
@@ -74,11 +74,11 @@ func TestCallerIdentityAndOnDisconnect(t *testing.T) {
 				t.Errorf("Write(%q) = %v, want ErrRefused", forged, err)
 			}
 		}
-		passer.expectFlat("guests", "+ops/ann,ops/,ops/")
+		readOnly.expectFlat("guests", "+ops/ann,ops/,ops/")
 
-		for _, leaver := range []*rawClient{passer, ann} {
-			leaver.closeWrite()
-			leaver.expectEnd()
+		for _, closing := range []*rawClient{readOnly, ann} {
+			closing.closeWrite()
+			closing.expectEnd()
 		}
 		watcher.expectFlat("guests", "+left/,ops/,ops/!")
 	})

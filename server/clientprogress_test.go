@@ -95,7 +95,7 @@ func (c deadPathConn) Write(b []byte) (int, error) {
 }
 
 // The size of the write keeps the silent connection open, and the other nodes confirm the leader.
-func TestLargeWritesLeaveADeadPath(t *testing.T) {
+func TestLargeWritesFailOverFromDeadPath(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		cluster := servertest.Start(t, server.Typed(newByteCount, countBytes), 3)
 		leader := cluster.Members[cluster.Servers[0].Node().Group(1).Leader()-1]

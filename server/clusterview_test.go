@@ -92,7 +92,7 @@ func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 	})
 }
 
-func TestPage(t *testing.T) {
+func TestStatusPage(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
 	response, err := http.Get("http://" + cfg.Self().Admin + "/")
@@ -106,7 +106,7 @@ func TestPage(t *testing.T) {
 	}
 	policy := response.Header.Get("Content-Security-Policy")
 	if response.StatusCode != http.StatusOK || !strings.HasPrefix(policy, "default-src 'none'; connect-src 'self';") {
-		t.Errorf("%s with the policy %q", response.Status, policy)
+		t.Errorf("got %s with policy %q, want 200 and a restrictive policy", response.Status, policy)
 	}
 	if !strings.HasPrefix(string(body), "<!doctype html>") || strings.Contains(string(body), "/*script*/") ||
 		len(body) > 40<<10 {

@@ -51,8 +51,8 @@ func TestRESPServiceCannotReturnReservedCodes(t *testing.T) {
 		c.expect("multi\r\nbuy CLOSED\r\nlook CLOSED\r\nexec\r\n", "+OK", "+QUEUED", "+QUEUED", "*2", shut, shut)
 		buy := statemachine.Request{Command: client.Command("buy", "CLOSED")}
 		for _, caller := range []statemachine.Caller{s, openClient(t, cfg.Self().Client)} {
-			if answer, err := caller.Call(t.Context(), buy); string(answer) != shut+"\r\n" {
-				t.Errorf("%T: %q, %v", caller, answer, err)
+			if response, err := caller.Call(t.Context(), buy); string(response) != shut+"\r\n" {
+				t.Errorf("%T: %q, %v", caller, response, err)
 			}
 		}
 		// Older releases compare their responses with this one.
@@ -87,7 +87,7 @@ func TestTypedServiceCannotReturnReservedCodes(t *testing.T) {
 		_, err = buy.Call(t.Context(), openClient(t, cfg.Self().Client), "FOLLOWLIMIT")
 		if e, ok := errors.AsType[*statemachine.Error](err); !ok || e.Code() != "ERR" || errors.Is(err, statemachine.ErrWatchLimit) ||
 			!errors.Is(err, statemachine.NewError("FOLLOWLIMIT", "shut")) {
-			t.Errorf("in Go: %#v", err)
+			t.Errorf("Go client: got %#v, want code ERR", err)
 		}
 		request, err := buy.With("UNKNOWN")
 		if err != nil {

@@ -20,7 +20,7 @@ func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
 		c.expect(fmt.Sprintf("made-up-%d\r\n", i), fmt.Sprintf("-ERR unknown command 'made-up-%d', with args beginning with: ", i))
 	}
 	for name := range parseMetrics(metricsText(t, cfg, "/metrics")) {
-		if _, there := before[name]; !there && strings.HasPrefix(name, "connect_") {
+		if _, exists := before[name]; !exists && strings.HasPrefix(name, "connect_") {
 			t.Errorf("unknown commands created the series %s", name)
 		}
 	}

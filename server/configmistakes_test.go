@@ -59,7 +59,7 @@ func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 func TestClientOptionsWithStrayCharacters(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, _ := guarded(t, counterService)
+		cfg, _ := openWithAuth(t, counterService)
 		for password, want := range map[string]string{"pass of web": "", "pass of web\n": "Options.Password has a newline"} {
 			c := openClientWith(t, client.Options{Addresses: []string{strconv.Quote(cfg.Self().Client) + "\r\n"}, User: "web", Password: password})
 			_, err := c.Read(t.Context(), client.Command("get"))

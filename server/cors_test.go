@@ -42,7 +42,7 @@ func TestCORS(t *testing.T) {
 		u.get("Sec-Fetch-Site: same-origin", "Referer: "+pageOrigin+"/index.html").expect(200, "one")
 		u.get("Origin: "+pageOrigin).expect(200, "one").
 			expectHeader("Access-Control-Expose-Headers", "Connect-Id, Connect-Anew, Retry-After, WWW-Authenticate, Connect-Temporary")
-		u.get("Origin: "+pageOrigin, acceptEvents).expectHeader(allow, pageOrigin).expectAnswer(`"one"`)
+		u.get("Origin: "+pageOrigin, acceptEvents).expectHeader(allow, pageOrigin).expectResult(`"one"`)
 		u.get().expect(200, "one").expectHeader(allow, "")
 	})
 }

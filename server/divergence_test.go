@@ -27,36 +27,36 @@ type bookings struct {
 	Waiting []string
 }
 
-// flaw selects whether a node's response or state diverges when it books seat "13".
-type flaw struct{ answer, state bool }
+// divergenceBug selects whether a node's response or state diverges when it books seat "13".
+type divergenceBug struct{ response, state bool }
 
-func (f flaw) book() *statemachine.Command[*bookings, string, string] {
+func (f divergenceBug) book() *statemachine.Command[*bookings, string, string] {
 	return statemachine.Write("book", func(s *bookings, _ statemachine.Meta, seat string) (string, error) {
 		s.Sold, s.Waiting = s.Sold+1, []string{}
 		s.Holders.Set(seat, "ann")
 		if seat == "13" && f.state {
 			s.Holders.Set(seat, "bob")
 		}
-		if seat == "13" && f.answer {
+		if seat == "13" && f.response {
 			return "bob", nil
 		}
 		return "ann", nil
 	})
 }
 
-func (f flaw) service() server.Service {
+func (f divergenceBug) service() server.Service {
 	return server.Typed(func() *bookings { return new(bookings) }, f.book())
 }
 
-// trio is a cluster whose nodes may run different services.
-type trio struct {
+// mixedCluster is a cluster whose nodes may run different services.
+type mixedCluster struct {
 	*testing.T
 	servers []*server.Server
 	configs []*config.Config
 }
 
-func newTrio(t *testing.T, services ...func() server.Service) *trio {
-	c := &trio{T: t, configs: threeConfigs(t)}
+func newMixedCluster(t *testing.T, services ...func() server.Service) *mixedCluster {
+	c := &mixedCluster{T: t, configs: threeConfigs(t)}
 	for i, cfg := range c.configs {
 		cfg.Raft.ReplaceAfter = 2 * time.Second
 		c.servers = append(c.servers, serve(t, cfg, services[min(i, len(services)-1)]))
@@ -67,15 +67,15 @@ func newTrio(t *testing.T, services ...func() server.Service) *trio {
 	return c
 }
 
-func (c *trio) restart(i int, service func() server.Service) {
+func (c *mixedCluster) restart(i int, service func() server.Service) {
 	closeServer(c.T, c.servers[i])
 	c.servers[i] = serve(c.T, c.configs[i], service)
 	awaitReady(c.T, c.servers[i])
 }
 
-func (c *trio) book(from, to int, pause time.Duration) {
+func (c *mixedCluster) book(from, to int, pause time.Duration) {
 	for seat := from; seat <= to; seat++ {
-		if _, err := (flaw{}).book().Call(c.Context(), c.servers[0], fmt.Sprint(seat)); err != nil && err.Error() != "taken" {
+		if _, err := (divergenceBug{}).book().Call(c.Context(), c.servers[0], fmt.Sprint(seat)); err != nil && err.Error() != "taken" {
 			c.Fatal(err)
 		}
 		time.Sleep(pause)
@@ -84,7 +84,7 @@ func (c *trio) book(from, to int, pause time.Duration) {
 
 // expectDiverged checks that node 3 and the others report each other as diverged, with a description that contains all parts. Without
 // parts, it checks that no node reports a divergence.
-func (c *trio) expectDiverged(parts ...string) {
+func (c *mixedCluster) expectDiverged(parts ...string) {
 	c.Helper()
 	for i, s := range c.servers {
 		var members []uint64
@@ -109,12 +109,12 @@ func (c *trio) expectDiverged(parts ...string) {
 func TestDivergenceIsDetected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	for want, f := range map[string]flaw{`the response to "book" at index`: {answer: true}, "the state (holders) at index": {state: true}} {
+	for want, f := range map[string]divergenceBug{`the response to "book" at index`: {response: true}, "the state (holders) at index": {state: true}} {
 		for name, pause := range map[string]time.Duration{"quiet": 0, "written": 700 * time.Millisecond} {
 			t.Run(name+"/"+want, func(t *testing.T) {
 				t.Parallel()
 				nettest.Virtual(t, func(t *testing.T) {
-					c := newTrio(t, flaw{}.service, flaw{}.service, f.service)
+					c := newMixedCluster(t, divergenceBug{}.service, divergenceBug{}.service, f.service)
 					events := c.servers[0].Node().Subscribe(1000)
 					defer events.Close()
 					c.book(1, 40, pause)
@@ -142,10 +142,10 @@ func TestStatesOnDiskAreCompared(t *testing.T) {
 	t.Parallel()
 	for _, storages := range [][]string{{"disk", "memory", "disk"}, {"disk", "disk", "memory"}} {
 		nettest.Virtual(t, func(t *testing.T) {
-			c := &trio{T: t, configs: threeConfigs(t)}
+			c := &mixedCluster{T: t, configs: threeConfigs(t)}
 			for i, cfg := range c.configs {
 				cfg.State.Storage = storages[i]
-				c.servers = append(c.servers, serve(t, cfg, flaw{state: i == 2}.service))
+				c.servers = append(c.servers, serve(t, cfg, divergenceBug{state: i == 2}.service))
 			}
 			awaitReady(t, c.servers[0])
 			c.book(1, 12, time.Second)
@@ -153,7 +153,7 @@ func TestStatesOnDiskAreCompared(t *testing.T) {
 			c.expectDiverged()
 			c.book(13, 40, time.Second)
 			c.expectDiverged("the state (holders)")
-			c.restart(0, flaw{}.service)
+			c.restart(0, divergenceBug{}.service)
 			time.Sleep(10 * time.Second)
 			c.expectDiverged("the state (holders)")
 		})
@@ -165,11 +165,11 @@ func TestDivergentReplayIsDetected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c := newTrio(t, flaw{}.service)
+		c := newMixedCluster(t, divergenceBug{}.service)
 		c.book(10, 15, 0)
 		time.Sleep(time.Minute)
 		c.expectDiverged()
-		c.restart(2, flaw{answer: true, state: true}.service)
+		c.restart(2, divergenceBug{response: true, state: true}.service)
 		time.Sleep(100 * time.Millisecond)
 		c.expectDiverged(`the response to "book" at index`, "the state (holders)")
 
@@ -177,7 +177,7 @@ func TestDivergentReplayIsDetected(t *testing.T) {
 		if err := os.RemoveAll(c.configs[2].Node.Data); err != nil {
 			t.Fatal(err)
 		}
-		c.servers[2] = serve(t, c.configs[2], flaw{}.service)
+		c.servers[2] = serve(t, c.configs[2], divergenceBug{}.service)
 		awaitReady(t, c.servers[2])
 		c.expectDiverged()
 		time.Sleep(20 * time.Second)
@@ -188,15 +188,15 @@ func TestDivergentReplayIsDetected(t *testing.T) {
 // A member that has loaded a snapshot is compared like any other, without a further write.
 func TestRestoredMemberIsCompared(t *testing.T) {
 	t.Parallel()
-	for _, f := range []flaw{{}, {state: true}} {
+	for _, f := range []divergenceBug{{}, {state: true}} {
 		nettest.Virtual(t, func(t *testing.T) {
-			c := newTrio(t, flaw{}.service, flaw{}.service, f.service)
+			c := newMixedCluster(t, divergenceBug{}.service, divergenceBug{}.service, f.service)
 			c.book(10, 15, 0)
 			time.Sleep(time.Second)
 			if _, err := c.servers[2].Node().Group(1).Snapshot(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			c.restart(2, flaw{}.service)
+			c.restart(2, divergenceBug{}.service)
 			time.Sleep(10 * time.Second)
 			if f.state {
 				c.expectDiverged("the state (holders)")
@@ -228,9 +228,9 @@ func TestUpgradesRaiseNoAlarm(t *testing.T) {
 		}
 	}
 	for name, services := range map[string][2]func() server.Service{
-		"corrected answer": {flaw{answer: true}.service, flaw{}.service},
+		"corrected answer": {divergenceBug{response: true}.service, divergenceBug{}.service},
 		"corrected error":  {taken("OOPS"), taken("TAKEN")},
-		"field of the state": {flaw{}.service, func() server.Service {
+		"field of the state": {divergenceBug{}.service, func() server.Service {
 			return server.Typed(func() *more { return &more{Holders: map[string]string{}, Limit: 7} },
 				statemachine.Write("book", func(s *more, _ statemachine.Meta, seat string) (string, error) {
 					s.Sold, s.Holders[seat] = s.Sold+1, "ann"
@@ -241,7 +241,7 @@ func TestUpgradesRaiseNoAlarm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nettest.Virtual(t, func(t *testing.T) {
-				c := newTrio(t, services[0])
+				c := newMixedCluster(t, services[0])
 				c.book(12, 14, 0)
 				for i := range c.servers {
 					c.restart(i, services[1])
@@ -273,7 +273,7 @@ func TestOwnSnapshotsAreNotCompared(t *testing.T) {
 		return server.Typed(func() *gobbed { return &gobbed{Seats: map[string][]string{}} }, book)
 	}
 	nettest.Virtual(t, func(t *testing.T) {
-		c := newTrio(t, service)
+		c := newMixedCluster(t, service)
 		write := func() {
 			for seat := range 10 {
 				if _, err := book.Call(t.Context(), c.servers[2], fmt.Sprint(seat)); err.Error() != "taken" {
@@ -298,8 +298,8 @@ type hashed struct {
 	onHash func()
 }
 
-// adding returns a service whose command adds n to a hashed state.
-func adding(n uint64, onHash func()) func() server.Service {
+// hashedService returns a service whose command adds n to a hashed state.
+func hashedService(n uint64, onHash func()) func() server.Service {
 	return func() server.Service {
 		return server.Typed(func() *hashed { return &hashed{onHash: onHash} },
 			statemachine.Write("book", func(h *hashed, _ statemachine.Meta, _ string) (string, error) {
@@ -323,7 +323,7 @@ func TestIdleClusterIsComparedOnce(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var calls atomic.Int64
 		count := func() { calls.Add(1) }
-		c := newTrio(t, adding(1, count), adding(1, count), adding(2, count))
+		c := newMixedCluster(t, hashedService(1, count), hashedService(1, count), hashedService(2, count))
 		idle := func() (frames uint64) {
 			time.Sleep(15*time.Second + time.Millisecond)
 			for _, p := range c.servers[0].Node().Peers() {
@@ -351,7 +351,7 @@ func TestPanicInHashDoesNotStopGroup(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var calls atomic.Int64
-		c := newTrio(t, adding(1, func() { calls.Add(1); panic("no last element") }))
+		c := newMixedCluster(t, hashedService(1, func() { calls.Add(1); panic("no last element") }))
 		c.book(1, 1, 10*time.Second)
 		for i, s := range c.servers {
 			if failed := s.Node().Group(1).Status().Failed; failed != "" || calls.Load() == 0 {
@@ -367,7 +367,7 @@ func TestSlowHashIsCalledRarely(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var calls atomic.Int64
 		slow := func() { calls.Add(1); time.Sleep(400 * time.Millisecond) }
-		c := newTrio(t, adding(1, slow), adding(1, slow), adding(2, slow))
+		c := newMixedCluster(t, hashedService(1, slow), hashedService(1, slow), hashedService(2, slow))
 		c.book(1, 30, 3*time.Second)
 		if calls.Load() > 3*9 {
 			t.Errorf("%d calls of Hash on three nodes in 90 s", calls.Load())
@@ -401,7 +401,7 @@ func TestReplayDetectsDivergenceWithoutFullChecksum(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nettest.Virtual(t, func(t *testing.T) {
-				c := newTrio(t, func() server.Service { return service("ann") })
+				c := newMixedCluster(t, func() server.Service { return service("ann") })
 				c.book(1, 1, 10*time.Second)
 				c.restart(2, func() server.Service { return service("bob") })
 				time.Sleep(10 * time.Second)

@@ -48,9 +48,9 @@ func TestRenamedEffectIsRejected(t *testing.T) {
 				t.Errorf("the upgrade check returned %q, %v", got, err)
 			}
 		})
-		d.refuses(withEffect("payment"), `"charge"`, `"payment"`, "key")
+		d.rejects(withEffect("payment"), `"charge"`, `"payment"`, "key")
 		d.runs(withEffects("charge", "mail"))
-		d.refuses(withEffects("mail", "charge"), `"charge"`, `"mail"`)
+		d.rejects(withEffects("mail", "charge"), `"charge"`, `"mail"`)
 		d.runs(withEffect("charge")) // a rollback
 
 		// Release 0.4 does not record the outbox of an effect.
@@ -62,7 +62,7 @@ func TestRenamedEffectIsRejected(t *testing.T) {
 		record["program"] = json.RawMessage(`"0.4"`)
 		text, err = json.Marshal(record)
 		d.must(errors.Join(err, os.WriteFile(d.record(), fmt.Appendf(nil, "%s\n%08x\n", text, crc32.ChecksumIEEE(text)), 0o600)))
-		d.refuses(withEffect("payment"), `"payment"`, "key")
+		d.rejects(withEffect("payment"), `"payment"`, "key")
 		d.runs(withEffects("charge", "mail"))
 	})
 }

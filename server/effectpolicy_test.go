@@ -160,7 +160,7 @@ func TestHangingTenantAndDeletedEffects(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		log.expect(t, map[string]int{"ann": 4, "y/ok": 1})
 		if n, err := courierBacklog.Call(t.Context(), s, "ann"); n != 0 || err != nil {
-			t.Errorf("the backlog is %d, %v", n, err)
+			t.Errorf("backlog = %d, %v; want 0", n, err)
 		}
 	})
 }
@@ -179,7 +179,7 @@ func TestEffectsExpireOnlyAfterAnAttempt(t *testing.T) {
 		log.expect(t, map[string]int{"negative": 1, "never": 1, "soon": 3, "fail": 1})
 		settle()
 		if e := statusOf(t, cfg).Groups[0].Effects[0]; e.AbandonedItems != 4 {
-			t.Errorf("status is %+v", e)
+			t.Errorf("status = %+v, want 4 abandoned items", e)
 		}
 		for _, want := range []string{`failures_total{effect="deliver"} 10`, `abandoned_items_total{effect="deliver"} 4`} {
 			if !strings.Contains(metricsText(t, cfg, "/metrics"), want) {

@@ -172,7 +172,7 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 		}
 		e := statusOf(t, cfg).Groups[0].Effects[0]
 		if e.Pending != 5000 || e.OldestAge < courierTimeout.Seconds() || !strings.Contains(e.LastError, "deadline exceeded") {
-			t.Errorf("status is %+v", e)
+			t.Errorf("status = %+v, want 5000 pending items and a timeout error", e)
 		}
 		if want := `connect_effects_pending{effect="deliver"} 5000`; !strings.Contains(metricsText(t, cfg, "/metrics"), want) {
 			t.Errorf("the metrics lack %s", want)
@@ -218,7 +218,7 @@ func TestAttemptsThatIgnoreTheirContextAreAbandoned(t *testing.T) {
 			}
 		}
 
-		// The late result of an abandoned call counts.
+		// The late result of an abandoned call is still applied.
 		sendParcels(t, s, "exit", "slow", "stuck")
 		time.Sleep(courierTimeout + 2*time.Second)
 		expect(2, "ignores its context")
@@ -491,6 +491,6 @@ func TestEffectsArePausedInEachNewGeneration(t *testing.T) {
 func TestUnboundEffectPreventsStartup(t *testing.T) {
 	t.Parallel()
 	if _, err := server.Open(anyPort(t), courierService[int](nil, nil)(), nil); err == nil || !strings.Contains(err.Error(), "deliver is unbound") {
-		t.Errorf("got %v", err)
+		t.Errorf("Open = %v, want an unbound effect error", err)
 	}
 }

@@ -102,9 +102,9 @@ func TestCloseReturnsWhileAReadRuns(t *testing.T) {
 		s, block := openBlocking(t, "")
 		block()
 		time.AfterFunc(15*time.Second, func() { close(s.release) })
-		begun := time.Now()
-		if err := s.Close(); !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) > 10*time.Second {
-			t.Errorf("Close returned %v after %v, want a timeout within 10s", err, time.Since(begun))
+		start := time.Now()
+		if err := s.Close(); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > 10*time.Second {
+			t.Errorf("Close returned %v after %v, want a timeout within 10s", err, time.Since(start))
 		}
 		if err := s.Close(); err != nil {
 			t.Errorf("the second Close, during which the read ended: %v", err)

@@ -17,7 +17,7 @@ func TestShutdownOfMainIsBounded(t *testing.T) {
 			return nil
 		})
 		if took := time.Since(start); err == nil || took != time.Hour+exitTimeout {
-			t.Errorf("returned %v after %v", err, took)
+			t.Errorf("limitShutdown = %v after %v, want an error after 1h plus exitTimeout", err, took)
 		}
 	})
 }

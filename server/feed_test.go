@@ -174,7 +174,7 @@ func TestFeedReevaluatesAuthorization(t *testing.T) {
 	})
 }
 
-func TestStalledFeedConsumerDelaysNobody(t *testing.T) {
+func TestStalledFeedConsumerDoesNotDelayOthers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openWith(t, anyPort(t), newsService(), server.Options{})

@@ -133,7 +133,7 @@ func (c *faultyCluster) within(limit time.Duration, what string, condition func(
 	c.Helper()
 	for start := time.Now(); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(start) >= limit {
-			c.Fatalf("not within %v: %s", limit, what)
+			c.Fatalf("timed out after %v waiting for: %s", limit, what)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func TestWhileLeaderRestartsWhenTheQuorumReturns(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		c.must(c.servers[1].Node().Close())
 		if c.servers[1].IsLeader() {
-			c.Error("a stopped group leads")
+			c.Error("IsLeader = true after Close, want false")
 		}
 	})
 }

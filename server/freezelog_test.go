@@ -11,7 +11,7 @@ import (
 )
 
 // Fields that contain references are logged once for all groups. A field that makes a snapshot block commands is logged when it does so.
-func TestLogNamesTheFieldsThatSnapshotsWaitFor(t *testing.T) {
+func TestFieldsThatDelaySnapshotsAreLogged(t *testing.T) {
 	t.Parallel()
 	type state struct {
 		Items   statemachine.Map[int, versioned]

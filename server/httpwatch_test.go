@@ -133,7 +133,7 @@ func (r webResponse) event() string {
 	}
 }
 
-func (r webResponse) expectAnswer(data string) (id string) {
+func (r webResponse) expectResult(data string) (id string) {
 	r.t.Helper()
 	text := r.event()
 	id, hasID := strings.CutPrefix(text, "id: ")
@@ -147,7 +147,7 @@ func (r webResponse) expectAnswer(data string) (id string) {
 func (r webResponse) expectEnd(code string) {
 	r.t.Helper()
 	if text := r.event(); !strings.HasPrefix(text, "event: end\ndata: {\"error\":{\"code\":\""+code+`"`) {
-		r.t.Fatalf("got the event %.200q, want the end with %s", text, code)
+		r.t.Fatalf("got the event %.200q, want an end event with code %s", text, code)
 	}
 	if rest, err := io.ReadAll(r.lines); err != nil || len(rest) > 0 {
 		r.t.Fatalf("after the end: %q, %v", rest, err)
@@ -158,9 +158,9 @@ func (r webResponse) expectEnd(code string) {
 func (r webResponse) expectComments(prefix string, during, gap time.Duration) {
 	r.t.Helper()
 	for end := time.Now().Add(during); time.Now().Before(end); {
-		begun := time.Now()
-		if text := r.block(); !strings.HasPrefix(text, prefix) || time.Since(begun) > gap {
-			r.t.Fatalf("got %q after %v, want %q within %v", text, time.Since(begun), prefix, gap)
+		start := time.Now()
+		if text := r.block(); !strings.HasPrefix(text, prefix) || time.Since(start) > gap {
+			r.t.Fatalf("got %q after %v, want %q within %v", text, time.Since(start), prefix, gap)
 		}
 	}
 }
@@ -178,25 +178,25 @@ func TestHTTPWatchEventStream(t *testing.T) {
 				t.Errorf("%s is %q, and %q for HEAD", name, get.Header.Get(name), head.Header.Get(name))
 			}
 		}
-		old := get.expectAnswer(blankJSON)
-		post.expectAnswer(blankJSON)
+		old := get.expectResult(blankJSON)
+		post.expectResult(blankJSON)
 		b.set(t, s, "elsewhere", "x")
 		get.expectComments(": unchanged at index ", 2*time.Minute, 4*time.Second) // beyond all deadlines of a plain request
 		b.set(t, s, "a", "two\r\nlines")
-		id := get.expectAnswer(`"two\r\nlines"`)
-		post.expectAnswer(`"two\r\nlines"`)
+		id := get.expectResult(`"two\r\nlines"`)
+		post.expectResult(`"two\r\nlines"`)
 
-		u.get(acceptEvents, "Last-Event-ID: "+old).expectAnswer(`"two\r\nlines"`)
+		u.get(acceptEvents, "Last-Event-ID: "+old).expectResult(`"two\r\nlines"`)
 		for _, other := range []string{id + "-20260102030405-00ff00ff00ff00ff", "999" + id} {
 			reset := u.get(acceptEvents, "Last-Event-ID: "+other)
 			if text := reset.event(); text != "event: anew\ndata: {\"generation\":\"\"}" {
 				t.Errorf("after %s: %q", other, text)
 			}
-			reset.expectAnswer(`"two\r\nlines"`)
+			reset.expectResult(`"two\r\nlines"`)
 		}
 		resumed := u.get(acceptEvents, "Last-Event-ID: "+id)
 		b.set(t, s, "a", "next")
-		resumed.expectAnswer(`"next"`)
+		resumed.expectResult(`"next"`)
 
 		b.set(t, s, "a", "panic")
 		resumed.expectEnd("ERR")
@@ -209,7 +209,7 @@ func TestStreamIsNotSilentWithALongElectionTimeout(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		_, s := openBoard(t, func(c *config.Config) { c.Raft.Tick = 2 * time.Second })
 		stream := newWebUser(t, s, nil).get(acceptEvents)
-		stream.expectAnswer(blankJSON)
+		stream.expectResult(blankJSON)
 		stream.expectComments(":", time.Minute, 11*time.Second)
 	})
 }
@@ -222,10 +222,10 @@ func TestHTTPLongPoll(t *testing.T) {
 		id := u.get().expect(409, blankJSON).id()
 		expectAfter := func(want time.Duration, status int, headers ...string) webResponse {
 			t.Helper()
-			begun := time.Now()
+			start := time.Now()
 			r := u.get(headers...).expect(status, "")
-			if took := time.Since(begun); took < want || took > want+time.Second || r.id() == "" {
-				t.Fatalf("%q: the ID %q after %v, want one after %v", headers, r.id(), took, want)
+			if took := time.Since(start); took < want || took > want+time.Second || r.id() == "" {
+				t.Fatalf("%q: got ID %q after %v, want one after %v", headers, r.id(), took, want)
 			}
 			return r
 		}
@@ -240,12 +240,12 @@ func TestHTTPLongPoll(t *testing.T) {
 		b.set(t, s, "a", "one")
 		changed := response().expect(200, `"one"`)
 		if h := changed.Header; h.Get("Connect-Anew") != "" || h.Get("Cache-Control") != "no-store" {
-			t.Errorf("the headers are %v", h)
+			t.Errorf("headers = %v, want no-store and no Connect-Anew", h)
 		}
 		expectAfter(0, 200, "Connect-After: "+id)
 		expectAfter(time.Second, 204, "Connect-After: "+changed.id(), "Connect-Wait: 1s")
 		if h := expectAfter(0, 200, "Connect-After: "+changed.id()+"-20260102030405-00ff00ff00ff00ff").Header; h.Get("Connect-Anew") != "true" {
-			t.Errorf("after another generation the headers are %v", h)
+			t.Errorf("ID from another generation: headers = %v, want Connect-Anew", h)
 		}
 	})
 }
@@ -280,17 +280,17 @@ func TestHTTPWatchOnThreeNodes(t *testing.T) {
 		}
 		servers := serveAll(t, configs, b.service)
 		b.set(t, servers[0], "a", "one")
-		id := newWebUser(t, servers[0], nil).get(acceptEvents).expectAnswer(`"one"`)
+		id := newWebUser(t, servers[0], nil).get(acceptEvents).expectResult(`"one"`)
 		u := newWebUser(t, servers[1], nil)
 		u.get("Connect-After: "+id, "Connect-Wait: 1").expect(204, "")
 		stream := u.get(acceptEvents, "Last-Event-ID: "+id)
 		b.set(t, servers[2], "a", "two")
-		id = stream.expectAnswer(`"two"`)
+		id = stream.expectResult(`"two"`)
 
-		waits := u.wait()
+		poll := u.wait()
 		leaveAlone(t, servers, 1)
 		stream.expectEnd("CLUSTERDOWN")
-		waits().expect(503, "CLUSTERDOWN")
+		poll().expect(503, "CLUSTERDOWN")
 		u.get("Connect-After: "+id, "Connect-Wait: 0").expect(503, "CLUSTERDOWN")
 		u.get(acceptEvents).expect(503, "CLUSTERDOWN")
 	})
@@ -304,18 +304,18 @@ func TestHTTPWatchEndsWhenUserIsRemoved(t *testing.T) {
 		b, s := openBoard(t, func(c *config.Config) { c.Access.Users = path })
 		newWebUser(t, s, nil).get(acceptEvents).expect(401, "NOAUTH")
 		reader := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("reader:pass of reader")))
-		revoked, stays := reader.get(acceptEvents), newWebUser(t, s, nil, "Authorization: Bearer "+opsToken).get(acceptEvents)
-		revoked.expectAnswer(blankJSON)
-		stays.expectAnswer(blankJSON)
-		waits := reader.wait()
+		revoked, authorized := reader.get(acceptEvents), newWebUser(t, s, nil, "Authorization: Bearer "+opsToken).get(acceptEvents)
+		revoked.expectResult(blankJSON)
+		authorized.expectResult(blankJSON)
+		poll := reader.wait()
 		writeUsers(t, path, "ops")
-		begun := time.Now()
+		start := time.Now()
 		revoked.expectEnd("NOAUTH")
-		if h := waits().expect(401, "NOAUTH").Header; h.Get("WWW-Authenticate") == "" || time.Since(begun) > usersTime+3*time.Second {
-			t.Errorf("after %v: %v", time.Since(begun), h)
+		if h := poll().expect(401, "NOAUTH").Header; h.Get("WWW-Authenticate") == "" || time.Since(start) > usersReloadTime+3*time.Second {
+			t.Errorf("got 401 after %v with headers %v, want a prompt response with WWW-Authenticate", time.Since(start), h)
 		}
 		b.set(t, s, "a", "one")
-		stays.expectAnswer(`"one"`)
+		authorized.expectResult(`"one"`)
 	})
 }
 
@@ -324,20 +324,20 @@ func TestHTTPWatchLimits(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, func(c *config.Config) { c.Limits.Subscribers, c.Limits.SubscribedBytes = 1, 8<<10 })
 		u := newWebUser(t, s, nil)
-		waits := dialAt(t, s.HTTPAddr().String())
-		waits.send(fmt.Sprintf("GET /note?key=a HTTP/1.1\r\nHost: test\r\nConnect-After: %s\r\n\r\n", u.get().id()))
+		poll := dialAt(t, s.HTTPAddr().String())
+		poll.send(fmt.Sprintf("GET /note?key=a HTTP/1.1\r\nHost: test\r\nConnect-After: %s\r\n\r\n", u.get().id()))
 		settle()
 		u.get(acceptEvents).expect(503, "FOLLOWLIMIT")
-		_ = waits.conn.Close()
+		_ = poll.conn.Close()
 		settle()
-		leaves := u.get(acceptEvents) // takes the slot of the disconnected client
-		leaves.expectAnswer(blankJSON)
-		_ = leaves.Body.Close()
+		closing := u.get(acceptEvents) // takes the slot of the disconnected client
+		closing.expectResult(blankJSON)
+		_ = closing.Body.Close()
 		settle()
-		grows := u.get(acceptEvents)
-		grows.expectAnswer(blankJSON)
+		growing := u.get(acceptEvents)
+		growing.expectResult(blankJSON)
 		b.set(t, s, "a", strings.Repeat("x", 8<<10))
-		grows.expectEnd("FOLLOWLIMIT")
+		growing.expectEnd("FOLLOWLIMIT")
 	})
 }
 
@@ -354,14 +354,14 @@ func TestHTTPWatchersLeaveConnectionsForWrites(t *testing.T) {
 		u.start("POST", "/pin", `{"key":"a","text":"one"}`)().expect(200, "true")
 		idle.expectEnd()
 		for _, stream := range streams {
-			stream.expectAnswer(blankJSON)
-			stream.expectAnswer(`"one"`)
+			stream.expectResult(blankJSON)
+			stream.expectResult(`"one"`)
 		}
 	})
 }
 
-// overflowing is a note whose JSON is three times as large as the buffer of a connection.
-var overflowing = strings.Repeat("\x01", memnet.BufferBytes/2)
+// oversizedNote is a note whose JSON is three times as large as the buffer of a connection.
+var oversizedNote = strings.Repeat("\x01", memnet.BufferBytes/2)
 
 func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 	fulltest.Only(t)
@@ -377,7 +377,7 @@ func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 					tlsConfig = nil
 				}
 				u := newWebUser(t, s, tlsConfig)
-				b.set(t, s, "a", overflowing)
+				b.set(t, s, "a", oversizedNote)
 				slow := u.get(acceptEvents)
 				for range 10 {
 					time.Sleep(timeout / 2)
@@ -391,7 +391,7 @@ func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 					t.Errorf("status = %d, want 200: the stalled client still holds its slot", status)
 				}
 				if _, err := io.Copy(io.Discard, slow.lines); err == nil {
-					t.Error("the stream has ended as if it were complete")
+					t.Error("stream ended with EOF, want an error")
 				}
 			})
 		})
@@ -403,15 +403,15 @@ func TestCloseDoesNotWaitForHTTPWatchers(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		b, s := openBoard(t, nil)
 		u := newWebUser(t, s, nil)
-		b.set(t, s, "large", overflowing)
-		u.start("GET", "/note?key=large", "", acceptEvents)() // and never reads
-		stream, waits := u.get(acceptEvents), u.wait()
-		stream.expectAnswer(blankJSON)
-		begun := time.Now()
-		if closeServer(t, s); time.Since(begun) > time.Second {
-			t.Errorf("Close took %v", time.Since(begun))
+		b.set(t, s, "large", oversizedNote)
+		u.start("GET", "/note?key=large", "", acceptEvents)() // the body is never read
+		stream, poll := u.get(acceptEvents), u.wait()
+		stream.expectResult(blankJSON)
+		start := time.Now()
+		if closeServer(t, s); time.Since(start) > time.Second {
+			t.Errorf("Close took %v", time.Since(start))
 		}
 		stream.expectEnd("CLOSED")
-		waits().expect(503, "CLOSED")
+		poll().expect(503, "CLOSED")
 	})
 }

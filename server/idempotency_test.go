@@ -67,7 +67,7 @@ func TestIdempotencyKey(t *testing.T) {
 	})
 }
 
-func TestHoldKeepsTheSpellingsOfAKeyEqual(t *testing.T) {
+func TestKeySpellingsAreEquivalentDuringUpgradeHold(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg := anyPort(t)
@@ -138,7 +138,7 @@ func TestFirstKeyWhileAMemberIsDown(t *testing.T) {
 	})
 }
 
-// Any group can take the whole budget for keys, which is a tenth of the memory limit. The test is not parallel, because that limit
+// Any group can use the entire budget for keys, which is a tenth of the memory limit. The test is not parallel, because that limit
 // applies to the heap of the process.
 func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
 	fulltest.Only(t)

@@ -66,7 +66,7 @@ func TestInactiveWriteDoesNotPreventARollback(t *testing.T) {
 		added := statemachine.Write("added", func(*numberTable, statemachine.Meta, bool) (bool, error) { return true, nil }).Since(2)
 		s := serveNumbers(t, cfg, added, statemachine.Upgrade[*numberTable](2, nil))
 		if _, err := added.Call(t.Context(), s, true); err == nil { // the node may still be catching up
-			t.Error("the first write has succeeded")
+			t.Error("first write succeeded, want an error")
 		}
 		c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, Dialer: nettest.Dialer(t)})
 		if _, err := added.Call(t.Context(), c, true); !errors.Is(err, statemachine.ErrInactive) {
@@ -78,7 +78,7 @@ func TestInactiveWriteDoesNotPreventARollback(t *testing.T) {
 }
 
 // This test is not parallel, because it measures the heap of the process.
-func TestIndexThatFillsTheMemoryPausesWithoutTheTimers(t *testing.T) {
+func TestFullMemoryPausesIndexBuildButNotTimers(t *testing.T) {
 	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		const keyBytes = 8 << 10

@@ -11,7 +11,7 @@ import (
 func TestRedirectReachesOnlyOwnConnections(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, _ := guarded(t, radioService)
+		cfg, _ := openWithAuth(t, radioService)
 		target := dial(t, cfg)
 		target.expect("auth web \"pass of web\"\r\n", "+OK")
 		target.send("client id\r\n")

@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A follower forwards two writes to a leader that has just fallen silent.
+// A follower forwards two writes to a leader that has just become unreachable.
 func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// reporter adds a report to its outbox every second. If a result asks for it, the report is archived and sent again.
+// reporter adds a report to its outbox every second. If the effect's result is true, the report is archived and sent again.
 type reporter struct {
 	Due     statemachine.Timers[int]
 	Reports statemachine.Outbox[string]
@@ -57,7 +57,7 @@ func (to *reportReceiver) service() server.Service {
 	}
 	send := func(ctx context.Context, _ statemachine.Caller, _, _ string) (bool, error) {
 		if !to.isUp.Load() {
-			<-ctx.Done() // immediate failures would make the test decode the whole outbox again and again
+			<-ctx.Done() // immediate failures would make the test decode the entire outbox repeatedly
 			return false, errors.New("the receiver is down")
 		}
 		time.Sleep(200 * time.Millisecond) // virtual
@@ -215,7 +215,7 @@ func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 		}
 		m := awaitMemory(t, cfg, "timers are suspended", func(m admin.Memory) bool { return m.TimersSuspended })
 		if !strings.Contains(m.Cause, "is outboxes") {
-			t.Errorf("the cause is %q", m.Cause)
+			t.Errorf("Cause = %q, want outboxes", m.Cause)
 		}
 		metrics := metricsText(t, cfg, "/metrics")
 		for _, want := range []string{`(?m)^connect_memory_pressure 2$`, `(?m)^connect_memory_consumer_bytes{consumer="outboxes"} [1-9]`} {

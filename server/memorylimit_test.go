@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// depot counts its writes, and responds with as many bytes as it is asked for. A response begins with the count.
+// depot counts its writes, and responds with the requested number of bytes. A response begins with the count.
 type depot struct{ Writes int }
 
 type depotArgs struct{ Bytes int }
@@ -60,7 +60,7 @@ func openDepots(t *testing.T, change func(*config.Config)) (nodes []*server.Serv
 			t.Fatal(err)
 		}
 	}
-	await(t, "all know the leader", func() bool { return nodes[1].Node().Group(1).Leader() == 1 })
+	await(t, "node 2 reports node 1 as the leader", func() bool { return nodes[1].Node().Group(1).Leader() == 1 })
 	return nodes
 }
 
@@ -72,12 +72,12 @@ func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
 				cfg.Limits.Memory = 1 << 10 // less than the stacks of any process
 			}
 		})
-		await(t, "the others know of the shortage", func() bool { return nodes[0].Node().MemoryFull() && nodes[1].Node().MemoryFull() })
+		await(t, "the other nodes report MemoryFull", func() bool { return nodes[0].Node().MemoryFull() && nodes[1].Node().MemoryFull() })
 		const rejected = "-MEMORYFULL memory full on node 3; not applied…"
 		for _, s := range nodes {
 			_, err := depotGrow.Call(t.Context(), s, depotArgs{})
 			if !errors.Is(err, node.ErrMemoryFull) || node.OutcomeOf(err) != node.NotApplied {
-				t.Errorf("in the process: %v", err)
+				t.Errorf("in-process call: got %v, want ErrMemoryFull and NotApplied", err)
 			}
 			c := dialAt(t, s.ClientAddr().String())
 			c.expectFlat("read 0\nread 0", "…", "…") // after which a pipeline may be sent as one transaction
@@ -118,8 +118,8 @@ func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
 	})
 }
 
-// With the least budget, 16 MiB of responses to pipelined writes fit, and 8 MiB of those to reads.
-func leastBudget(cfg *config.Config) { cfg.Limits.InflightBytes = 1 << 20 }
+// minBudget sets the minimum budget, which holds 16 MiB of pipelined write responses and 8 MiB of read responses.
+func minBudget(cfg *config.Config) { cfg.Limits.InflightBytes = 1 << 20 }
 
 const largeResponse = 2 << 20
 
@@ -127,8 +127,8 @@ func TestResponsesToWritesAreBounded(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		nodes := openDepots(t, leastBudget)
-		for _, s := range nodes[:2] { // the leader and a follower. Both rounds need the whole budget, so none may leak
+		nodes := openDepots(t, minBudget)
+		for _, s := range nodes[:2] { // the leader and a follower. Both rounds need the entire budget, so none may leak
 			var waits []func(context.Context) (string, error)
 			for range 12 {
 				waits = append(waits, depotGrow.Start(t.Context(), s, depotArgs{largeResponse}))
@@ -156,7 +156,7 @@ func TestResponsesToWritesAreBounded(t *testing.T) {
 func TestAbandonedCallsReturnTheirBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		s := openDepots(t, leastBudget)[0]
+		s := openDepots(t, minBudget)[0]
 		wait := depotGrow.Start(t.Context(), s, depotArgs{16 << 20})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond) // less than a round trip
 		defer cancel()
@@ -174,7 +174,7 @@ func TestAbandonedCallsReturnTheirBudget(t *testing.T) {
 func TestForgottenCallsReturnTheirBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		s := openDepots(t, leastBudget)[0]
+		s := openDepots(t, minBudget)[0]
 		depotGrow.Start(t.Context(), s, depotArgs{16 << 20})
 		await(t, "the budget is returned", func() bool {
 			runtime.GC()
@@ -192,7 +192,7 @@ func TestDroppedReadsAreRepeatedInOrder(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg := anyPort(t)
-		leastBudget(cfg)
+		minBudget(cfg)
 		s := openWith(t, cfg, depotService(), server.Options{})
 		c := dial(t, cfg)
 		c.send(strings.Repeat(fmt.Sprintf("read %d\n", largeResponse), 12) + "read 0\n")
@@ -211,7 +211,7 @@ func TestDroppedReadsAreRepeatedInOrder(t *testing.T) {
 // Clients that do not read hold the budget of reads. A further large read waits for them, and small reads and writes do not.
 func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
 	const bytes = 16 << 20
-	for name, ask := range map[string]func(*testing.T, *server.Server) *rawClient{
+	for name, sendRead := range map[string]func(*testing.T, *server.Server) *rawClient{
 		"RESP": func(t *testing.T, s *server.Server) *rawClient {
 			c := dialAt(t, s.ClientAddr().String())
 			c.send(fmt.Sprintf("read %d\n", bytes))
@@ -233,9 +233,9 @@ func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
 			t.Parallel()
 			nettest.Virtual(t, func(t *testing.T) {
 				cfg := anyPort(t)
-				leastBudget(cfg)
+				minBudget(cfg)
 				s := openWith(t, cfg, depotService(), server.Options{})
-				slow := ask(t, s)
+				slow := sendRead(t, s)
 				time.Sleep(time.Second) // virtual
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				defer cancel()
@@ -250,7 +250,7 @@ func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
 				}
 				time.AfterFunc(50*time.Millisecond, func() { _ = slow.conn.Close() })
 				if _, err := depotRead.Call(t.Context(), s, depotArgs{64 << 10}); err != nil {
-					t.Errorf("a large read when the client leaves: %v", err)
+					t.Errorf("a large read after the client disconnects: %v", err)
 				}
 			})
 		})

@@ -26,8 +26,8 @@ const (
 	monitoringFiles = "../docs/monitoring/"
 )
 
-// exported describes a metric in /metrics or in the manual.
-type exported struct {
+// metricInfo describes a metric in /metrics or in the manual.
+type metricInfo struct {
 	kind   string // counter, gauge or histogram
 	labels string // sorted, with commas
 }
@@ -44,7 +44,7 @@ func TestManualListsEveryMetric(t *testing.T) {
 		if _, err := openClient(t, configs[0].Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
 			t.Fatal(err)
 		}
-		served, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
+		served, listed := metricsIn(metricsText(t, configs[0], "/metrics")), documentedMetrics(t)
 		_, withEffects := open(t, courierService(new(recipient), deliverByName), "")
 		maps.Copy(served, metricsIn(metricsText(t, withEffects, "/metrics")))
 		for _, name := range slices.Sorted(maps.Keys(served)) {
@@ -64,7 +64,7 @@ func TestManualListsEveryMetric(t *testing.T) {
 // The alert rules and the dashboard reference only existing metrics.
 func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 	t.Parallel()
-	listed := metricsOnThePage(t)
+	listed := documentedMetrics(t)
 	name := regexp.MustCompile(`\bconnect_[a-z_]+`)
 	for _, file := range []string{"alerts.yml", "alerts_test.yml", "dashboard.json"} {
 		named := name.FindAllString(monitoringFile(t, file), -1)
@@ -115,7 +115,7 @@ func (r *restoring) Restore(in io.Reader) error {
 }
 
 // A node exports metrics during a slow recovery, so that ConnectNodeNotReady fires.
-func TestANodeThatRecoversHasMetrics(t *testing.T) {
+func TestRecoveringNodeExportsMetrics(t *testing.T) {
 	t.Parallel()
 	s, cfg := open(t, counterService, "")
 	dial(t, cfg).expect("incr\r\n", ":1")
@@ -197,8 +197,8 @@ func monitoringFile(t *testing.T, name string) string {
 }
 
 // metricsIn returns the metrics of Connect in a /metrics response.
-func metricsIn(text string) map[string]exported {
-	metrics := map[string]exported{}
+func metricsIn(text string) map[string]metricInfo {
+	metrics := map[string]metricInfo{}
 	label := regexp.MustCompile(`([a-z_]+)="`)
 	var name, kind string
 	for line := range strings.Lines(text) {
@@ -217,19 +217,19 @@ func metricsIn(text string) map[string]exported {
 				labels = append(labels, found[1])
 			}
 		}
-		metrics[name] = exported{kind, strings.Join(slices.Sorted(slices.Values(labels)), ",")}
+		metrics[name] = metricInfo{kind, strings.Join(slices.Sorted(slices.Values(labels)), ",")}
 	}
 	return metrics
 }
 
-// metricsOnThePage parses the table rows of the monitoring page: | `name` | type | `label`, `label` | meaning |.
-func metricsOnThePage(t *testing.T) map[string]exported {
+// documentedMetrics parses the table rows of the monitoring page: | `name` | type | `label`, `label` | meaning |.
+func documentedMetrics(t *testing.T) map[string]metricInfo {
 	t.Helper()
-	metrics := map[string]exported{}
+	metrics := map[string]metricInfo{}
 	row := regexp.MustCompile("(?m)^\\| `(connect_[a-z_]+)` \\| (\\w+) \\| ([^|]*) \\| [^|]+ \\|$")
 	for _, found := range row.FindAllStringSubmatch(monitoringFile(t, "../monitoring.md"), -1) {
 		labels := strings.FieldsFunc(found[3], func(r rune) bool { return strings.ContainsRune("`, –", r) })
-		metrics[found[1]] = exported{found[2], strings.Join(slices.Sorted(slices.Values(labels)), ",")}
+		metrics[found[1]] = metricInfo{found[2], strings.Join(slices.Sorted(slices.Values(labels)), ",")}
 	}
 	return metrics
 }

@@ -49,22 +49,22 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const wait = 30 * time.Second
 		servers, configs := loseLog(t, wait)
-		begun, lost := time.Now(), configs[2]
+		start, lost := time.Now(), configs[2]
 		await(t, "the node reports what it waits for", func() bool {
 			s := statusOf(t, lost)
 			return s.NewDisk && !s.Manual && s.State == admin.StateRefused && strings.Contains(s.NotReady, "30s")
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":2", "+OK", ":2")
 		if view := viewOf(t, configs[0]); view.Members[2].NewDisk != "new disk, not admitted yet" || view.FailureTolerance != 0 ||
-			len(view.Advice) != 2 || strings.Contains(view.Advice[0].Command, "replace") { // only the second offers not to wait
+			len(view.Advice) != 2 || strings.Contains(view.Advice[0].Command, "replace") { // only the second suggests not waiting
 			t.Errorf("overview row = %+v, advice = %+v", view.Members[2].Row, view.Advice)
 		}
 		await(t, "the node is ready", func() bool {
 			code, _ := get(t, lost, "/readyz")
 			return code == http.StatusOK
 		})
-		if took := time.Since(begun); took < wait {
-			t.Errorf("ready after %v", took)
+		if took := time.Since(start); took < wait {
+			t.Errorf("ready after %v, want at least 30s", took)
 		}
 		closeServer(t, servers[0])
 		await(t, "the node is part of the quorum", func() bool {
@@ -98,9 +98,9 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if code, answer := operate(t, configs[0], "POST", "/v1/members", string(change)); code != http.StatusOK ||
-				strings.Contains(answer, `"error"`) {
-				t.Fatalf("replace in group %d: %d %s", group, code, answer)
+			if code, body := operate(t, configs[0], "POST", "/v1/members", string(change)); code != http.StatusOK ||
+				strings.Contains(body, `"error"`) {
+				t.Fatalf("replace in group %d: %d %s", group, code, body)
 			}
 			await(t, "the group serves", func() bool {
 				code, _ := get(t, lost, fmt.Sprint("/readyz?group=", group))
@@ -108,8 +108,8 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 			})
 		}
 		replace(1)
-		if code, why := get(t, lost, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "new disk: group 2") {
-			t.Errorf("/readyz: %d %s", code, why)
+		if code, reason := get(t, lost, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(reason, "new disk: group 2") {
+			t.Errorf("/readyz: %d %s", code, reason)
 		}
 		if s := statusOf(t, lost); s.State != admin.StateNotReady || !s.NewDisk || s.Summary.NotReady != 1 {
 			t.Errorf("status: %+v", s)

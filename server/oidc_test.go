@@ -211,7 +211,7 @@ func TestOIDCExpiryOnEveryPort(t *testing.T) {
 			t.Errorf("the login returned the user %q", user)
 		}
 		overHTTP := getVisitor(t, s, token, acceptEvents)
-		overHTTP.expectAnswer(`"oidc:web[write]"`)
+		overHTTP.expectResult(`"oidc:web[write]"`)
 		inGo := startConsumer(t, visits.Watch(t.Context(), tokenClient(t, s, func() (string, error) { return token, nil }), struct{}{}))
 		inGo.expect(0, nil)
 		browser := newWebUser(t, s, nil, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(":"+token)))

@@ -39,9 +39,9 @@ func openNotes(t *testing.T, cfg *config.Config, more ...statemachine.On[*bbolt.
 func TestLongReadsDoNotBlockOtherRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		begun, end := make(chan struct{}), make(chan struct{})
+		started, end := make(chan struct{}), make(chan struct{})
 		long := statemachine.Read("long", func(tx *bbolt.Tx, _ struct{}) (uint64, error) {
-			close(begun)
+			close(started)
 			<-end
 			return tx.Bucket([]byte("notes")).Sequence(), nil
 		})
@@ -49,15 +49,15 @@ func TestLongReadsDoNotBlockOtherRequests(t *testing.T) {
 		if _, err := note.Call(ctx, s, "first"); err != nil {
 			t.Fatal(err)
 		}
-		answer := make(chan uint64, 1)
+		result := make(chan uint64, 1)
 		go func() {
 			n, err := long.Call(ctx, s, struct{}{})
 			if err != nil {
 				t.Error(err)
 			}
-			answer <- n
+			result <- n
 		}()
-		<-begun
+		<-started
 		var written []func(context.Context) (uint64, error)
 		for range 300 { // enough for several commits, and pipelined because fsync may be slow
 			written = append(written, note.Start(ctx, s, strings.Repeat("x", 100_000)))
@@ -71,7 +71,7 @@ func TestLongReadsDoNotBlockOtherRequests(t *testing.T) {
 			t.Errorf("concurrent read = %d notes, %v; want 301", n, err)
 		}
 		close(end)
-		if n := <-answer; n != 1 {
+		if n := <-result; n != 1 {
 			t.Errorf("the long read has seen %d notes, want 1", n)
 		}
 	})

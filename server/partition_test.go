@@ -43,7 +43,7 @@ func (d *blockingDialer) DialContext(ctx context.Context, network, address strin
 	return conn, nil
 }
 
-// block closes the connections to an address and refuses new ones; "" unblocks it.
+// block closes the connections to an address and rejects new ones; "" unblocks it.
 func (d *blockingDialer) block(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -56,8 +56,8 @@ func (d *blockingDialer) block(address string) {
 // partialPartition is a three-node cluster in which one follower and the leader cannot reach each other. Both reach the third node, so
 // the leader does not change.
 type partialPartition struct {
-	leader, apart, third *config.Config
-	heal                 func()
+	leader, isolated, third *config.Config
+	heal                    func()
 }
 
 func newPartialPartition(t *testing.T) partialPartition {
@@ -75,19 +75,19 @@ func newPartialPartition(t *testing.T) partialPartition {
 		awaitReady(t, s)
 	}
 	leader := int(servers[0].Node().Group(1).Leader()) - 1
-	apart, third := (leader+1)%3, (leader+2)%3
-	dialers[leader].block(configs[apart].Self().Peer)
-	dialers[apart].block(configs[leader].Self().Peer)
+	isolated, third := (leader+1)%3, (leader+2)%3
+	dialers[leader].block(configs[isolated].Self().Peer)
+	dialers[isolated].block(configs[leader].Self().Peer)
 	await(t, "the follower without the leader is not ready", func() bool {
-		code, _ := get(t, configs[apart], "/readyz")
+		code, _ := get(t, configs[isolated], "/readyz")
 		return code != http.StatusOK
 	})
 	if now := servers[third].Node().Group(1).Leader(); now != configs[leader].Node.ID {
-		t.Fatalf("node %d leads, want %d still", now, configs[leader].Node.ID)
+		t.Fatalf("leader = %d, want %d", now, configs[leader].Node.ID)
 	}
-	return partialPartition{configs[leader], configs[apart], configs[third], func() {
+	return partialPartition{configs[leader], configs[isolated], configs[third], func() {
 		dialers[leader].block("")
-		dialers[apart].block("")
+		dialers[isolated].block("")
 	}}
 }
 
@@ -96,17 +96,17 @@ func TestPartitionedFollowerIsNotReady(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
-		if code, why := get(t, p.apart, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "no leader") {
-			t.Errorf("/readyz of the node without the leader: %d %q", code, why)
+		if code, reason := get(t, p.isolated, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(reason, "no leader") {
+			t.Errorf("/readyz of the node without the leader: %d %q", code, reason)
 		}
 		for _, cfg := range []*config.Config{p.leader, p.third} {
-			if code, why := get(t, cfg, "/readyz"); code != http.StatusOK {
-				t.Errorf("/readyz of node %d: %d %q", cfg.Node.ID, code, why)
+			if code, reason := get(t, cfg, "/readyz"); code != http.StatusOK {
+				t.Errorf("/readyz of node %d: %d %q", cfg.Node.ID, code, reason)
 			}
 		}
 		p.heal()
 		await(t, "the node is ready again", func() bool {
-			code, _ := get(t, p.apart, "/readyz")
+			code, _ := get(t, p.isolated, "/readyz")
 			return code == http.StatusOK
 		})
 	})
@@ -117,7 +117,7 @@ func TestClientFailsOverFromPartitionedFollower(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
-		open := func() *client.Client { return openClient(t, p.apart.Self().Client, p.third.Self().Client) }
+		open := func() *client.Client { return openClient(t, p.isolated.Self().Client, p.third.Self().Client) }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // on the virtual clock
 		defer cancel()
 		if r, err := open().Write(ctx, client.Command("incr")); err != nil || string(r.Answer) != ":1\r\n" {
@@ -137,14 +137,14 @@ func TestClientWithOnlyAPartitionedFollower(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		p := newPartialPartition(t)
-		c := openClient(t, p.apart.Self().Client)
+		c := openClient(t, p.isolated.Self().Client)
 		if _, err := c.Group(1).Read(t.Context(), client.Command("get"), client.Stale(0)); err != nil {
 			t.Errorf("stale read: %v", err)
 		}
 		if _, err := c.Write(t.Context(), client.Command("incr")); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
 			t.Errorf("Write = %v, want ErrUnavailable with a known outcome", err)
 		}
-		redis := dial(t, p.apart)
+		redis := dial(t, p.isolated)
 		if redis.send("incr\r\n"); !strings.HasPrefix(redis.line(), "-CLUSTERDOWN") {
 			t.Error("the Redis client did not get CLUSTERDOWN")
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestProbeBehindAWriteAfterAStart sends a typed write and then a liveness probe to a node that has just started, while the
+// TestWriteAtStartupDoesNotDelayProbe sends a typed write and then a liveness probe to a node that has just started, while the
 // other members are down. The write must not delay the probe: clients give up on a silent node after a second.
-func TestProbeBehindAWriteAfterAStart(t *testing.T) {
+func TestWriteAtStartupDoesNotDelayProbe(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg := threeConfigs(t)[0]

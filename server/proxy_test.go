@@ -41,8 +41,8 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	awaitReason := func(what string) {
 		t.Helper()
 		proctest.Within(t, waitMax, "/readyz reports "+what, func() bool {
-			code, why := operate(t, lost, "GET", "/readyz", "")
-			return code == http.StatusServiceUnavailable && strings.Contains(why, what)
+			code, reason := operate(t, lost, "GET", "/readyz", "")
+			return code == http.StatusServiceUnavailable && strings.Contains(reason, what)
 		})
 	}
 	awaitReason("connect member replace 3=")
@@ -87,9 +87,9 @@ func testANodeWithoutDataIsAProxy(t *testing.T) {
 	})
 	awaitReason("connect member replace 3=")
 
-	if code, answer := operate(t, configs[0], "POST", "/v1/members", `{"remove":[3]}`); code != http.StatusOK ||
-		strings.Contains(answer, `"error"`) {
-		t.Fatalf("remove: %d %s", code, answer)
+	if code, body := operate(t, configs[0], "POST", "/v1/members", `{"remove":[3]}`); code != http.StatusOK ||
+		strings.Contains(body, `"error"`) {
+		t.Fatalf("remove: %d %s", code, body)
 	}
 	awaitReason("connect member add")
 	time.Sleep(time.Second) // the proxy caches the result of its last search for a member for 100 ms

@@ -138,8 +138,8 @@ func onThreeRadios(t *testing.T, change func(*config.Config), test func(t *testi
 	})
 }
 
-// part cuts the link between two nodes.
-func part(a, b *radioNode) (heal func()) {
+// cutLink cuts the link between two nodes.
+func cutLink(a, b *radioNode) (heal func()) {
 	a.dialer.block(b.cfg.Self().Peer)
 	b.dialer.block(a.cfg.Self().Peer)
 	return func() {
@@ -234,7 +234,7 @@ func TestMessagesArriveOnceAndInOrderWhileLeadersChange(t *testing.T) {
 		publishers, count := []*rawClient{dial(t, follower.cfg), dial(t, third.cfg)}, 0
 		publish := func() {
 			for range 20 {
-				publishers[count%2].expectFlat(fmt.Sprint("publish a ", count), ":1") // the subscribers of its own node
+				publishers[count%2].expectFlat(fmt.Sprint("publish a ", count), ":1") // counts only local subscribers
 				count++
 			}
 		}
@@ -266,7 +266,7 @@ func TestLaggingNodeDeliversNoOldMessage(t *testing.T) {
 
 		kill(t, follower.Server)
 		c.expectEnd()
-		awaitReady(t, serveWith(t, follower.cfg, laggingRadio(&follower.lag), server.Options{})) // and replays its log
+		awaitReady(t, serveWith(t, follower.cfg, laggingRadio(&follower.lag), server.Options{})) // the node replays its log
 		c = subscriber(t, follower.cfg, "a")
 		p.expectFlat("publish a newer", ":0")
 		c.expectFlat("", "*3|message|a|newer")
@@ -277,7 +277,7 @@ func TestPartitionInvalidatesSubscribersAndCaches(t *testing.T) {
 	onThreeRadios(t, nil, func(t *testing.T, leader, follower, _ *radioNode) {
 		sub, all, cache := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, "bcast"), tracker(t, follower.cfg, "")
 		cache.expectFlat("get k", "+")
-		heal := part(leader, follower)
+		heal := cutLink(leader, follower)
 		all.expectEnd()
 		cache.expectFlat("", invalidateAll)
 		dial(t, leader.cfg).expectFlat("publish a meanwhile", ":0")
@@ -286,7 +286,7 @@ func TestPartitionInvalidatesSubscribersAndCaches(t *testing.T) {
 		time.Sleep(time.Minute)                      // virtual time
 		sub.expectFlat("ping", "*2|pong|")
 
-		part(leader, follower)
+		cutLink(leader, follower)
 		sub.expectEnd()
 		late := dial(t, follower.cfg)
 		late.send("subscribe a\n")
@@ -295,7 +295,7 @@ func TestPartitionInvalidatesSubscribersAndCaches(t *testing.T) {
 		heal()
 		awaitReady(t, follower.Server)
 		cache.expectFlat("get k", "+")
-		part(leader, follower)
+		cutLink(leader, follower)
 		cache.expectFlat("", invalidateAll)
 	})
 }
@@ -306,7 +306,7 @@ func TestSnapshotRestoreInvalidatesSubscribersAndCaches(t *testing.T) {
 	onThreeRadios(t, func(cfg *config.Config) { cfg.Raft.ElectionTicks *= 30 }, func(t *testing.T, leader, follower, _ *radioNode) {
 		sub, cache, p := subscriber(t, follower.cfg, "a"), tracker(t, follower.cfg, ""), dial(t, leader.cfg)
 		cache.expectFlat("get k", "+")
-		heal := part(leader, follower)
+		heal := cutLink(leader, follower)
 		p.expectFlat("set k v", ":1")
 		for range 3 {
 			for range 50 {
@@ -334,7 +334,7 @@ func TestOnlySlowSubscriberIsDisconnected(t *testing.T) {
 			p.expectFlat(fmt.Sprint("publish a ", i, large), ":…")
 			quick.expectFlat("", fmt.Sprint("*3|message|a|", i, "x…"))
 		}
-		expectInfo(t, cfg, "pubsub_and_tracking_bytes:770") // of two subscriptions
+		expectInfo(t, cfg, "pubsub_and_tracking_bytes:770") // only the two subscriptions remain
 		got := 0
 		for ; got < count; got++ {
 			if _, err := slow.in.Peek(1); err == io.EOF {
@@ -375,7 +375,7 @@ func TestPatternsAreBounded(t *testing.T) {
 func TestRevokedSubscriberIsDisconnected(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, path := guarded(t, radioService)
+		cfg, path := openWithAuth(t, radioService)
 		reader, cache, web := dial(t, cfg), dial(t, cfg), dial(t, cfg)
 		reader.expectFlat("subscribe a\n"+`auth reader "pass of reader"`+"\npublish a no\nsubscribe a", "-NOAUTH…", "+OK", "-NOPERM…",
 			"*3|subscribe|a|:1")

@@ -46,7 +46,7 @@ func TestPubSubOmitsOnlyUnresponsiveMember(t *testing.T) {
 		}
 		c, tick := dial(t, follower.cfg), follower.cfg.Raft.Tick
 		time.Sleep(time.Minute) // virtual time
-		heal := part(follower, third)
+		heal := cutLink(follower, third)
 		c.send("pubsub numsub a\n")
 		time.Sleep(tick)
 		heal()
@@ -59,9 +59,9 @@ func TestPubSubOmitsOnlyUnresponsiveMember(t *testing.T) {
 
 		kill(t, third.Server)
 		c.expectFlat("pubsub numsub a", "*2|a|:1")
-		begun := time.Now()
+		start := time.Now()
 		c.expectFlat("pubsub numsub a", "*2|a|:1")
-		if took := time.Since(begun); took >= tick {
+		if took := time.Since(start); took >= tick {
 			t.Errorf("PUBSUB still waits for the dead member: it took %v", took)
 		}
 	})
@@ -82,18 +82,18 @@ func TestPubSubRetriesAfterLostResponse(t *testing.T) {
 	})
 }
 
-func TestPubSubFailsRatherThanCountTooFew(t *testing.T) {
-	usualTimeout := func(cfg *config.Config) { cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout }
-	onThreeRadios(t, usualTimeout, func(t *testing.T, leader, follower, third *radioNode) {
+func TestPubSubFailsInsteadOfUndercounting(t *testing.T) {
+	defaultTimeout := func(cfg *config.Config) { cfg.Limits.RequestTimeout = config.Default().Limits.RequestTimeout }
+	onThreeRadios(t, defaultTimeout, func(t *testing.T, leader, follower, third *radioNode) {
 		c := dial(t, follower.cfg)
 		follower.dialer.block(third.cfg.Self().Peer) // it receives from the third node, but cannot send to it
-		begun := time.Now()
+		start := time.Now()
 		c.expectFlat("pubsub numpat\npubsub numpat", "-UNKNOWN the read timed out…", "-UNKNOWN…")
-		if took := time.Since(begun); took > 3*time.Second {
+		if took := time.Since(start); took > 3*time.Second {
 			t.Errorf("the batch took %v", took)
 		}
 		kill(t, third.Server)
-		part(leader, follower)
+		cutLink(leader, follower)
 		c.expectFlat("pubsub numpat", "-CLUSTERDOWN…")
 	})
 }

@@ -75,9 +75,9 @@ func (c diskCluster) wantCorrupt(i int) {
 func (c diskCluster) wantRebuilt(i int) {
 	c.t.Helper()
 	time.Sleep(15 * time.Second)
-	_, asideErr := os.Stat(filepath.Dir(c.file(i)) + ".damaged")
-	if err := c.replica(i).Ready(); err != nil || asideErr == nil || c.fileContains(i, "customeR") {
-		c.t.Fatalf("member %d was not rebuilt: %v; the renamed state: %v", i+1, err, asideErr)
+	_, statErr := os.Stat(filepath.Dir(c.file(i)) + ".damaged")
+	if err := c.replica(i).Ready(); err != nil || statErr == nil || c.fileContains(i, "customeR") {
+		c.t.Fatalf("member %d was not rebuilt: %v; the renamed state: %v", i+1, err, statErr)
 	}
 	if diverged := c.replica(i).Divergences(); len(diverged) > 0 {
 		c.t.Fatal(diverged)
@@ -242,12 +242,12 @@ func TestFailedStartsKeepTheLastCopyOfAState(t *testing.T) {
 	onMeteredCluster(t, 1, func(t *testing.T, c diskCluster) {
 		dir := filepath.Dir(c.file(0))
 		c.Kill(0)
-		for _, damage := range []func() error{
+		for _, injectFault := range []func() error{
 			func() error { return os.Rename(c.file(0), c.file(0)+".hidden") },      // the directory seems to have no commit
 			func() error { return os.WriteFile(c.file(0), []byte("torn"), 0o600) }, // its replacement is corrupt
 			func() error { return nil },                                            // the next one is merely empty
 		} {
-			if err := damage(); err != nil {
+			if err := injectFault(); err != nil {
 				t.Fatal(err)
 			}
 			if err := c.TryRestart(0, meteringService(nil), withStorage("disk")); err == nil {

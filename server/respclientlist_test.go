@@ -99,7 +99,7 @@ func TestUsersReachOnlyTheirOwnClients(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
-		cfg, _ := guarded(t, service)
+		cfg, _ := openWithAuth(t, service)
 		as := func(user string) *rawClient {
 			c := dial(t, cfg)
 			c.expect(fmt.Sprintf("auth %s \"pass of %[1]s\"\r\n", user), "+OK")

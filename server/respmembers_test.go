@@ -83,15 +83,15 @@ func TestPartitionedNodeIsNotAdvertisedAsMaster(t *testing.T) {
 		time.Sleep(10 * time.Second) // virtual time; longer than an election
 		for command, want := range map[string]string{"cluster slots": "-CLUSTERDOWN", "cluster shards": "-CLUSTERDOWN",
 			"cluster info": "cluster_state:fail", "sentinel get-master-addr-by-name test": "-CLUSTERDOWN", "sentinel masters": "master,s_down"} {
-			if apart, third := repliesTo(t, p.apart, command), repliesTo(t, p.third, command); !strings.Contains(apart, want) ||
+			if isolated, third := repliesTo(t, p.isolated, command), repliesTo(t, p.third, command); !strings.Contains(isolated, want) ||
 				strings.Contains(third, want) {
-				t.Errorf("%s: want %q in %q, and not in %q", command, want, apart, third)
+				t.Errorf("%s: want %q in %q, and not in %q", command, want, isolated, third)
 			}
 		}
 	})
 }
 
-// Libraries that probe for a cluster would change their mode, and refuse commands that work on one server.
+// Libraries that probe for a cluster would change their mode, and reject commands that work on one server.
 func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 	t.Parallel()
 	for _, isCluster := range []bool{false, true} {
@@ -103,9 +103,9 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 				"hello 2,cluster slots": true, "client setinfo lib-name mine,cluster slots": true, "cluster nodes": true,
 				"client setinfo lib-name ioredis,cluster info": false, "client setinfo lib-name go-redis,cluster info": true,
 			} {
-				got, isRefused := repliesTo(t, cfg, strings.Split(commands, ",")...), isProbe && !isCluster
-				if !isRefused && !strings.Contains(got, "1638") ||
-					strings.HasSuffix(got, "-ERR This instance has cluster support disabled +OK") != isRefused {
+				got, isRejected := repliesTo(t, cfg, strings.Split(commands, ",")...), isProbe && !isCluster
+				if !isRejected && !strings.Contains(got, "1638") ||
+					strings.HasSuffix(got, "-ERR This instance has cluster support disabled +OK") != isRejected {
 					t.Errorf("cluster = %t, %s: %s", isCluster, commands, got)
 				}
 			}
@@ -141,11 +141,11 @@ func TestMovableKeys(t *testing.T) {
 	})
 }
 
-// TestClientWritesEverythingFirst sends more than the network holds in either direction before it reads, as redis-py does.
+// TestClientWritesEverythingFirst sends more than the network buffers in either direction before it reads, as redis-py does.
 func TestClientWritesEverythingFirst(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, _ := guarded(t, counterService)
+		cfg, _ := openWithAuth(t, counterService)
 		const count = 2000
 		c, word := dial(t, cfg), strings.Repeat("x", 8<<10)
 		c.send("auth web \"pass of web\"\r\n" + strings.Repeat(fmt.Sprintf("*2\r\n$4\r\nping\r\n$%d\r\n%s\r\n", len(word), word), count))

@@ -18,13 +18,13 @@ func TestLargeCommandIsRejectedWhenBudgetIsExhausted(t *testing.T) {
 		const size = 900 << 10
 		_, cfg := open(t, counterService, "[limits]\ninflight_bytes = \"1MiB\"\n")
 		waitReady(t, cfg)
-		begin := fmt.Sprintf("*2\r\n$4\r\nsize\r\n$%d\r\n%s", size, strings.Repeat("x", size-1))
+		partial := fmt.Sprintf("*2\r\n$4\r\nsize\r\n$%d\r\n%s", size, strings.Repeat("x", size-1))
 		for range 20 {
-			dial(t, cfg).send(begin)
+			dial(t, cfg).send(partial)
 		}
 		settle()
 		c := dial(t, cfg)
-		c.send(begin)
+		c.send(partial)
 		c.expect("x\r\nincr\r\n", "-OVERLOADED too many large commands are arriving; not applied, try again later", ":1")
 	})
 }
@@ -39,17 +39,17 @@ func TestTransactionCannotSpanGroups(t *testing.T) {
 				server.Write("incr", 1), server.Read("get", 1))
 		}, "")
 		createGroup(t, s, openClient(t, cfg.Self().Client), 2)
-		const refused = "-ERR all commands and watched keys of a transaction must be in the same group; not applied"
+		const rejected = "-ERR all commands and watched keys of a transaction must be in the same group; not applied"
 		c := dial(t, cfg)
-		c.expect("multi\r\nincr\r\nselect 2\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", refused, "+QUEUED", aborted, ":0")
+		c.expect("multi\r\nincr\r\nselect 2\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", rejected, "+QUEUED", aborted, ":0")
 		c.expect("watch n\r\nselect 2\r\nwatch n\r\nmulti\r\nincr\r\nexec\r\nget\r\n",
-			"+OK", "+OK", refused, "+OK", "+QUEUED", refused, ":0")
+			"+OK", "+OK", rejected, "+OK", "+QUEUED", rejected, ":0")
 		c.expect("multi\r\nincr\r\nselect 2\r\nexec\r\nselect 1\r\nget\r\n",
 			"+OK", "+QUEUED", "+QUEUED", "*2", ":1", "+OK", "+OK", ":0")
 	})
 }
 
-// TestAbortedTransactionTakesNoMemory queues large commands after one that was refused. EXEC will apply none of them, so
+// TestAbortedTransactionTakesNoMemory queues large commands after one that was rejected. EXEC will apply none of them, so
 // they must not use up the memory for commands of other clients.
 func TestAbortedTransactionTakesNoMemory(t *testing.T) {
 	t.Parallel()

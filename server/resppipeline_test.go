@@ -71,7 +71,7 @@ func TestInterleavedReadsAndWrites(t *testing.T) {
 }
 
 // An overloaded server rejects some of the writes. Each read must see all earlier writes that were applied, and no later ones.
-func TestReadsBetweenRefusedWrites(t *testing.T) {
+func TestReadsBetweenRejectedWrites(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, namedCounters, "[limits]\ninflight_commands = 2\ncommand = \"200B\"\nentry = \"1KiB\"\n")
@@ -90,15 +90,15 @@ func TestReadsBetweenRefusedWrites(t *testing.T) {
 					}
 					c.send(sent.String())
 					for i, isWrite := range writes {
-						answer := c.line()
-						if strings.HasPrefix(answer, "-OVERLOADED") {
+						reply := c.line()
+						if strings.HasPrefix(reply, "-OVERLOADED") {
 							continue
 						}
 						if isWrite {
 							count++
 						}
-						if want := fmt.Sprint(":", count); answer != want {
-							t.Errorf("command %d of %v: got %q, want %q", i, writes, answer, want)
+						if want := fmt.Sprint(":", count); reply != want {
+							t.Errorf("command %d of %v: got %q, want %q", i, writes, reply, want)
 							return
 						}
 					}
@@ -112,14 +112,14 @@ func TestReadsBetweenRefusedWrites(t *testing.T) {
 // shelf is a counter with a slow read, and a read with a large response.
 type shelf struct{ counter }
 
-var largeAnswer = strings.Repeat("x", 1<<20)
+var largeReadResult = strings.Repeat("x", 1<<20)
 
 func (s *shelf) Query(command server.Command) (any, error) {
 	switch command.Name() {
 	case "slow":
 		time.Sleep(30 * time.Millisecond)
 	case "large":
-		return largeAnswer, nil
+		return largeReadResult, nil
 	}
 	return s.n, nil
 }

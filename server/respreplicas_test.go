@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-func TestWaitCountsTheReplicasOfAMajority(t *testing.T) {
+func TestWaitCountsQuorumReplicas(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)

@@ -145,12 +145,12 @@ func TestFailedSubscriberEndsItsConnection(t *testing.T) {
 		c.expectFlat(`subscribe "`+padded+`"`, "*3|subscribe|…", failureMessage(padded, "FOLLOWLIMIT"))
 		c.expectEnd()
 
-		stays, begun := dial(t, cfg).subscribeToBlank("a"), time.Now()
+		survivor, start := dial(t, cfg).subscribeToBlank("a"), time.Now()
 		c = dial(t, cfg)
 		c.expectFlat(`subscribe "note b" "note c"`, "*3|subscribe|note b|:1", "*3|subscribe|note c|:2",
 			failureMessage("note c", "FOLLOWLIMIT"), failureMessage("note b", "BLANK"))
-		if c.expectEnd(); time.Since(begun) < time.Second { // virtual time
-			t.Errorf("closed after %v: a library would connect again without a pause", time.Since(begun))
+		if c.expectEnd(); time.Since(start) < time.Second { // virtual time
+			t.Errorf("closed after %v: a library would connect again without a pause", time.Since(start))
 		}
 		settle()
 		_ = c.conn.Close()
@@ -162,8 +162,8 @@ func TestFailedSubscriberEndsItsConnection(t *testing.T) {
 		c.expectEnd()
 
 		closeServer(t, s)
-		stays.expectFlat("", failureMessage("note a", "CLOSED"))
-		stays.expectEnd()
+		survivor.expectFlat("", failureMessage("note a", "CLOSED"))
+		survivor.expectEnd()
 	})
 }
 
@@ -188,17 +188,17 @@ func TestRedisSubscriberIsNotifiedOfQuorumLoss(t *testing.T) {
 func TestIdleRedisSubscriberIsRevoked(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, path := guarded(t, newBoardService().service)
+		cfg, path := openWithAuth(t, newBoardService().service)
 		reader, web := dial(t, cfg), dial(t, cfg)
 		reader.expectFlat(`subscribe "note a"`+"\n"+`auth reader "pass of reader"`, "-NOAUTH…", "+OK")
 		web.expectFlat(`auth web "pass of web"`, "+OK")
 		reader.subscribeToBlank("a")
 		web.subscribeToBlank("a")
 		writeUsers(t, path, "web")
-		begun := time.Now()
+		start := time.Now()
 		reader.expectFlat("", failureMessage("note a", "NOAUTH"))
-		if reader.expectEnd(); time.Since(begun) > usersTime+time.Second { // virtual time
-			t.Errorf("ended after %v", time.Since(begun))
+		if reader.expectEnd(); time.Since(start) > usersReloadTime+time.Second { // virtual time
+			t.Errorf("ended after %v", time.Since(start))
 		}
 		web.expectFlat("ping", "*2|pong|")
 	})
@@ -234,7 +234,7 @@ func TestRedisSubscriberThatDoesNotRead(t *testing.T) {
 			}
 		}
 		slow := dial(t, cfg).subscribeToBlank("a")
-		dial(t, cfg).subscribeToBlank("a") // and never reads again
+		dial(t, cfg).subscribeToBlank("a") // this client stops reading
 		set("1", "2", "3", "4")            // the write of the second one blocks
 		slow.expectFlat("", `*3|message|note a|"1x…`, `*3|message|note a|"2x…`, `*3|message|note a|"4x…`)
 		set("5", "6", "7", "6")

@@ -25,16 +25,16 @@ func TestWritesWithoutQuorumAreNotAppliedLater(t *testing.T) {
 		survivor := int(servers[0].Node().Group(1).Leader() % 3) // a follower
 		leaveAlone(t, servers, survivor)
 		address := configs[survivor].Self().Client
-		waits, begun := dialAt(t, address), time.Now()
-		waits.send("incr waits\r\n")
-		leaves := dialAt(t, address)
-		leaves.send("incr leaves\r\n")
-		if err := leaves.conn.Close(); err != nil {
+		waiting, start := dialAt(t, address), time.Now()
+		waiting.send("incr waits\r\n")
+		closing := dialAt(t, address)
+		closing.send("incr leaves\r\n")
+		if err := closing.conn.Close(); err != nil {
 			t.Fatal(err)
 		}
 		const limit = 3 * time.Second // the shortest default timeout among client libraries
-		if reply := waits.line(); !strings.Contains(reply, "not applied") || time.Since(begun) >= limit {
-			t.Errorf("after %v: got %s, want a not-applied error within %v", time.Since(begun), reply, limit)
+		if reply := waiting.line(); !strings.Contains(reply, "not applied") || time.Since(start) >= limit {
+			t.Errorf("after %v: got %s, want a not-applied error within %v", time.Since(start), reply, limit)
 		}
 		serveAll(t, slices.Delete(configs, survivor, survivor+1), countersOfGroups)
 		awaitReady(t, servers[survivor])

@@ -44,7 +44,7 @@ func TestOpenStreamsEndWhenAccessIsRevoked(t *testing.T) {
 				operator.url = "http://" + s.AdminAddr().String()
 
 				overHTTP := web.get(acceptEvents)
-				overHTTP.expectAnswer(blankJSON)
+				overHTTP.expectResult(blankJSON)
 				overRESP := dialAt(t, s.ClientAddr().String())
 				overRESP.expectFlat(`auth ops "pass of ops"`, "+OK")
 				overRESP.subscribeToBlank("a")
@@ -63,10 +63,10 @@ func TestOpenStreamsEndWhenAccessIsRevoked(t *testing.T) {
 				if err := os.WriteFile(path, []byte(change.users), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(usersTime)
+				time.Sleep(usersReloadTime)
 				b.set(t, s, "a", "one")
 				if change.reads {
-					overHTTP.expectAnswer(`"one"`)
+					overHTTP.expectResult(`"one"`)
 					inGo.expect("one", nil)
 					expectSubscribers(t, s, 3)
 				} else {
@@ -112,7 +112,7 @@ func TestRemovingUserEndsMembershipChangeAndProfile(t *testing.T) {
 		if change.StatusCode != http.StatusOK || !strings.Contains(string(lines), "progress") || strings.Contains(string(lines), `"error"`) {
 			t.Errorf("membership change: status %d, output %s; want progress without an error", change.StatusCode, lines)
 		}
-		if status, took := profile().StatusCode, time.Since(removed); status == http.StatusOK || took > usersTime {
+		if status, took := profile().StatusCode, time.Since(removed); status == http.StatusOK || took > usersReloadTime {
 			t.Errorf("the requests ended after %v with profile status %d, want a prompt failure", took, status)
 		}
 	})
@@ -122,7 +122,7 @@ func TestBlockedWriteFailsWhenRoleIsLowered(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
-		cfg, path := guarded(t, service)
+		cfg, path := openWithAuth(t, service)
 		c := dial(t, cfg)
 		c.expect("auth web \"pass of web\"\r\ntake 0 a\r\n", "+OK")
 		settle()

@@ -51,7 +51,7 @@ func openWithTenant(t *testing.T) (s *server.Server, setRoles func(list string))
 		if err := os.WriteFile(cfg.Access.Users, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(usersTime)
+		time.Sleep(usersReloadTime)
 	}
 	setRoles(`"billing"`)
 	return openWith(t, cfg, rolesService(), server.Options{}), setRoles
@@ -151,7 +151,7 @@ func TestRolesChange(t *testing.T) {
 		transaction.expectFlat("multi\nbill a", "+OK", "+QUEUED")
 		subscriber.expectFlat("subscribe bills", "…", "*3|message|bills|7")
 		events := web.start("GET", "/myroles", "", acceptEvents)()
-		events.expectAnswer(`"billing,tenant"`)
+		events.expectResult(`"billing,tenant"`)
 		startConsumer(t, myRoles.Watch(t.Context(), clientAs(t, s, "ops"), reportArgs{})).expect("admin", nil)
 		roles, restricted := startConsumer(t, myRoles.Watch(t.Context(), c, reportArgs{})), startConsumer(t, bills.Watch(t.Context(), c, struct{}{}))
 		roles.expect("billing,tenant", nil)
@@ -181,7 +181,7 @@ func TestRolesOfAWatchDoNotSurviveALogin(t *testing.T) {
 		f.do(wire.Frame{ID: 2, Kind: wire.Watch, Payload: read.Command})
 		expectSubscribers(t, s, 1)
 		f.do(wire.Login(3, "web", "pass of web"))
-		time.Sleep(usersTime)
+		time.Sleep(usersReloadTime)
 		expectSubscribers(t, s, 0)
 	})
 }

@@ -201,7 +201,7 @@ func TestUnknownCommandInLogDoesNotLeakArguments(t *testing.T) {
 func TestProbesHidePanicMessageWhenAuthIsEnabled(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		cfg, _ := guarded(t, brittleService)
+		cfg, _ := openWithAuth(t, brittleService)
 		waitReady(t, cfg)
 		dial(t, cfg).send("auth web \"pass of web\"\r\nbreak\r\n")
 		if text := awaitStop(t, cfg); !strings.Contains(text, `command "break"`) || strings.Contains(text, "as asked") {
@@ -213,7 +213,7 @@ func TestProbesHidePanicMessageWhenAuthIsEnabled(t *testing.T) {
 		}
 		request.SetBasicAuth("reader", "pass of reader")
 		if _, text := do(t, request); !strings.Contains(text, "as asked") {
-			t.Errorf("the status: %s", text)
+			t.Errorf("status = %s, want the panic message", text)
 		}
 	})
 }

@@ -17,24 +17,24 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// begunCounter closes begun when it starts to apply a command, and finishes when the test releases it.
-type begunCounter struct {
+// signalingCounter closes started when it starts to apply a command, and finishes when the test releases it.
+type signalingCounter struct {
 	slowCounter
-	begun chan struct{}
+	started chan struct{}
 }
 
-func (c *begunCounter) Apply(m statemachine.Meta, command server.Command) (any, error) {
-	close(c.begun)
+func (c *signalingCounter) Apply(m statemachine.Meta, command server.Command) (any, error) {
+	close(c.started)
 	return c.slowCounter.Apply(m, command)
 }
 
 // The server stops while a client has pending responses, reads slowly, and has sent further requests.
 func TestStopLosesNoAnswer(t *testing.T) {
 	t.Parallel()
-	begun, release := make(chan struct{}), make(chan struct{})
+	started, release := make(chan struct{}), make(chan struct{})
 	unblock := sync.OnceFunc(func() { close(release) })
 	s, cfg := open(t, func() server.Service {
-		return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
+		return server.RESP(&signalingCounter{slowCounter{release: release}, started}, server.Write("incr", 1))
 	}, "")
 	t.Cleanup(unblock)
 	c := dial(t, cfg)
@@ -43,7 +43,7 @@ func TestStopLosesNoAnswer(t *testing.T) {
 	}
 	text := strings.Repeat("x", 60<<10)
 	c.send("echo " + text + "\r\nincr\r\n")
-	<-begun
+	<-started
 	c.send("ping\r\n") // the server no longer reads this
 	closed := stop(t, s)
 	unblock()
@@ -68,16 +68,16 @@ func stop(t *testing.T, s *server.Server) (closed <-chan struct{}) {
 func TestShutdownRejectsNewRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		begun, release := make(chan struct{}), make(chan struct{})
+		started, release := make(chan struct{}), make(chan struct{})
 		unblock := sync.OnceFunc(func() { close(release) })
 		s, cfg := open(t, func() server.Service {
-			return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
+			return server.RESP(&signalingCounter{slowCounter{release: release}, started}, server.Write("incr", 1))
 		}, "")
 		t.Cleanup(unblock)
 		c := frames(t, cfg.Self().Client)
 		c.next = 1
 		c.send(wire.Frame{ID: c.next, Kind: wire.Write, Payload: client.Command("incr")})
-		<-begun
+		<-started
 		closed := stop(t, s)
 		for _, write := range [][]byte{client.Command("incr"), make([]byte, 100<<10), make([]byte, 100<<10)} {
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: write}); reply.Status != wire.Closed {
@@ -97,16 +97,16 @@ func TestShutdownRejectsNewRequests(t *testing.T) {
 func TestShutdownRejectsLateRequests(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		begun, release := make(chan struct{}), make(chan struct{})
+		started, release := make(chan struct{}), make(chan struct{})
 		unblock := sync.OnceFunc(func() { close(release) })
 		s, cfg := open(t, func() server.Service {
-			return server.RESP(&begunCounter{slowCounter{release: release}, begun}, server.Write("incr", 1))
+			return server.RESP(&signalingCounter{slowCounter{release: release}, started}, server.Write("incr", 1))
 		}, "")
 		t.Cleanup(unblock)
 		c := frames(t, cfg.Self().Client)
 		c.next = 1
 		c.send(wire.Frame{ID: c.next, Kind: wire.Write, Payload: client.Command("incr")})
-		<-begun
+		<-started
 		closed := stop(t, s)
 		for range 500 { // longer than a stopping server reads from a connection without pending responses
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: client.Command("incr")}); reply.Status != wire.Closed {
@@ -177,11 +177,11 @@ func TestShutdownRejectsNewRequestsOverTLS(t *testing.T) {
 func TestUnusedHTTPConnectionDoesNotDropResponses(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		begun, release := make(chan struct{}), make(chan struct{})
+		started, release := make(chan struct{}), make(chan struct{})
 		unblock := sync.OnceFunc(func() { close(release) })
 		type state struct{ Total int }
 		add := statemachine.Write("add", func(s *state, _ statemachine.Meta, n int) (int, error) {
-			close(begun)
+			close(started)
 			<-release
 			s.Total += n
 			return s.Total, nil
@@ -191,7 +191,7 @@ func TestUnusedHTTPConnectionDoesNotDropResponses(t *testing.T) {
 		unused := dialAt(t, s.HTTPAddr().String())
 		c := dialAt(t, s.ClientAddr().String())
 		c.send("add 1\r\n")
-		<-begun
+		<-started
 		closed := stop(t, s)
 		unblock()
 		c.expect("", ":1")
@@ -206,10 +206,10 @@ func TestUnusedHTTPConnectionDoesNotDelayShutdown(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s := openTyped(t, seatsService(), server.Options{})
-		unused, begun := dialAt(t, s.HTTPAddr().String()), time.Now()
+		unused, start := dialAt(t, s.HTTPAddr().String()), time.Now()
 		closed := stop(t, s)
 		unused.expectEnd()
-		if took := time.Since(begun); took > 250*time.Millisecond {
+		if took := time.Since(start); took > 250*time.Millisecond {
 			t.Errorf("the connection was closed after %v", took)
 		}
 		<-closed

@@ -63,9 +63,9 @@ func reportWrites(b *testing.B, write, during func() error) {
 		for i := range waits {
 			callers.Go(func() (err error) {
 				for ; err == nil && !isDone.Load(); count.Add(1) {
-					begun := time.Now()
+					start := time.Now()
 					err = write()
-					waits[i] = max(waits[i], time.Since(begun))
+					waits[i] = max(waits[i], time.Since(start))
 				}
 				return err
 			})

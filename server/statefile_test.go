@@ -64,7 +64,7 @@ func (c lagging) wantCaughtUp(usesSnapshot bool) {
 		c.t.Errorf("the leader has the snapshots %v", snapshots)
 	}
 	if left, _ := os.ReadDir(filepath.Join(c.Dirs[c.receiver], datadir.Received)); len(left) > 0 {
-		c.t.Errorf("the follower has kept %v", left)
+		c.t.Errorf("follower has leftover files %v, want none", left)
 	}
 }
 

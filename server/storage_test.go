@@ -179,15 +179,15 @@ func TestDiskStorageChecksStoredTypes(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.cfg.State.Storage = "disk"
 		next := racks[swapped, putArgs](ignored[swapped, bool]("store"))
-		hasRefusals := func(want int) action {
+		hasRejections := func(want int) action {
 			return func(t *testing.T, s *server.Server) {
 				if got, err := s.Refusals(t.Context(), next); len(got) != want || err != nil {
 					t.Errorf("upgrade check: %q, %v: want %d findings", got, err, want)
 				}
 			}
 		}
-		d.runs(racks[rackRenamed, putArgs](store), snapshotted, hasRefusals(0), sent(store, true), snapshotted, hasRefusals(1))
-		d.refuses(next, "Name was field 1", "on-disk state")
+		d.runs(racks[rackRenamed, putArgs](store), snapshotted, hasRejections(0), sent(store, true), snapshotted, hasRejections(1))
+		d.rejects(next, "Name was field 1", "on-disk state")
 		d.runs(racks[rackRenamed, putArgs]()) // the removed command is in the log, but is not replayed
 	})
 }
@@ -198,7 +198,7 @@ func TestDiskStorageRollback(t *testing.T) {
 		d.runs(limitedRacks(5), touched)
 		d.runs(racks[rack, putArgs](), touched)
 		d.runs(limitedRacks(5), hasLimit(5), sent(setLimit, 6))
-		d.refuses(racks[rack, putArgs](), "Limit is missing")
+		d.rejects(racks[rack, putArgs](), "Limit is missing")
 	})
 }
 

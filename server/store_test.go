@@ -134,7 +134,7 @@ func (j *slowStoredJournal) Snapshot(w io.Writer) error {
 	return j.storedJournal.Snapshot(w)
 }
 
-// A leader hands over before a blocking snapshot, and its successor needs one too.
+// A leader transfers leadership before a blocking snapshot, and its successor needs one too.
 func TestStoreRejoinsFromSlowBlockingSnapshots(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -162,7 +162,7 @@ func TestNewNamesABlockedConstructor(t *testing.T) {
 	synctest.Test(t, func(*testing.T) { server.New(newBlockedJournal) })
 	log.SetOutput(previous)
 	if !strings.Contains(output.String(), "newBlockedJournal") {
-		t.Errorf("the log is %q", &output)
+		t.Errorf("log = %q, want the constructor's name", &output)
 	}
 }
 
@@ -264,7 +264,7 @@ func TestPartlyRestoredSnapshotIsKept(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := servertest.Start(t, faultyJournalService(), 1)
 		dir := filepath.Join(c.Dirs[0], "snap", "unread-1")
-		differs := func() string { return c.Servers[0].Node().Group(1).Status().Differs }
+		divergence := func() string { return c.Servers[0].Node().Group(1).Status().Differs }
 		var first string
 		for _, size := range []int{2000, 2000, 1, 1} { // the small snapshots appear to be restored
 			appendToJournal(t, c.Servers[0], strings.Repeat("x", size))
@@ -275,16 +275,16 @@ func TestPartlyRestoredSnapshotIsKept(t *testing.T) {
 			c.Restart(0)
 			wantJournal(t, c.Servers[0], "x?")
 			kept, _ := os.ReadDir(dir)
-			if len(kept) != 1 || !strings.Contains(differs(), "drain the reader") {
-				t.Fatalf("kept %v, and the status is %q", kept, differs())
+			if len(kept) != 1 || !strings.Contains(divergence(), "drain the reader") {
+				t.Fatalf("kept %v, and the status is %q", kept, divergence())
 			}
 			if first != "" && kept[0].Name() != first {
 				t.Fatalf("%v has replaced %s", kept, first)
 			}
 			first = kept[0].Name()
 		}
-		if err := os.RemoveAll(dir); err != nil || differs() != "" {
-			t.Errorf("after the removal, the status is %q, %v", differs(), err)
+		if err := os.RemoveAll(dir); err != nil || divergence() != "" {
+			t.Errorf("after the removal, the status is %q, %v", divergence(), err)
 		}
 	})
 }
@@ -322,7 +322,7 @@ func (j *headerJournal) Restore(r io.Reader) error {
 	return err
 }
 
-func TestPanicOnInitialStateNamesTheRemedy(t *testing.T) {
+func TestPanicOnInitialStateSuggestsFix(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := servertest.Start(t, server.New(NewJournal), 1)
@@ -330,12 +330,12 @@ func TestPanicOnInitialStateNamesTheRemedy(t *testing.T) {
 		c.Kill(0)
 		err := c.TryRestart(0, server.New(func() *headerJournal { return &headerJournal{Journal{[]byte{2}}} }))
 		if err == nil || !strings.Contains(err.Error(), "delete that file") {
-			t.Fatalf("got %v", err)
+			t.Fatalf("TryRestart = %v, want an error that suggests deleting the file", err)
 		}
 	})
 }
 
-// A new data directory records the old external state as the initial one, which must never be replayed on.
+// A new data directory records the old external state as its initial state. The log must never be replayed on top of it.
 func TestRejoinReplacesExternalState(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

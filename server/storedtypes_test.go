@@ -135,8 +135,8 @@ func (d directory) runs(service server.Service, actions ...action) string {
 	return log.String()
 }
 
-// refuses checks that a service fails to start with an error that contains all of words, and leaves the type record unchanged.
-func (d directory) refuses(service server.Service, words ...string) {
+// rejects checks that a service fails to start with an error that contains all substrings, and leaves the type record unchanged.
+func (d directory) rejects(service server.Service, substrings ...string) {
 	d.Helper()
 	before, _ := os.ReadFile(d.record())
 	self := d.cfg.Self()
@@ -145,7 +145,7 @@ func (d directory) refuses(service server.Service, words ...string) {
 	if err == nil {
 		d.Fatal(errors.Join(errors.New("OpenWith succeeded, want an error"), s.Close()))
 	}
-	for _, want := range append(words, "remove "+d.record()) {
+	for _, want := range append(substrings, "remove "+d.record()) {
 		if !strings.Contains(err.Error(), want) {
 			d.Errorf("want %q in: %v", want, err)
 		}
@@ -164,21 +164,21 @@ func (d directory) must(err error) {
 	}
 }
 
-func TestChangedArgumentsAreRefusedWhileTheLogHasThem(t *testing.T) {
+func TestChangedArgumentsAreRejectedWhileInLog(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putNumbered]()) // it has stored nothing
 		d.runs(racks[rack, putArgs](), putOne)
-		d.refuses(racks[rack, putSwapped](), `the arguments of "put", Key was field 1 and is now field 2`,
+		d.rejects(racks[rack, putSwapped](), `the arguments of "put", Key was field 1 and is now field 2`,
 			"stored: struct{Key string; Value string}, this program: struct{Value string; Key string}", "of group 1")
-		d.refuses(racks[rack, putNumbered](), "Key was string and is now int")
-		d.refuses(racks[rack, struct{ Key string }](), "Value is missing")
+		d.rejects(racks[rack, putNumbered](), "Key was string and is now int")
+		d.rejects(racks[rack, struct{ Key string }](), "Value is missing")
 		d.runs(racks[rack, putLonger](), putOne)
 		d.runs(racks[rack, putRenamed]())
 		d.runs(racks[rack, putArgs](), snapshotted)
-		d.refuses(racks[rack, putSwapped]()) // the newest snapshot may turn out to be corrupt
+		d.rejects(racks[rack, putSwapped]()) // the newest snapshot may turn out to be corrupt
 		d.runs(racks[rack, putArgs](), snapshotted)
 		d.runs(racks[rack, putSwapped](), putOne)
-		d.refuses(racks[rack, putArgs](), "Value was field 1 and is now field 2")
+		d.rejects(racks[rack, putArgs](), "Value was field 1 and is now field 2")
 		d.must(os.Remove(d.record()))
 		d.runs(racks[rack, putArgs]())
 	})
@@ -208,17 +208,17 @@ func TestNewFieldTakesTheNameOfAnOldOne(t *testing.T) {
 	})
 }
 
-func TestRemovedCommandIsRefusedUntilASnapshot(t *testing.T) {
+func TestRemovedCommandIsRejectedUntilSnapshot(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](stock), sent(stock, putArgs{Key: "a"}))
-		d.refuses(racks[rack, putArgs](), `the command "stock" is missing (stored with struct{Key string; Value string})`)
+		d.rejects(racks[rack, putArgs](), `the command "stock" is missing (stored with struct{Key string; Value string})`)
 		d.runs(racks[rack, putArgs](stock), snapshotted)
 		d.runs(racks[rack, putArgs]())
-		d.refuses(racks[rack, putArgs](ignored[rack, putSwapped]("stock")), `the arguments of "stock"`)
+		d.rejects(racks[rack, putArgs](ignored[rack, putSwapped]("stock")), `the arguments of "stock"`)
 	})
 }
 
-func TestStoredCommandsOfAllGroupsAndOfTransactionsCount(t *testing.T) {
+func TestTypeCheckCoversAllGroupsAndTransactions(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](), func(t *testing.T, s *server.Server) {
 			touched(t, s)
@@ -226,7 +226,7 @@ func TestStoredCommandsOfAllGroupsAndOfTransactionsCount(t *testing.T) {
 			d.must(s.Node().Group(7).CatchUp(t.Context()))
 			dial(t, d.cfg).expect("select 7\r\nmulti\r\nput a b\r\nexec\r\n", "+OK", "+OK", "+QUEUED", "*1", ":1")
 		})
-		d.refuses(server.Typed(func() *rack { return new(rack) }, ignored[rack, putSwapped]("put"),
+		d.rejects(server.Typed(func() *rack { return new(rack) }, ignored[rack, putSwapped]("put"),
 			statemachine.Write("touch", func(*rack, statemachine.Meta, bool) (bool, error) {
 				d.Error("group 1 has started before group 7 was checked")
 				return true, nil
@@ -234,12 +234,12 @@ func TestStoredCommandsOfAllGroupsAndOfTransactionsCount(t *testing.T) {
 	})
 }
 
-func TestChangedStateIsRefusedWhileASnapshotHasIt(t *testing.T) {
+func TestChangedStateIsRejectedWhileInSnapshot(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rackSwapped, putArgs](), snapshotted)
 		d.runs(racks[rack, putArgs](stock), sent(stock, putArgs{"a", "b"}), snapshotted) // the map was empty
-		d.refuses(racks[rackSwapped, putArgs](), "in the state, server_test.putArgs.Key was field 1", "found in snapshot")
-		d.refuses(racks[rackOwn, putArgs](), "(with Snapshot)")
+		d.rejects(racks[rackSwapped, putArgs](), "in the state, server_test.putArgs.Key was field 1", "found in snapshot")
+		d.rejects(racks[rackOwn, putArgs](), "(with Snapshot)")
 		d.runs(racks[rackRenamed, putArgs]())
 	})
 }
@@ -247,8 +247,8 @@ func TestChangedStateIsRefusedWhileASnapshotHasIt(t *testing.T) {
 func TestStateWithItsOwnSnapshots(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rackOwn, putArgs](), snapshotted, putOne)
-		d.refuses(racks[rack, putArgs](), "was *server_test.rackOwn (with Snapshot)")
-		d.refuses(racks[rackOwn, putSwapped]())
+		d.rejects(racks[rack, putArgs](), "was *server_test.rackOwn (with Snapshot)")
+		d.rejects(racks[rackOwn, putSwapped]())
 		d.runs(racks[rackOwn, putLonger]())
 	})
 }
@@ -260,7 +260,7 @@ func onDiskWith[A any](name string) server.Service {
 func TestStoredArgumentsOfAStateOnDisk(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(onDiskWith[putArgs]("put"), putOne)
-		d.refuses(onDiskWith[putSwapped]("put"), "connect snapshot does not truncate")
+		d.rejects(onDiskWith[putSwapped]("put"), "connect snapshot does not truncate")
 		d.runs(onDiskWith[putArgs]("other")) // the state has the command, so it is not replayed
 	})
 }
@@ -274,12 +274,12 @@ func TestUnsetFieldAllowsRollback(t *testing.T) {
 		d.runs(limitedRacks(5), snapshotted)
 		d.runs(old)
 		d.runs(old)
-		d.refuses(limitedRacks(7), "Limit was removed, and its position is now reused with a different initial value")
+		d.rejects(limitedRacks(7), "Limit was removed, and its position is now reused with a different initial value")
 		d.runs(limitedRacks(5), hasLimit(5), sent(setLimit, 0), snapshotted)
-		d.refuses(old, "in the state, Limit is missing") // zero is not its initial value
+		d.rejects(old, "in the state, Limit is missing") // zero is not its initial value
 		d.runs(limitedRacks(5), hasLimit(0), sent(setLimit, 5), snapshotted)
 		d.runs(limitedRacks(7), hasLimit(5))
-		d.refuses(old, "Limit is missing") // 5 is not the initial value any more
+		d.rejects(old, "Limit is missing") // 5 is not the initial value any more
 		d.runs(limitedRacks(5))
 		d.runs(old, snapshotted, snapshotted)
 		d.runs(limitedRacks(7), hasLimit(7)) // nothing stored has the field any more
@@ -300,27 +300,27 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 					snapshotted(t, servers[s])
 				}
 				time.Sleep(time.Second)
-				back := serve(t, configs[2], func() server.Service { return racks[rack, putArgs]() })
+				rolledBack := serve(t, configs[2], func() server.Service { return racks[rack, putArgs]() })
 				time.Sleep(10 * time.Second)
-				if err := back.Node().Group(1).Ready(); limit == 0 {
+				if err := rolledBack.Node().Group(1).Ready(); limit == 0 {
 					if err == nil || !strings.Contains(err.Error(), "the data sets a field") {
 						t.Fatalf("old version: Ready = %v, want an error about the set field", err)
 					}
 				} else {
-					awaitReady(t, back)
-					snapshotted(t, back)
+					awaitReady(t, rolledBack)
+					snapshotted(t, rolledBack)
 				}
-				closeServer(t, back)
-				again := serve(t, configs[2], func() server.Service { return limitedRacks(5) })
-				awaitReady(t, again)
-				hasLimit(limit)(t, again)
+				closeServer(t, rolledBack)
+				upgraded := serve(t, configs[2], func() server.Service { return limitedRacks(5) })
+				awaitReady(t, upgraded)
+				hasLimit(limit)(t, upgraded)
 			})
 		})
 	}
 }
 
 // Directories of earlier releases and restored directories have no type record.
-func TestWrongProgramOnOlderDataDoesNotLockOutTheRightOne(t *testing.T) {
+func TestWrongBinaryOnOlderDataDoesNotLockOutCorrectBinary(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](), putOne)
 		d.must(os.Remove(d.record()))
@@ -328,12 +328,12 @@ func TestWrongProgramOnOlderDataDoesNotLockOutTheRightOne(t *testing.T) {
 		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "cannot determine which of them wrote the data") {
 			d.Errorf("no warning in: %s", log)
 		}
-		d.refuses(racks[rack, putSwapped]())
+		d.rejects(racks[rack, putSwapped]())
 	})
 }
 
 // An earlier release ignores the type record, and leaves it stale.
-func TestReleaseWithOtherTypesHasRunInBetween(t *testing.T) {
+func TestStaleTypeRecordAfterOlderRelease(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putNumbered]())
 		stale, err := os.ReadFile(d.record())
@@ -341,7 +341,7 @@ func TestReleaseWithOtherTypesHasRunInBetween(t *testing.T) {
 		d.runs(racks[rack, putArgs](), putOne)
 		d.must(os.WriteFile(d.record(), stale, 0o600))
 		d.runs(racks[rack, putArgs]())
-		d.refuses(racks[rack, putSwapped]())
+		d.rejects(racks[rack, putSwapped]())
 	})
 }
 
@@ -354,7 +354,7 @@ func TestCorruptTypeRecord(t *testing.T) {
 		if log := d.runs(limitedRacks(5), hasLimit(3), snapshotted); !strings.Contains(log, "is corrupted") {
 			d.Errorf("no message in: %s", log)
 		}
-		d.refuses(racks[rack, putArgs](), "Limit is missing")
+		d.rejects(racks[rack, putArgs](), "Limit is missing")
 	})
 }
 
@@ -396,16 +396,16 @@ func TestUpgradeCheckDoesNotPassAStateThatIsOnlyInMemory(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		next := racks[rackSwapped, putArgs](ignored[rackSwapped, putArgs]("stock"))
 		d.runs(racks[rack, putArgs](stock), func(t *testing.T, s *server.Server) {
-			if refusals, err := s.Refusals(t.Context(), next); refusals != nil || err != nil {
-				t.Errorf("without a write: %q, %v", refusals, err)
+			if rejections, err := s.Refusals(t.Context(), next); rejections != nil || err != nil {
+				t.Errorf("without a write: %q, %v", rejections, err)
 			}
 			sent(stock, putArgs{"color", "red"})(t, s)
 			if _, err := s.Refusals(t.Context(), next); err == nil || !strings.Contains(err.Error(), "run connect snapshot") {
 				t.Errorf("without a snapshot: %v", err)
 			}
 			snapshotted(t, s)
-			if refusals, err := s.Refusals(t.Context(), next); len(refusals) == 0 || err != nil {
-				t.Errorf("with a snapshot: %q, %v", refusals, err)
+			if rejections, err := s.Refusals(t.Context(), next); len(rejections) == 0 || err != nil {
+				t.Errorf("with a snapshot: %q, %v", rejections, err)
 			}
 		})
 	})
@@ -431,8 +431,8 @@ func TestUpgradeCheckFailsOnCorruptSnapshots(t *testing.T) {
 							d.must(os.WriteFile(file, bytes.ReplaceAll(content, []byte("color"), []byte("colon")), 0o600))
 						}
 						for range 3 { // a snapshot that was found corrupt is no longer listed
-							if refusals, err := s.Refusals(t.Context(), next); err == nil || !strings.Contains(err.Error(), "connect snapshot") {
-								t.Errorf("on corrupt snapshots: %q, %v", refusals, err)
+							if rejections, err := s.Refusals(t.Context(), next); err == nil || !strings.Contains(err.Error(), "connect snapshot") {
+								t.Errorf("on corrupt snapshots: %q, %v", rejections, err)
 							}
 						}
 						snapshotted(t, s)

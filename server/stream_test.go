@@ -66,24 +66,24 @@ func (b *boardService) set(t *testing.T, caller statemachine.Caller, key, text s
 	}
 }
 
-// followed iterates over a sequence in its own goroutine, and advances only when the test requests an item.
-type followed[R any] struct {
+// seqConsumer iterates over a sequence in its own goroutine, and advances only when the test requests an item.
+type seqConsumer[R any] struct {
 	t     *testing.T
-	items chan followedItem[R]
+	items chan consumedItem[R]
 }
 
-type followedItem[R any] struct {
+type consumedItem[R any] struct {
 	value R
 	err   error
 }
 
-func startConsumer[R any](t *testing.T, sequence func(func(R, error) bool)) followed[R] {
-	f := followed[R]{t, make(chan followedItem[R])}
+func startConsumer[R any](t *testing.T, sequence func(func(R, error) bool)) seqConsumer[R] {
+	f := seqConsumer[R]{t, make(chan consumedItem[R])}
 	go func() {
 		defer close(f.items)
 		for value, err := range sequence {
 			select {
-			case f.items <- followedItem[R]{value, err}:
+			case f.items <- consumedItem[R]{value, err}:
 			case <-t.Context().Done():
 				return
 			}
@@ -92,7 +92,7 @@ func startConsumer[R any](t *testing.T, sequence func(func(R, error) bool)) foll
 	return f
 }
 
-func (f followed[R]) next() (R, error) {
+func (f seqConsumer[R]) next() (R, error) {
 	f.t.Helper()
 	select {
 	case item, ok := <-f.items:
@@ -106,7 +106,7 @@ func (f followed[R]) next() (R, error) {
 	}
 }
 
-func (f followed[R]) expect(want any, wantErr error) {
+func (f seqConsumer[R]) expect(want any, wantErr error) {
 	f.t.Helper()
 	if got, err := f.next(); any(got) != want || !errors.Is(err, wantErr) {
 		f.t.Fatalf("got %v, %v, want %v, %v", got, err, want, wantErr)
@@ -114,7 +114,7 @@ func (f followed[R]) expect(want any, wantErr error) {
 }
 
 // expectLast expects an error that ends the sequence.
-func (f followed[R]) expectLast(want error) {
+func (f seqConsumer[R]) expectLast(want error) {
 	f.t.Helper()
 	if _, err := f.next(); !errors.Is(err, want) {
 		f.t.Fatalf("got %v, want %v", err, want)
@@ -164,7 +164,7 @@ func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
-		var all []followed[string]
+		var all []seqConsumer[string]
 		for i := range 300 {
 			all = append(all, startConsumer(t, b.note.Watch(t.Context(), s, fmt.Sprint(i%100))))
 		}
@@ -193,13 +193,13 @@ func TestSlowWatcherSkipsResults(t *testing.T) {
 		b.set(t, s, "a", "0")
 		slow := startConsumer(t, b.note.Watch(t.Context(), s, "a"))
 		time.Sleep(time.Second) // virtual time
-		begun := time.Now()
+		start := time.Now()
 		for i := range 2000 {
 			b.set(t, s, "a", fmt.Sprint(i+1))
 		}
 		const burst, minRoundCost = 50 * time.Millisecond, 250 * time.Microsecond // see ratelimit.go in package watch
-		if runs, most := b.runs.Load(), 3+int64((burst+time.Since(begun))/minRoundCost); runs > most {
-			t.Errorf("%d runs in %v, want at most %d", runs, time.Since(begun), most)
+		if runs, most := b.runs.Load(), 3+int64((burst+time.Since(start))/minRoundCost); runs > most {
+			t.Errorf("%d runs in %v, want at most %d", runs, time.Since(start), most)
 		}
 		time.Sleep(time.Second)
 		slow.expect("0", nil)
@@ -219,9 +219,9 @@ func TestUpdatesConfirmUnchangedResult(t *testing.T) {
 			t.Fatalf("first: %+v, %v", first, err)
 		}
 		b.set(t, s, "b", "other")
-		begun := time.Now()
+		start := time.Now()
 		u, err := f.next()
-		if took := time.Since(begun); err != nil || u.IsChanged || u.Answer != "one" || u.Index <= first.Index ||
+		if took := time.Since(start); err != nil || u.IsChanged || u.Answer != "one" || u.Index <= first.Index ||
 			took < time.Second || took > 4*time.Second {
 			t.Errorf("%v after %+v: %+v, %v", took, first, u, err)
 		}
@@ -234,17 +234,17 @@ func TestWatchLimits(t *testing.T) {
 		b, cfg := newBoardService(), anyPort(t)
 		cfg.Limits.Subscribers, cfg.Limits.SubscribedBytes = 2, 8<<10
 		s := openWith(t, cfg, b.service(), server.Options{})
-		follow := func(key string) followed[string] { return startConsumer(t, b.note.Watch(t.Context(), s, key)) }
-		follow(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrWatchLimit)
-		grows, stays := follow("a"), follow("b")
-		grows.expect("", errBlank)
-		stays.expect("", errBlank)
-		follow("a").expectLast(statemachine.ErrWatchLimit)
+		watch := func(key string) seqConsumer[string] { return startConsumer(t, b.note.Watch(t.Context(), s, key)) }
+		watch(strings.Repeat("k", 8<<10)).expectLast(statemachine.ErrWatchLimit)
+		growing, survivor := watch("a"), watch("b")
+		growing.expect("", errBlank)
+		survivor.expect("", errBlank)
+		watch("a").expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "a", strings.Repeat("x", 8<<10))
-		grows.expectLast(statemachine.ErrWatchLimit)
+		growing.expectLast(statemachine.ErrWatchLimit)
 		b.set(t, s, "b", "small")
-		stays.expect("small", nil)
-		follow("b").expect("small", nil) // takes the slot of the ended watch
+		survivor.expect("small", nil)
+		watch("b").expect("small", nil) // takes the slot of the ended watch
 	})
 }
 
@@ -256,26 +256,26 @@ func TestWatchSurvivesElectionAndReportsQuorumLoss(t *testing.T) {
 		servers := serveAll(t, configs, b.service)
 		b.set(t, servers[0], "a", "one")
 		leader := int(servers[0].Node().Group(1).Leader()) - 1
-		stays, other := servers[(leader+1)%3], servers[(leader+2)%3]
-		f := startConsumer(t, b.note.Watch(t.Context(), stays, "a"))
+		survivor, other := servers[(leader+1)%3], servers[(leader+2)%3]
+		f := startConsumer(t, b.note.Watch(t.Context(), survivor, "a"))
 		f.expect("one", nil)
 		closeServer(t, servers[leader])
 		b.set(t, other, "a", "two")
 		f.expect("two", nil)
 
 		kill(t, other)
-		begun, raft := time.Now(), configs[0].Raft
+		start, raft := time.Now(), configs[0].Raft
 		f.expect("", statemachine.ErrUnconfirmed)
-		if took, most := time.Since(begun), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // virtual time
+		if took, most := time.Since(start), 3*time.Duration(raft.ElectionTicks)*raft.Tick; took > most+raft.Tick { // virtual time
 			t.Errorf("reported after %v, want at most %v", took, most)
 		}
-		back := serve(t, configs[leader], b.service)
+		restarted := serve(t, configs[leader], b.service)
 		f.expect("two", nil)
 
-		kill(t, back)
+		kill(t, restarted)
 		f.expect("", statemachine.ErrUnconfirmed)
 		time.Sleep(10 * time.Second) // virtual time
-		closeServer(t, stays)
+		closeServer(t, survivor)
 		f.expectLast(node.ErrClosed)
 	})
 }

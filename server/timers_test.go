@@ -53,7 +53,7 @@ func reminderService() server.Service {
 		statemachine.Timer("ring", func(s *reminders) *statemachine.Timers[int] { return &s.Pending }, (*reminders).ring))
 }
 
-func (c *trio) remind(a remindArgs) {
+func (c *mixedCluster) remind(a remindArgs) {
 	c.Helper()
 	if _, err := remind.Call(c.Context(), c.servers[0], a); err != nil {
 		c.Fatal(err)
@@ -63,7 +63,7 @@ func (c *trio) remind(a remindArgs) {
 func TestTimersFireWithoutPausesAfterRestarts(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c := newTrio(t, reminderService)
+		c := newMixedCluster(t, reminderService)
 		c.remind(remindArgs{To: 5500, After: 10 * time.Second})
 		for i := range c.servers {
 			c.restart(i, reminderService)
@@ -88,7 +88,7 @@ func TestTimerAddedDuringRolloutIsReported(t *testing.T) {
 	t.Parallel()
 	type old struct{ Fired firings }
 	nettest.Virtual(t, func(t *testing.T) {
-		c := newTrio(t, func() server.Service {
+		c := newMixedCluster(t, func() server.Service {
 			return server.Typed(func() *old { return new(old) },
 				statemachine.Write("remind", func(*old, statemachine.Meta, remindArgs) (bool, error) { return true, nil }))
 		})

@@ -86,7 +86,7 @@ func tryPort(t *testing.T, s *server.Server, port string, identity *tls.Config) 
 		}
 		return err
 	case "binary":
-		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: identity, Timeout: refusalTime})
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: identity, Timeout: rejectionTimeout})
 		_, err := seats.Holder.Call(t.Context(), c, "12A")
 		return err
 	}
@@ -110,8 +110,8 @@ func tryPort(t *testing.T, s *server.Server, port string, identity *tls.Config) 
 	return nil
 }
 
-// refusalTime is the timeout for calls that no node accepts, which the client keeps retrying.
-const refusalTime = 200 * time.Millisecond
+// rejectionTimeout is the timeout for calls that no node accepts, which the client keeps retrying.
+const rejectionTimeout = 200 * time.Millisecond
 
 // The test covers every combination of port, TLS mode and client identity.
 func TestTLSModes(t *testing.T) {

@@ -56,8 +56,8 @@ func TestTrackingOptInAndOptOut(t *testing.T) {
 		in, out, w := tracker(t, cfg, "optin"), tracker(t, cfg, "optout"), dial(t, cfg)
 		for range 3 { // later rounds mix reads and writes in one transaction where they can
 			const commands = "set x 1\nget a\nset x 1\nclient caching %[1]s\nget b\nset x 1\nget c\nclient caching %[1]s\nmulti\nget d\nexec"
-			for c, answer := range map[*rawClient]string{in: "yes", out: "no"} {
-				c.expectFlat(fmt.Sprintf(commands, answer), ":1", "+…", ":1", "+OK", "+…", ":1", "+…", "+OK", "+OK", "+QUEUED", "*1|+…")
+			for c, caching := range map[*rawClient]string{in: "yes", out: "no"} {
+				c.expectFlat(fmt.Sprintf(commands, caching), ":1", "+…", ":1", "+OK", "+…", ":1", "+…", "+OK", "+OK", "+QUEUED", "*1|+…")
 			}
 			w.expectFlat("set a 1 b 1 c 1 d 1", ":1")
 			in.expectFlat("ping", invalidate("b"), invalidate("d"), "+PONG")
@@ -125,7 +125,7 @@ func TestTrackingOnALaggingFollower(t *testing.T) {
 
 		c.expectFlat("get k", "+")
 		w.expectFlat("set x 2\nclaim k same", ":1", ":1")
-		c.expectFlat("claim k same", ":0", invalidateAll) // the follower cannot tell whose command has changed the key
+		c.expectFlat("claim k same", ":0", invalidateAll) // the follower cannot determine which client changed the key
 	})
 }
 
@@ -196,7 +196,7 @@ func TestCacheFollowsConcurrentWrites(t *testing.T) {
 	})
 }
 
-func TestBroadcastWatchesAGroupThatABatchHasOnlyVisited(t *testing.T) {
+func TestBroadcastTrackingCoversGroupSelectedMidBatch(t *testing.T) {
 	onRadio(t, 0, func(t *testing.T, cfg *config.Config, s *server.Server) {
 		if err := s.CreateGroup(t.Context(), 2); err != nil {
 			t.Fatal(err)

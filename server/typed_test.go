@@ -44,7 +44,7 @@ func openTyped(t *testing.T, service server.Service, o server.Options) *server.S
 	t.Helper()
 	s := openWith(t, anyPort(t), service, o)
 	if !s.IsLeader() {
-		t.Error("the only node is ready and does not lead")
+		t.Error("IsLeader = false on a ready single node, want true")
 	}
 	return s
 }
@@ -196,9 +196,9 @@ func TestLeasesExpireWithoutClients(t *testing.T) {
 			if n, err := take.Call(t.Context(), s, time.Second); err != nil || n != round {
 				t.Fatalf("take: %d, %v, want %d", n, err, round)
 			}
-			begun := time.Now()
+			start := time.Now()
 			for i, after := range []time.Duration{990 * time.Millisecond, 1010 * time.Millisecond} {
-				time.Sleep(after - time.Since(begun))
+				time.Sleep(after - time.Since(start))
 				if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != round+i {
 					t.Fatalf("after %v, %d leases have ended, %v, want %d", after, n, err, round+i)
 				}
@@ -212,8 +212,8 @@ func TestFirstWakeNeedsNoCommand(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		ended := statemachine.Read("ended", (*leases).ended)
-		begun := func() *leases { return &leases{Until: time.Unix(1, 0)} }
-		s := openTyped(t, server.Typed(begun, ended), server.Options{})
+		newState := func() *leases { return &leases{Until: time.Unix(1, 0)} }
+		s := openTyped(t, server.Typed(newState, ended), server.Options{})
 		time.Sleep(time.Second)
 		if n, err := ended.Call(t.Context(), s, struct{}{}); err != nil || n != 1 {
 			t.Errorf("Wake was called %d times, %v; want 1", n, err)
@@ -246,10 +246,10 @@ func TestLeasesOfAGroupThatIsCreatedAgain(t *testing.T) {
 func TestLeasesExpireWhileAnotherGroupIsBlocked(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		begun, release := make(chan struct{}), make(chan struct{})
+		started, release := make(chan struct{}), make(chan struct{})
 		take, ended := statemachine.Write("take", (*leases).take), statemachine.Read("ended", (*leases).ended)
 		hold := statemachine.Write("hold", func(*leases, statemachine.Meta, struct{}) (int, error) {
-			close(begun)
+			close(started)
 			<-release
 			return 0, nil
 		})
@@ -264,7 +264,7 @@ func TestLeasesExpireWhileAnotherGroupIsBlocked(t *testing.T) {
 		held.Go(func() { _, _ = hold.Call(t.Context(), s.Group(7), struct{}{}) })
 		defer held.Wait()
 		defer close(release)
-		<-begun
+		<-started
 		for round := range 3 {
 			if _, err := take.Call(t.Context(), s, time.Nanosecond); err != nil {
 				t.Fatal(err)

@@ -96,12 +96,12 @@ func TestRollingUpgrade(t *testing.T) {
 // awaitUpgrading retries a call on an old node until it returns UPGRADING, which requires an upgraded peer's announcement.
 func awaitUpgrading(t *testing.T, call func() error) {
 	t.Helper()
-	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(time.Millisecond) {
 		err := call()
 		if errors.Is(err, statemachine.NewError("UPGRADING", "")) {
 			return
 		}
-		if err == nil || time.Since(begun) > waitMax {
+		if err == nil || time.Since(start) > waitMax {
 			t.Fatalf("an old node: %v, want UPGRADING", err)
 		}
 	}
@@ -254,13 +254,13 @@ func TestTransactionsDuringAnUpgrade(t *testing.T) {
 		c.expect("make double\r\n"+transaction+"watch a\r\n", "$3", "0.5", "+OK", "+QUEUED", upgrading, upgrading)
 		closeServer(t, servers[2])
 		awaitReady(t, serve(t, configs[2], shapesService))
-		for begun := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has received the announcement
+		for start := time.Now(); ; time.Sleep(time.Millisecond) { // until node 1 has received the announcement
 			c.send(transaction)
 			c.line()
 			c.line()
 			if reply := c.line(); reply == "*1" {
 				break
-			} else if reply != upgrading || time.Since(begun) > waitMax {
+			} else if reply != upgrading || time.Since(start) > waitMax {
 				t.Fatal(reply)
 			}
 		}

@@ -57,8 +57,8 @@ func TestUserArgument(t *testing.T) {
 		web.start("POST", "/sign", `{"user":"ann","text":"a"}`)().expect(200, `"web:a"`)
 		web.start("POST", "/sign", `{"text":"forbidden"}`)().expect(400, "forbidden for web")
 		web.start("GET", "/whoami?user=ann", "")().expect(200, `"web:"`)
-		web.start("GET", "/whoami", "", "Accept: text/event-stream")().expectAnswer(`"web:"`)
-		newWebUser(t, s, nil, authorizeOps).start("GET", "/whoami", "", "Accept: text/event-stream")().expectAnswer(`"ops:"`)
+		web.start("GET", "/whoami", "", "Accept: text/event-stream")().expectResult(`"web:"`)
+		newWebUser(t, s, nil, authorizeOps).start("GET", "/whoami", "", "Accept: text/event-stream")().expectResult(`"ops:"`)
 
 		redis := dialAt(t, address)
 		redis.expect("auth web \"pass of web\"\r\nsign a\r\n", "+OK", "$5", "web:a")

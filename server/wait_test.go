@@ -199,13 +199,13 @@ func TestVersionsAvoidNeedlessRetries(t *testing.T) {
 
 func TestBlockedCommandTimesOut(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
-		c, begun := waitWith(t, cfg, "ping"), time.Now()
+		c, start := waitWith(t, cfg, "ping"), time.Now()
 		c.expect("take 5s a\r\n", "+PONG")
 		time.Sleep(3 * time.Second) // without versions, this change causes an attempt, which must not prolong the wait
 		dial(t, cfg).expect("multi\r\nput a x\r\ntake 0 a\r\nexec\r\n", "+OK", "+QUEUED", "+QUEUED", "*2", "+OK", "+x")
 		c.expect("", "*-1")
-		if took := time.Since(begun); took < 5*time.Second || took > 5100*time.Millisecond {
-			t.Errorf("the wait took %v", took)
+		if took := time.Since(start); took < 5*time.Second || took > 5100*time.Millisecond {
+			t.Errorf("timed out after %v, want 5s", took)
 		}
 		c.expect("take -1s a\r\ntake soon a\r\n", "*-1", `-ERR time: invalid duration "soon"`)
 		c.send("hello 3\r\ntake 1ms a\r\n")
@@ -225,14 +225,14 @@ func TestWakeUnblocksReads(t *testing.T) {
 
 func TestWaiterDisconnects(t *testing.T) {
 	withAndWithoutVersions(t, func(t *testing.T, cfg *config.Config, _ *atomic.Int64) {
-		closes, ends := waitWith(t, cfg, "take 0 a"), waitWith(t, cfg, "take 0 a\r\nput b x")
-		stays := waitWith(t, cfg, "take 0 a")
-		_ = closes.conn.Close()
-		ends.closeWrite()
-		ends.expectEnd() // with no reply before it: BullMQ ends a wait this way, and would report an error
+		closed, halfClosed := waitWith(t, cfg, "take 0 a"), waitWith(t, cfg, "take 0 a\r\nput b x")
+		connected := waitWith(t, cfg, "take 0 a")
+		_ = closed.conn.Close()
+		halfClosed.closeWrite()
+		halfClosed.expectEnd() // with no reply before it: BullMQ ends a wait this way, and would report an error
 		c := dial(t, cfg)
 		c.expect("put a x y\r\n", "+OK")
-		stays.expect("", "+x")
+		connected.expect("", "+x")
 		c.expect("try 0 a\r\ntry 0 b\r\n", "+y", "*-1")
 	})
 }
@@ -258,9 +258,9 @@ func TestOtherClientsDoNotWait(t *testing.T) {
 		s, cfg := open(t, service, "")
 		awaitReady(t, s)
 		expect := func(who string) func([]byte, error) {
-			return func(answer []byte, err error) {
-				if string(answer) != "*-1\r\n" || err != nil {
-					t.Errorf("%s: %q, %v", who, answer, err)
+			return func(response []byte, err error) {
+				if string(response) != "*-1\r\n" || err != nil {
+					t.Errorf("%s: %q, %v", who, response, err)
 				}
 			}
 		}
@@ -305,7 +305,7 @@ func TestBlockedCommandFailsWhenUserIsRemoved(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
-		cfg, path := guarded(t, service)
+		cfg, path := openWithAuth(t, service)
 		c := dial(t, cfg)
 		c.expect("auth web \"pass of web\"\r\nput b x\r\ntake 0 a\r\n", "+OK", "+OK")
 		settle()
@@ -366,8 +366,8 @@ func TestEachItemIsTakenOnce(t *testing.T) {
 					for range each {
 						taker.send([]string{"take 0 a b\r\n", "take 0 b a\r\n"}[i%2])
 						item := taker.line()
-						if _, isTwice := taken.Swap(item, true); isTwice || item[0] != '+' {
-							t.Errorf("took %q", item)
+						if _, isDuplicate := taken.Swap(item, true); isDuplicate || item[0] != '+' {
+							t.Errorf("take = %q, want an item that was not taken before", item)
 						}
 					}
 				})
@@ -378,7 +378,7 @@ func TestEachItemIsTakenOnce(t *testing.T) {
 	}
 }
 
-// The lock changes hands faster than the hub runs its reads, and has only two versions. No waiter may be forgotten.
+// The lock changes owners faster than the hub runs its reads, and has only two versions. No waiter may miss its wake-up.
 func TestBlockingLock(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -465,7 +465,7 @@ func TestLastWaiterIsNotStarvedByWrites(t *testing.T) {
 }
 
 // A large request followed by a wait for its reply is a common pattern.
-func TestWaitersHoldNoMemoryOfOtherClients(t *testing.T) {
+func TestWaitersReleaseInputBuffers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)

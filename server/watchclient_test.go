@@ -105,22 +105,22 @@ func TestClientWatchTerminalErrors(t *testing.T) {
 		b := newBoardService()
 		s := openTyped(t, b.service(), server.Options{})
 		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, ReplyBytes: 1 << 10, CommandBytes: 1 << 10})
-		follow := func(key string) followed[string] { return startConsumer(t, b.note.Watch(t.Context(), c, key)) }
-		grows, panics, stays := follow("a"), follow("b"), follow("c")
-		for _, f := range []followed[string]{grows, panics, stays} {
+		watch := func(key string) seqConsumer[string] { return startConsumer(t, b.note.Watch(t.Context(), c, key)) }
+		growing, panics, survivor := watch("a"), watch("b"), watch("c")
+		for _, f := range []seqConsumer[string]{growing, panics, survivor} {
 			f.expect("", errBlank)
 		}
 		b.set(t, s, "a", strings.Repeat("x", 2<<10))
-		grows.expectLast(client.ErrTooLarge)
+		growing.expectLast(client.ErrTooLarge)
 		b.set(t, s, "b", "panic")
 		panics.expectLast(client.ErrRefused)
-		follow(strings.Repeat("k", 2<<10)).expectLast(client.ErrTooLarge)
+		watch(strings.Repeat("k", 2<<10)).expectLast(client.ErrTooLarge)
 		unknown := statemachine.Read("unknown", func(*board, string) (string, error) { return "", nil })
 		startConsumer(t, unknown.Watch(t.Context(), c, "a")).expectLast(client.ErrRefused)
 		startConsumer(t, c.Stream(t.Context(), statemachine.Request{Command: client.Command("pin")}, false)).expectLast(client.ErrRefused)
 		startConsumer(t, b.note.Watch(t.Context(), c.Group(7), "a")).expectLast(client.ErrUnavailable)
 		b.set(t, s, "c", "still")
-		stays.expect("still", nil)
+		survivor.expect("still", nil)
 		expectSubscribers(t, s, 1)
 	})
 }
@@ -129,10 +129,10 @@ func TestClientWatchTerminalErrors(t *testing.T) {
 func TestClientWatchesRESPCommands(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		follow := func(streamer statemachine.Streamer, query []byte) followed[statemachine.StreamEvent] {
+		watch := func(streamer statemachine.Streamer, query []byte) seqConsumer[statemachine.StreamEvent] {
 			return startConsumer(t, streamer.Stream(t.Context(), statemachine.Request{Command: query, IsRead: true}, false))
 		}
-		expect := func(f followed[statemachine.StreamEvent], want string) {
+		expect := func(f seqConsumer[statemachine.StreamEvent], want string) {
 			t.Helper()
 			if notice, err := f.next(); string(notice.Answer) != want || err != nil {
 				t.Fatalf("got %q, %v, want %q", notice.Answer, err, want)
@@ -140,7 +140,7 @@ func TestClientWatchesRESPCommands(t *testing.T) {
 		}
 		s, cfg := open(t, groupsService, "")
 		g := createGroup(t, s, openClient(t, cfg.Self().Client), 2)
-		count := follow(g, client.Command("get"))
+		count := watch(g, client.Command("get"))
 		expect(count, ":0\r\n")
 		if _, err := g.Write(t.Context(), client.Command("incr")); err != nil {
 			t.Fatal(err)
@@ -155,7 +155,7 @@ func TestClientWatchesRESPCommands(t *testing.T) {
 		c := openClient(t, openTyped(t, b.service(), server.Options{}).ClientAddr().String())
 		b.set(t, c, "a", "one")
 		b.set(t, c, "b", "two")
-		first, second, other := follow(c, client.Command("note", "a")), follow(c, client.Command("note", "a")), follow(c, client.Command("note", "b"))
+		first, second, other := watch(c, client.Command("note", "a")), watch(c, client.Command("note", "a")), watch(c, client.Command("note", "b"))
 		typed := startConsumer(t, b.note.Watch(t.Context(), c, "a"))
 		expect(first, "$3\r\none\r\n")
 		expect(second, "$3\r\none\r\n")
@@ -185,10 +185,10 @@ func TestClientWatchSurvivesNodeFailure(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				begun, raft := time.Now(), configs[0].Raft
+				start, raft := time.Now(), configs[0].Raft
 				kill(t, servers[(leader+test.killed)%3])
 				b.set(t, writer, "a", "two")
-				took := time.Since(begun) // virtual time
+				took := time.Since(start) // virtual time
 				got, err := f.next()
 				// After a split vote, the nodes correctly report that they have no leader.
 				if errors.Is(err, statemachine.ErrUnconfirmed) && took >= 2*time.Duration(raft.ElectionTicks)*raft.Tick {
@@ -242,7 +242,7 @@ func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 		servers := serveAll(t, configs, b.service)
 		dialer := &mutingDialer{network: nettest.Dialer(t), address: configs[0].Self().Client}
 		c := openClientWith(t, client.Options{Addresses: clientAddresses(configs, 0), Dialer: dialer})
-		var all []followed[string]
+		var all []seqConsumer[string]
 		for range 100 {
 			all = append(all, startConsumer(t, b.note.Watch(t.Context(), c, "a")))
 		}
@@ -251,12 +251,12 @@ func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second) // virtual time
 		dialer.isMuted.Store(true)
-		begun := time.Now()
+		start := time.Now()
 		b.set(t, servers[1], "a", "one")
 		for _, f := range all {
 			f.expect("one", nil)
 		}
-		if took, dials := time.Since(begun), dialer.dials.Load(); took > 2*time.Second || dials > 3 {
+		if took, dials := time.Since(start), dialer.dials.Load(); took > 2*time.Second || dials > 3 {
 			t.Errorf("failover took %v and %d dials, want at most 2s and 3", took, dials)
 		}
 	})
@@ -278,12 +278,12 @@ func TestClientWatchReportsEachOutageOnce(t *testing.T) {
 			{[]int{1, 2}, 0, 3*time.Duration(raft.ElectionTicks)*raft.Tick + 2*raft.Tick + 50*time.Millisecond}, // reported by the node
 			{[]int{0, 1, 2}, 3 * time.Second, 5 * time.Second},
 		} {
-			begun := time.Now()
+			start := time.Now()
 			for _, i := range outage.killed {
 				kill(t, servers[i])
 			}
 			f.expect("", statemachine.ErrUnconfirmed)
-			if took := time.Since(begun); took < outage.least || took > outage.most {
+			if took := time.Since(start); took < outage.least || took > outage.most {
 				t.Errorf("nodes %v down: reported after %v, want %v to %v", outage.killed, took, outage.least, outage.most)
 			}
 			time.Sleep(15 * time.Second)
@@ -321,30 +321,30 @@ func TestRemovedUserLosesIdleWatches(t *testing.T) {
 		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
 		writeUsers(t, cfg.Access.Users, "reader", "web", "ops")
 		s := openWith(t, cfg, b.service(), server.Options{})
-		follow := func(user, password, key string) followed[string] {
+		watch := func(user, password, key string) seqConsumer[string] {
 			c := openClientWith(t, client.Options{Addresses: []string{cfg.Self().Client}, User: user, Password: password})
 			return startConsumer(t, b.note.Watch(t.Context(), c, key))
 		}
-		follow("", "", "a").expectLast(client.ErrRefused)
-		follow("web", "wrong", "a").expectLast(client.ErrRefused)
-		idle, stays := follow("web", "pass of web", "a"), follow("reader", "pass of reader", "b")
+		watch("", "", "a").expectLast(client.ErrRefused)
+		watch("web", "wrong", "a").expectLast(client.ErrRefused)
+		idle, survivor := watch("web", "pass of web", "a"), watch("reader", "pass of reader", "b")
 		idle.expect("", errBlank)
-		stays.expect("", errBlank)
+		survivor.expect("", errBlank)
 		writeUsers(t, cfg.Access.Users, "reader", "ops")
-		begun := time.Now()
+		start := time.Now()
 		idle.expectLast(client.ErrRefused)
-		if took := time.Since(begun); took > usersTime+1100*time.Millisecond { // virtual time
+		if took := time.Since(start); took > usersReloadTime+1100*time.Millisecond { // virtual time
 			t.Errorf("ended after %v", took)
 		}
 		b.set(t, s, "b", "one")
-		stays.expect("one", nil)
+		survivor.expect("one", nil)
 		expectSubscribers(t, s, 1)
 	})
 }
 
-// mockNode listens for the binary protocol until the test ends. It sends what answer returns for each request, and closes the
+// mockNode listens for the binary protocol until the test ends. It sends what respond returns for each request, and closes the
 // connection if that is nil.
-func mockNode(t *testing.T, answer func(wire.Frame) []byte) (address string) {
+func mockNode(t *testing.T, respond func(wire.Frame) []byte) (address string) {
 	listener := nettest.Listen(t)
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -356,7 +356,7 @@ func mockNode(t *testing.T, answer func(wire.Frame) []byte) (address string) {
 					if request, err = wire.ReadFrame(conn, 1<<20); err != nil {
 						return
 					}
-					reply := answer(request)
+					reply := respond(request)
 					if reply == nil {
 						return
 					}
@@ -401,7 +401,7 @@ func TestWatchersSkipOldNodes(t *testing.T) {
 	})
 }
 
-// A node comes back with another generation, as after a restore.
+// A node restarts with another generation, as after a restore.
 func TestClientWatchReportsHistoryReset(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -409,7 +409,7 @@ func TestClientWatchReportsHistoryReset(t *testing.T) {
 		s := openWith(t, cfg, b.service(), server.Options{})
 		b.set(t, s, "a", "one")
 		request, _ := b.note.With("a")
-		answer, err := s.Call(t.Context(), request)
+		response, err := s.Call(t.Context(), request)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -417,7 +417,7 @@ func TestClientWatchReportsHistoryReset(t *testing.T) {
 			if request.Kind != wire.Watch {
 				return wire.AppendFrame(nil, wire.Frame{ID: request.ID, Kind: wire.Reply})
 			}
-			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: answer}), answer...)
+			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: response}), response...)
 		})
 		f := startConsumer(t, b.note.Watch(t.Context(), openClient(t, cfg.Self().Client, restored), "a"))
 		f.expect("one", nil)
@@ -427,8 +427,8 @@ func TestClientWatchReportsHistoryReset(t *testing.T) {
 	})
 }
 
-// follow sends a watch request for a note.
-func (b *boardService) follow(c *frameClient, id uint64, key string) {
+// sendWatch sends a watch request for a note.
+func (b *boardService) sendWatch(c *frameClient, id uint64, key string) {
 	request, _ := b.note.With(key)
 	c.send(wire.Frame{ID: id, Kind: wire.Watch, Payload: request.Command})
 }
@@ -461,7 +461,7 @@ func TestWatchFrames(t *testing.T) {
 			t.Fatalf("watching a write: status = %v, want Refused", reply.Status)
 		}
 		for _, id := range []uint64{100, 101, 101} { // the last replaces the one before it
-			b.follow(c, id, "a")
+			b.sendWatch(c, id, "a")
 			b.expectNote(c, id)
 		}
 		c.send(wire.Frame{ID: 100, Kind: wire.CancelWatch})
@@ -489,8 +489,8 @@ func TestWatchersThatDoNotRead(t *testing.T) {
 		b.set(t, s, "a", note(0))
 		late, never := frames(t, cfg.Self().Client), frames(t, cfg.Self().Client)
 		for id := range uint64(watchers) {
-			b.follow(late, id, "a")
-			b.follow(never, id, "a")
+			b.sendWatch(late, id, "a")
+			b.sendWatch(never, id, "a")
 		}
 		expectSubscribers(t, s, 2*watchers)
 		for i := range changes {
@@ -617,16 +617,16 @@ func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 		dialer := &mutingDialer{network: nettest.Dialer(t)}
 		address := mockNode(t, func(wire.Frame) []byte { return nil })
 		c, b := openClientWith(t, client.Options{Addresses: []string{address}, Dialer: dialer}), newBoardService()
-		var all []followed[string]
+		var all []seqConsumer[string]
 		for range 200 {
 			all = append(all, startConsumer(t, b.note.Watch(t.Context(), c, "a")))
 		}
-		begun := time.Now()
+		start := time.Now()
 		for _, f := range all {
 			f.expect("", statemachine.ErrUnconfirmed)
 		}
-		if dials, most := int(dialer.dials.Load()), int(time.Since(begun)/(50*time.Millisecond)); dials > most {
-			t.Errorf("%d dials in %v", dials, time.Since(begun))
+		if dials, most := int(dialer.dials.Load()), int(time.Since(start)/(50*time.Millisecond)); dials > most {
+			t.Errorf("%d dials in %v", dials, time.Since(start))
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestWatchMetrics(t *testing.T) {
 		cfg.Members, cfg.Limits.Subscribers = cfg.Members[:1], 5
 		s := openWith(t, cfg, b.service(), server.Options{Registry: registry})
 		time.Sleep(time.Second) // virtual time; the history has its first sample
-		var all []followed[string]
+		var all []seqConsumer[string]
 		for _, key := range []string{"a", "a", "a", "b", "b"} {
 			f := startConsumer(t, b.note.Watch(t.Context(), s, key))
 			f.expect("", errBlank)
