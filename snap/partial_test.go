@@ -92,7 +92,7 @@ func TestReceiveResumesInterruptedTransfer(t *testing.T) {
 		t.Error("the received snapshot differs from the one sent")
 	}
 	if got := files(t, dir); len(got) != 1 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("unexpected leftover files: %q", got)
 	}
 	// The sender missed the acknowledgement, and offers the same snapshot again.
 	again := &stream{file: file, breakAt: len(file)}
@@ -100,7 +100,7 @@ func TestReceiveResumesInterruptedTransfer(t *testing.T) {
 		t.Errorf("the transfer of an existing snapshot resumed at %d, error %v; want the end of the file", again.from, err)
 	}
 	if got := files(t, dir); len(got) != 1 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("unexpected leftover files: %q", got)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestCorruptPartialFileIsDiscarded(t *testing.T) {
 	}
 }
 
-// partial leaves a part of a snapshot in a store.
+// partial leaves a partially received snapshot in s.
 func partial(t *testing.T, s *snap.Store, index uint64) {
 	t.Helper()
 	m, file := sent(t, index, 1<<20)
@@ -229,7 +229,7 @@ func TestRemoveGroupDuringReceive(t *testing.T) {
 		t.Error(err)
 	}
 	if got := files(t, dir); len(got) != 0 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("unexpected leftover files: %q", got)
 	}
 }
 

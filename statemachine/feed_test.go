@@ -244,7 +244,7 @@ func TestFeedBehindAPointerIsRejected(t *testing.T) {
 	}
 }
 
-func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
+func TestDeletedTopicIsPurged(t *testing.T) {
 	forEachStorage(t, func(t *testing.T, r *journalReplica) {
 		r.edit(journalEdit{Topic: "other", Times: 3})
 		_, before := r.save()

@@ -88,7 +88,7 @@ func stateRows(t *testing.T, m statemachine.Machine, r listing.Request) (rows []
 			return rows
 		}
 	}
-	t.Fatalf("the pages do not end: %q", rows)
+	t.Fatalf("pagination did not terminate: %q", rows)
 	return nil
 }
 
@@ -128,7 +128,7 @@ func TestStatePaths(t *testing.T) {
 
 	all := stateRows(t, m, listing.Request{Limit: 1})
 	if len(all) != 14 {
-		t.Errorf("the whole state has the rows %q, want 14", all)
+		t.Errorf("rows = %q, want 14 rows", all)
 	}
 	for _, row := range all {
 		r := listing.Request{Limit: 1}

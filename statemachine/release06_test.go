@@ -34,7 +34,7 @@ var (
 
 func goldenNames(s *goldenTable) *statemachine.Table[int, string] { return &s.Names }
 
-// release06 reads a golden file that commit 8c8170e7 has written. Never regenerate these files.
+// release06 reads a golden file written by commit 8c8170e7. Never regenerate these files.
 func release06(t *testing.T, name string) []byte {
 	t.Helper()
 	content, err := os.ReadFile("testdata/release-0.6/" + name)
@@ -80,7 +80,7 @@ func TestRelease06FeedPurge(t *testing.T) {
 	applyAtSecond(t, m, 20, 1, release06(t, "cleanup.tick"))
 	var snapshot bytes.Buffer
 	if err := m.Snapshot(&snapshot); err != nil || bytes.Contains(snapshot.Bytes(), []byte("deleted")) {
-		t.Errorf("the cleanup has left %q, error %v", snapshot.Bytes(), err)
+		t.Errorf("snapshot after cleanup = %q, %v; want no deleted topic", snapshot.Bytes(), err)
 	}
 	if event, _ := s.Events.Get("kept", 1); event != "event" || s.Leases.Len() != 1 {
 		t.Errorf("got the event %q and %d leases, want both unchanged", event, s.Leases.Len())

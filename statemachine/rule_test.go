@@ -60,7 +60,7 @@ func firingTime(t *testing.T, ttl time.Duration, outages ...[2]int) time.Duratio
 			}
 		}
 	}
-	t.Fatal("the timer does not fire")
+	t.Fatal("the timer did not fire")
 	return 0
 }
 
@@ -223,7 +223,7 @@ func TestInvalidRules(t *testing.T) {
 }
 
 // A restored replica would not connect the moved table with the index either.
-func TestMovedTableLeavesItsIndexes(t *testing.T) {
+func TestMovedTableIsDetachedFromIndexes(t *testing.T) {
 	type archive struct {
 		Current, Old statemachine.Table[int, string]
 		Indexes      statemachine.Indexes
@@ -283,7 +283,7 @@ func TestSnapshotKeepsABuildPaused(t *testing.T) {
 	byName := statemachine.Index("name", rosterNames, nameKey).Since(2)
 	list := statemachine.Write("list", func(s *roster, _ statemachine.Meta, _ bool) ([]string, error) { return byName.List(s, "") })
 	m, restored := newRuleMachine(t, byName, list), newRuleMachine(t, byName, list)
-	for id := range 40 { // more than the activation indexes
+	for id := range 40 { // more rows than are indexed during activation
 		_ = stateIn[roster](m).Names.Put(id, "ann") // the index is not unique
 	}
 	applyAtSecond(t, m, 1, 2, typed.Upgrade(2))

@@ -58,7 +58,7 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 	}
 	for size := range r.Command {
 		if _, err := d.Slot(r.Command[:size]); err == nil {
-			t.Errorf("the first %d bytes have a slot", size)
+			t.Errorf("Slot succeeded on a command truncated to %d bytes, want an error", size)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestDownDetector(t *testing.T) {
 				d.observe(a.lasted, a.err)
 			}
 			if d.isDown() != c.want {
-				t.Errorf("%s: down is %t", name, d.isDown())
+				t.Errorf("%s: unexpected isDown() = %t", name, d.isDown())
 			}
 		})
 	}

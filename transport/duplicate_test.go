@@ -40,19 +40,19 @@ func TestDuplicateIdentity(t *testing.T) {
 func TestPeerMovesToAddressOfItsDuplicate(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		a, original := startPair(t, sameDirectory)
-		startThere := func() *testNode {
+		startAtNewAddress := func() *testNode {
 			n := startNode(t, 2, sameDirectory, func(o *transport.Options) { o.Address = nowhere })
 			n.SetPeer(1, a.address)
 			return n
 		}
-		trial := startThere()
+		trial := startAtNewAddress()
 		time.Sleep(20 * time.Second)
 		if s := statsOf(trial, 1); !strings.Contains(s.LastError, "duplicate member") {
-			t.Fatalf("the copy: %+v", s)
+			t.Fatalf("stats = %+v, want a duplicate member error", s)
 		}
 		trial.Close()
 		original.Close()
-		waitConnected(t, startThere(), 1)
+		waitConnected(t, startAtNewAddress(), 1)
 	})
 }
 

@@ -77,7 +77,7 @@ func flushMuch(t *testing.T, first, second []nodeOption) {
 
 // slowRaw is a connection whose writes without waiting return only when the test says so.
 type slowRaw struct {
-	patientConn
+	noDeadlineConn
 	written, proceed chan struct{}
 }
 
@@ -107,7 +107,7 @@ func startSlow(t *testing.T) (a *testNode, written, proceed chan struct{}) {
 			if err != nil {
 				return nil, err
 			}
-			return &slowRaw{conn.(patientConn), written, proceed}, nil
+			return &slowRaw{conn.(noDeadlineConn), written, proceed}, nil
 		}
 	})
 	return a, written, proceed

@@ -28,8 +28,8 @@ func TestGenerationMismatchIsLogged(t *testing.T) {
 	}
 }
 
-// TestCertificatesOutliveARecovery checks that nodes of a restored or recovered cluster connect with their old certificates.
-func TestCertificatesOutliveARecovery(t *testing.T) {
+// TestCertificatesRemainValidAfterRecovery checks that nodes of a restored or recovered cluster connect with their old certificates.
+func TestCertificatesRemainValidAfterRecovery(t *testing.T) {
 	ca, g := newAuthority(t), generation.New("")
 	later := func(o *transport.Options) { o.ClusterID = g.Identity(o.ClusterID) }
 	a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1), later}, []nodeOption{ca.asNode(t, 2), later})

@@ -19,7 +19,7 @@ const nowhere = "127.0.0.1:1"
 // networks holds the *memnet.Network of each test that runs in virtual time. All other tests use loopback sockets.
 var networks sync.Map
 
-// virtual runs a test on a virtual clock and a network in memory. It is for tests in which a timer of the transport could
+// virtual runs a test on a virtual clock and an in-memory network. It is for tests in which a transport timer could
 // change the result.
 func virtual(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -54,28 +54,28 @@ func dial(ctx context.Context, t testing.TB, address string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
 	conn, err := net.Dial("tcp", address)
-	return patient(conn), err
+	return withoutDeadlines(conn), err
 }
 
-// patientConn is a socket that ignores deadlines, which would disconnect peers when the machine stalls for a few seconds.
+// noDeadlineConn is a socket that ignores deadlines, which would disconnect peers when the machine stalls for a few seconds.
 // Deadlines are tested in timeout_test.go.
-type patientConn struct{ *net.TCPConn }
+type noDeadlineConn struct{ *net.TCPConn }
 
-func (patientConn) SetDeadline(time.Time) error      { return nil }
-func (patientConn) SetReadDeadline(time.Time) error  { return nil }
-func (patientConn) SetWriteDeadline(time.Time) error { return nil }
+func (noDeadlineConn) SetDeadline(time.Time) error      { return nil }
+func (noDeadlineConn) SetReadDeadline(time.Time) error  { return nil }
+func (noDeadlineConn) SetWriteDeadline(time.Time) error { return nil }
 
-// patient disables the deadlines of a TCP socket, and returns any other connection unchanged.
-func patient(conn net.Conn) net.Conn {
+// withoutDeadlines disables the deadlines of a TCP socket, and returns any other connection unchanged.
+func withoutDeadlines(conn net.Conn) net.Conn {
 	if socket, ok := conn.(*net.TCPConn); ok {
-		return patientConn{socket}
+		return noDeadlineConn{socket}
 	}
 	return conn
 }
 
-type patientListener struct{ net.Listener }
+type noDeadlineListener struct{ net.Listener }
 
-func (l patientListener) Accept() (net.Conn, error) {
+func (l noDeadlineListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return patient(conn), err
+	return withoutDeadlines(conn), err
 }

@@ -54,7 +54,7 @@ func startNodeOn(t testing.TB, id uint64, listener net.Listener, options ...node
 		Logger: slog.New(slog.NewTextHandler(n.log, nil)),
 	}
 	if _, isBenchmark := t.(*testing.B); !isBenchmark {
-		o.Listener = patientListener{listener}
+		o.Listener = noDeadlineListener{listener}
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, t, address) }
 	}
 	for _, change := range options {

@@ -12,13 +12,13 @@ func noStatus() []byte { return nil }
 func TestProbeOfAnotherCluster(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		a, b := startNode(t, 1), startNode(t, 2)
-		want := transport.Identity{ClusterID: "other", NodeID: newDisk, Incarnation: 7}
+		want := transport.Identity{ClusterID: "other", NodeID: newReplica, Incarnation: 7}
 		b.SetIdentity(want)
 		if got, err := a.Probe(t.Context(), 2, b.address, noStatus); err != nil || got.Identity != want {
 			t.Errorf("Probe = %+v, %v; want %+v", got, err, want)
 		}
 		if len(a.Stats())+len(b.Stats()) > 0 {
-			t.Errorf("the nodes have the peers %v and %v", a.Stats(), b.Stats())
+			t.Errorf("peers = %v and %v, want none", a.Stats(), b.Stats())
 		}
 		if _, err := a.Probe(t.Context(), 3, b.address, noStatus); err == nil {
 			t.Error("a probe for member 3 accepted member 2")

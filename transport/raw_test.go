@@ -86,7 +86,7 @@ func dialRaw(t *testing.T, n *testNode, p []byte) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if socket, ok := conn.(patientConn); ok {
+	if socket, ok := conn.(noDeadlineConn); ok {
 		conn = socket.TCPConn // the deadline below guards against a hang
 	}
 	t.Cleanup(func() { conn.Close() })

@@ -117,7 +117,7 @@ func TestNoRefusalOutlastsItsReplica(t *testing.T) {
 	hears := sync.OnceFunc(func() {
 		defer close(heard)
 		go func() {
-			b.BeginLife(newDisk, 7)
+			b.BeginLife(newReplica, 7)
 			close(begun)
 		}()
 		select {

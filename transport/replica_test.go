@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// newDisk is a new replica of member 2.
-var newDisk = replicaid.New(2, 1<<20)
+// newReplica is a new replica of member 2.
+var newReplica = replicaid.New(2, 1<<20)
 
 // seekRecorder is a handler that records the last call of PeerSeeks.
 type seekRecorder struct {
@@ -27,37 +27,37 @@ func (h *seekRecorder) PeerSeeks(peer, incarnation, replica uint64) {
 	h.last.Store(&[3]uint64{peer, incarnation, replica})
 }
 
-func (h *seekRecorder) handles(o *transport.Options) {
+func (h *seekRecorder) install(o *transport.Options) {
 	h.told = &told{recorder: o.Handler.(*recorder)}
 	o.Handler = h
 }
 
-func knows(n *testNode, peer uint64) bool { return statsOf(n, peer).ID == peer }
+func hasPeer(n *testNode, peer uint64) bool { return statsOf(n, peer).ID == peer }
 
 // A running node switches to a new replica ID. Its peer treats it as a new node, and keeps dialing the configured replica.
 func TestReplicaIDChange(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		a, b := startPair(t)
-		b.BeginLife(newDisk, 7)
-		waitConnected(t, a, newDisk)
+		b.BeginLife(newReplica, 7)
+		waitConnected(t, a, newReplica)
 		waitConnected(t, b, 1)
 		waitFor(t, "the initial replica to be rejected", func() bool {
 			return strings.Contains(statsOf(a, 2).LastError, "node 2 has an unexpected replica ID")
 		})
 		a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)})
-		a.SendRaft(newDisk, 1, []*raftpb.Message{heartbeat(1, newDisk)})
-		b.SendRaft(1, 1, []*raftpb.Message{heartbeat(newDisk, 1)})
+		a.SendRaft(newReplica, 1, []*raftpb.Message{heartbeat(1, newReplica)})
+		b.SendRaft(1, 1, []*raftpb.Message{heartbeat(newReplica, 1)})
 		time.Sleep(patience) // virtual time
-		if got := a.raftArrivals(); len(got) != 1 || got[0].from != newDisk {
+		if got := a.raftArrivals(); len(got) != 1 || got[0].from != newReplica {
 			t.Errorf("node 1 received %v, want one message of the new replica", got)
 		}
-		if got := b.raftArrivals(); len(got) != 1 || got[0].message.GetTo() != newDisk {
+		if got := b.raftArrivals(); len(got) != 1 || got[0].message.GetTo() != newReplica {
 			t.Errorf("the new replica received %v, want only the message addressed to it", got)
 		}
-		if _, incarnation := a.arrivals(newDisk); incarnation != 7 || !knows(a, 2) || statsOf(a, 2).Connected {
+		if _, incarnation := a.arrivals(newReplica); incarnation != 7 || !hasPeer(a, 2) || statsOf(a, 2).Connected {
 			t.Errorf("the new replica has incarnation %d, and the first one is %+v", incarnation, statsOf(a, 2))
 		}
-		if lines := append(a.log.lines(strconv.FormatUint(newDisk, 10)), b.log.lines("rejected peer connection")...); len(lines) > 0 {
+		if lines := append(a.log.lines(strconv.FormatUint(newReplica, 10)), b.log.lines("rejected peer connection")...); len(lines) > 0 {
 			t.Errorf("the logs contain a raw replica ID or a rejection warning: %q", lines)
 		}
 	})
@@ -67,15 +67,15 @@ func TestReplicaIDChange(t *testing.T) {
 func TestDialForAnotherReplica(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var h seekRecorder
-		a, b := startNode(t, 1), startNode(t, newDisk, h.handles)
+		a, b := startNode(t, 1), startNode(t, newReplica, h.install)
 		h.closed.Store(true)
 		a.SetPeer(2, b.address)
 		waitFor(t, "a rejection", func() bool { return statsOf(a, 2).LastError != "" })
-		if knows(b, 1) || h.last.Load() != nil {
+		if hasPeer(b, 1) || h.last.Load() != nil {
 			t.Fatal("a node that was not admitted was registered as a peer")
 		}
 		h.closed.Store(false)
-		waitConnected(t, a, newDisk)
+		waitConnected(t, a, newReplica)
 		waitConnected(t, b, 1)
 		waitFor(t, "the next dial for the initial replica", func() bool { return h.last.Load() != nil })
 		if got := h.last.Load(); *got != [3]uint64{1, 101, 2} {
@@ -90,12 +90,12 @@ func TestLearnedReplicaIsForgotten(t *testing.T) {
 		a, b := startNode(t, 1), startNode(t, 2)
 		b.SetPeer(1, a.address)
 		waitConnected(t, a, 2)
-		b.BeginLife(newDisk, 7)
-		waitConnected(t, a, newDisk)
+		b.BeginLife(newReplica, 7)
+		waitConnected(t, a, newReplica)
 		next := replicaid.New(2, 2<<20)
 		b.BeginLife(next, 9)
 		waitConnected(t, a, next)
-		waitFor(t, "the previous replica to be removed", func() bool { return !knows(a, newDisk) })
+		waitFor(t, "the previous replica to be removed", func() bool { return !hasPeer(a, newReplica) })
 	})
 }
 
@@ -114,10 +114,10 @@ func TestForgottenPeerMayDialAgain(t *testing.T) {
 
 func TestReplicasOfOneMemberDoNotConnect(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		first, later := startNode(t, 2), startNode(t, newDisk)
+		first, later := startNode(t, 2), startNode(t, newReplica)
 		later.SetPeer(2, first.address)
-		first.SetPeer(newDisk, later.address)
-		if knows(later, 2) || knows(first, newDisk) {
+		first.SetPeer(newReplica, later.address)
+		if hasPeer(later, 2) || hasPeer(first, newReplica) {
 			t.Fatal("a node dials another replica of its member")
 		}
 		first.SetPeer(3, later.address)
@@ -130,13 +130,13 @@ func TestCertificatesNameMembers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1)}, []nodeOption{ca.asNode(t, 2)})
-		b.BeginLife(newDisk, 7)
-		waitConnected(t, a, newDisk)
+		b.BeginLife(newReplica, 7)
+		waitConnected(t, a, newReplica)
 		waitConnected(t, b, 1)
 		other := startNode(t, replicaid.New(3, 1<<20), ca.asNode(t, 2))
 		other.SetPeer(1, a.address)
 		waitFor(t, "a rejection", func() bool { return strings.Contains(statsOf(other, 1).LastError, "want connect://test/node/3") })
-		if knows(a, other.id) {
+		if hasPeer(a, other.id) {
 			t.Error("a replica of member 3 was accepted with the certificate of member 2")
 		}
 	})

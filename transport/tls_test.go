@@ -41,13 +41,13 @@ func (a *authority) as(t testing.TB, name string) nodeOption {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, err := tls.X509KeyPair(pair.Cert, pair.Key)
+	cert, err := tls.X509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return func(o *transport.Options) {
 		o.TLS = func() *tls.Config {
-			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own}, RootCAs: a.roots}
+			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert}, RootCAs: a.roots}
 		}
 	}
 }
@@ -56,7 +56,7 @@ func (a *authority) asNode(t testing.TB, id uint64) nodeOption {
 	return a.as(t, certs.NodeName("test", id))
 }
 
-func optionally(o *transport.Options) { o.TLSOptional = true }
+func withOptionalTLS(o *transport.Options) { o.TLSOptional = true }
 
 // startSecurePair starts nodes 1 and 2 with separate options, and configures them as peers.
 func startSecurePair(t testing.TB, first, second []nodeOption) (a, b *testNode) {
@@ -161,19 +161,19 @@ func TestRollingTLSMigration(t *testing.T) {
 		b    []nodeOption
 	}{
 		{"TLS disabled", nil},
-		{"TLS optional", []nodeOption{ca.asNode(t, 2), optionally}},
+		{"TLS optional", []nodeOption{ca.asNode(t, 2), withOptionalTLS}},
 		{"TLS required", []nodeOption{ca.asNode(t, 2)}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1), optionally}, test.b)
+			a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1), withOptionalTLS}, test.b)
 			waitConnected(t, a, 2)
 			waitConnected(t, b, 1)
 		})
 	}
 	t.Run("another node's certificate is still rejected", func(t *testing.T) {
 		t.Parallel()
-		a, _ := startSecurePair(t, []nodeOption{ca.asNode(t, 1), optionally}, []nodeOption{ca.asNode(t, 3), optionally})
+		a, _ := startSecurePair(t, []nodeOption{ca.asNode(t, 1), withOptionalTLS}, []nodeOption{ca.asNode(t, 3), withOptionalTLS})
 		waitFor(t, "the reason", func() bool {
 			return strings.Contains(statsOf(a, 2).LastError, "the certificate is for connect://test/node/3")
 		})

@@ -32,6 +32,6 @@ func TestDeletedSegmentAfterAMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, err := private.Of(l).Deleted(); err != nil || d.Active || !slices.Contains(d.Groups, 9) {
-		t.Errorf("Deleted returns %+v, %v, want group 9 in an older segment", d, err)
+		t.Errorf("Deleted = %+v, %v; want group 9 in an older segment", d, err)
 	}
 }

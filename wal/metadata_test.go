@@ -20,10 +20,10 @@ func TestMetadataSurvivesRotationAndRestart(t *testing.T) {
 		appendUntilRotation(t, l, 1, 1, 500)
 		o.Metadata = []byte("ignored for an existing log")
 		if got, ok := reopen(t, l, o).Metadata(); !ok || !bytes.Equal(got, want) {
-			t.Errorf("%d bytes are opened as %q, %t", size, got, ok)
+			t.Errorf("size %d: Metadata = %q, %t", size, got, ok)
 		}
 		if got, ok, err := wal.ReadMetadata(wal.InspectOptions{FS: o.FS, Dir: o.Dir}); !ok || !bytes.Equal(got, want) {
-			t.Errorf("%d bytes are read as %q, %t, %v", size, got, ok, err)
+			t.Errorf("size %d: ReadMetadata = %q, %t, %v", size, got, ok, err)
 		}
 	}
 }

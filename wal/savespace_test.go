@@ -20,10 +20,10 @@ func TestSaveSpaceRemovesSpareSegments(t *testing.T) {
 				t.Errorf("%s: %+v, want %d prepared segments", when, s, want)
 			}
 		}
-		wantPrepared("at first", 3)
+		wantPrepared("initially", 3)
 		before := fs.Used()
 		private.Of(l).SaveSpace(true)
-		wantPrepared("while it saves space", 1)
+		wantPrepared("with SaveSpace", 1)
 		if freed := before - fs.Used(); freed != 2*o.SegmentBytes {
 			t.Errorf("%d bytes were freed, want two segments", freed)
 		}

@@ -211,7 +211,7 @@ func (c *cluster) checkFiles(writes []*write) {
 		}))
 	}
 	if !bytes.Contains(stored, []byte(key)) || !bytes.Contains(stored, []byte(writes[0].key)) {
-		c.t.Fatal("the search finds no key of an effect, so it could not find a trace ID")
+		c.t.Fatal("effect keys not found in the data directories, so the trace ID check would be vacuous")
 	}
 	for _, w := range append(writes, &write{caller: caller}) {
 		if id := w.caller.TraceID(); bytes.Contains(stored, id[:]) || bytes.Contains(stored, []byte(id.String())) {

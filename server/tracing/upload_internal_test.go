@@ -97,7 +97,7 @@ func TestResponses(t *testing.T) {
 	}
 }
 
-func TestRetryAfterOutlastsABatch(t *testing.T) {
+func TestRetryAfterAppliesToNextBatch(t *testing.T) {
 	const pause = 15 * time.Second
 	for _, header := range []func() string{
 		func() string { return "15" },

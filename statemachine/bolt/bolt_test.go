@@ -244,9 +244,9 @@ func TestDeletedDeclaredBucketIsRecreated(t *testing.T) {
 	clear := statemachine.Write("clear", func(tx *bbolt.Tx, _ statemachine.Meta, _ struct{}) (int, error) {
 		return 0, tx.DeleteBucket([]byte("lists"))
 	})
-	made, err := bolt.Buckets("lists")(clear, add)
+	machine, err := bolt.Buckets("lists")(clear, add)
 	must(t, err)
-	m := made.(durable)
+	m := machine.(durable)
 	t.Cleanup(func() { _ = m.Close() })
 	_, err = m.Open(t.TempDir())
 	must(t, err)

@@ -213,11 +213,11 @@ func TestBucketWhosePagesAreAllEmpty(t *testing.T) {
 		must(t, b.Delete(k))
 	}
 	if k, v := bolt.Last(b); k != nil || v != nil {
-		t.Errorf("Last returns %s", pair(k, v))
+		t.Errorf("Last = %s, want nil", pair(k, v))
 	}
 	must(t, b.Put(key(50), nil))
 	if got, want := pair(bolt.Last(b)), pair(key(50), []byte{}); got != want {
-		t.Errorf("Last returns %s, want %s", got, want)
+		t.Errorf("Last = %s, want %s", got, want)
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
 	fulltest.Only(t)
 	for _, test := range []struct {
-		name        string
-		count, most int // the total number of items, and the maximum per transaction
-		item        byte
-		after       []byte // the bytes after the name
+		name            string
+		count, maxPerTx int // the total number of items, and the maximum per transaction
+		item            byte
+		after           []byte // the bytes after the name
 	}{
 		{"keys", 210_000, 100_000, itemPair, []byte{0}},
 		{"buckets", 50_000, 20_000, itemBucket, []byte{0, itemClose}},
@@ -34,12 +34,12 @@ func TestRestoreOfSmallItemsCommitsOften(t *testing.T) {
 		if err := m.Restore(bytes.NewReader(stream)); err != nil {
 			t.Fatal(err)
 		}
-		if commits := m.tx.ID() - first; commits < test.count/test.most {
-			t.Errorf("%d %s took %d commits, want at least one per %d", test.count, test.name, commits, test.most)
+		if commits := m.tx.ID() - first; commits < test.count/test.maxPerTx {
+			t.Errorf("%d %s took %d commits, want at least one per %d", test.count, test.name, commits, test.maxPerTx)
 		}
-		var back bytes.Buffer
-		if err := m.Snapshot(&back); err != nil || !bytes.Equal(back.Bytes(), stream) {
-			t.Errorf("the state of %s has changed, %v", test.name, err)
+		var snapshot bytes.Buffer
+		if err := m.Snapshot(&snapshot); err != nil || !bytes.Equal(snapshot.Bytes(), stream) {
+			t.Errorf("%s: snapshot differs from the restored stream (error: %v)", test.name, err)
 		}
 	}
 }

@@ -198,6 +198,6 @@ func TestTimePassesDuringARead(t *testing.T) {
 	})
 	smtest.Check(t, func() *timed { return &timed{now: &now} }, func(r *rand.Rand) (statemachine.Request, error) { return look.With(r.Int()) })
 	if now == 0 {
-		t.Error("no time has passed")
+		t.Error("the clock did not advance")
 	}
 }

@@ -35,7 +35,7 @@ func drawScores(r *rand.Rand) (statemachine.Request, error) {
 	return score.With(name)
 }
 
-// fileMachine writes its whole state with each commit. It has a bug that the test selects.
+// fileMachine writes its entire state with each commit. It has a bug that the test selects.
 type fileMachine struct {
 	commands *statemachine.Commands[scores]
 	mistake  string

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Commit 8c8170e7 has written the golden file for the type original, with atomic writes. Never regenerate it.
+// Commit 8c8170e7 wrote the golden file for the type original, with atomic writes. Never regenerate it.
 func TestRelease06HistoryTypes(t *testing.T) {
 	type original struct{ Count, Sum int }
 	type swapped struct{ Sum, Count int }

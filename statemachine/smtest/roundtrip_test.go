@@ -91,7 +91,7 @@ func (m *memos) Restore(r io.Reader) error {
 	return nil
 }
 
-func TestOwnSnapshots(t *testing.T) {
+func TestCustomSnapshotRoundTrip(t *testing.T) {
 	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "")
 	t.Setenv("CONNECT_SEED", "1")

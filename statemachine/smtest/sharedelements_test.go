@@ -17,7 +17,7 @@ type club struct {
 	ByID, ByCard statemachine.Map[int, *member]
 }
 
-// Elements that share memory are two copies after a restore. So a command that changes one in place has to store it in the other too.
+// Elements that share memory become separate copies after a restore, so a command that modifies one must store it in both Maps.
 func TestElementsThatShareMemory(t *testing.T) {
 	fulltest.Only(t)
 	for name, test := range map[string]struct {

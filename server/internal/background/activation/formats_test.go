@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
 )
 
-// formatsAt returns the formats in the status of the node with an admin address.
+// formatsAt returns the formats that the node at the given admin address reports.
 func formatsAt(t *testing.T, address string) *admin.Formats {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(t).DialContext, DisableKeepAlives: true}}

@@ -10,14 +10,14 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// takeAll also returns the attempts that the first take has granted.
+// takeAll calls take twice, to include the attempts that the first call grants.
 func takeAll(q *queue) []*attempt {
 	first, _ := q.take(time.Time{})
 	second, _ := q.take(time.Time{})
 	return append(first, second...)
 }
 
-func TestKeysAndTenantsTakeTurns(t *testing.T) {
+func TestKeysAndTenantsAreScheduledRoundRobin(t *testing.T) {
 	q := newQueue(newScheduler(typed.EffectPolicy{Concurrency: 1, HasTenants: true}), allGroups)
 	for i, name := range []string{"Ax", "Ax", "Ax", "Ay", "Ay", "Bx", "Bx"} {
 		q.add([]typed.Item{{ID: int64(i + 1), Tenant: name[:1], OrderKey: name[1:]}}, 0)
@@ -122,7 +122,7 @@ func TestSchedulerAgainstModel(t *testing.T) {
 			}
 		}
 		if s.used != (slotCount{}) || len(s.tenants)+len(queues[0].last)+queues[0].delayed.Len() > 0 {
-			t.Fatalf("seed %d: closing left the slots %v and the tenants %v", seed, s.used, s.tenants)
+			t.Fatalf("seed %d: after close: used slots = %v, tenants = %v; want none", seed, s.used, s.tenants)
 		}
 	}
 }

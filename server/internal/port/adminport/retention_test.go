@@ -23,7 +23,7 @@ import (
 
 // All sleeps in this file use the virtual clock.
 
-// mailer has everything that expires. Its mails always fail. A mail's number modulo 2 is its order key, and modulo 3 its tenant.
+// mailer has one of each kind of expiring data. Sending always fails. Mail n has order key n%2 and tenant n%3.
 type mailer struct {
 	Events           statemachine.Feed[int]
 	Alarms           statemachine.Timers[int]

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-func TestSpellingsOfAKey(t *testing.T) {
+func TestIdempotencyKeyParsing(t *testing.T) {
 	keyOf := func(values ...string) (*idempotency.Key, error) {
 		r := httptest.NewRequest(http.MethodPost, "/pay", nil)
 		r.Header[idempotencyHeader] = values
@@ -32,7 +32,7 @@ func TestSpellingsOfAKey(t *testing.T) {
 			t.Fatalf("%s: %v", header, err)
 		}
 		if key.Canonical != idempotency.NewID("", "pay", want) {
-			t.Errorf("%s is not the key %s", header, want)
+			t.Errorf("header %s: canonical ID does not match key %s", header, want)
 		}
 		if key.ID != idempotency.NewID("", "pay", header) {
 			t.Errorf("%s would not match the key that release 0.4 stored", header)

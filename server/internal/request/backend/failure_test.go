@@ -49,11 +49,11 @@ func TestFailures(t *testing.T) {
 		// The error text must agree with the outcome.
 		wantNotApplied := node.OutcomeOf(test.err) == node.NotApplied
 		if gotNotApplied := strings.Contains(f.Text, "not applied"); gotNotApplied != wantNotApplied {
-			t.Errorf("%v: not applied is %v, the text is %q", test.err, wantNotApplied, f.Text)
+			t.Errorf("%v: NotApplied = %v, which contradicts the text %q", test.err, wantNotApplied, f.Text)
 		}
 	}
 	if f := failureOf(&node.NotLeaderError{Leader: 2}, commands.Write, address); !strings.HasSuffix(
 		f.Text, "ask 127.0.0.1:7002") {
-		t.Errorf("the leader is not named: %q", f.Text)
+		t.Errorf("text = %q, want the leader's address", f.Text)
 	}
 }

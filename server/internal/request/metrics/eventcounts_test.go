@@ -38,6 +38,6 @@ func TestEveryEventKindHasASeriesAtStartup(t *testing.T) {
 		return true
 	})
 	if kinds == 0 {
-		t.Error("no kind of event was found")
+		t.Error("found no EventKind constants")
 	}
 }

@@ -40,7 +40,7 @@ func TestHistoryTimeSeries(t *testing.T) {
 		{"writes", r.Writes, [4]float64{200, unknown, unknown, 0}},
 		{"reads", r.Reads, [4]float64{0, unknown, unknown, 0}},
 		{"failed", r.Failed, [4]float64{0.4, unknown, unknown, 0}},
-		{"answers", r.Updates, [4]float64{7, unknown, unknown, 0}},
+		{"updates", r.Updates, [4]float64{7, unknown, unknown, 0}},
 		{"sync", r.Sync, [4]float64{0.004, unknown, unknown, unknown}},
 		{"read p99", r.ReadP99, [4]float64{26.2, unknown, unknown, unknown}}, // the last bound
 	} {
@@ -49,9 +49,9 @@ func TestHistoryTimeSeries(t *testing.T) {
 		}
 	}
 	// Buckets double, so a quantile is within a factor of two.
-	for name, is := range map[string][2]float64{"p50": {r.WriteP50[0], 0.001}, "p99": {r.WriteP99[0], 0.1}} {
-		if math.Abs(math.Log2(is[0]/is[1])) > 1 {
-			t.Errorf("the %s of writes is %v s, want about %v", name, is[0], is[1])
+	for name, pair := range map[string][2]float64{"p50": {r.WriteP50[0], 0.001}, "p99": {r.WriteP99[0], 0.1}} {
+		if math.Abs(math.Log2(pair[0]/pair[1])) > 1 {
+			t.Errorf("the %s of writes is %v s, want about %v", name, pair[0], pair[1])
 		}
 	}
 	for range 2 * maxPoints {

@@ -19,7 +19,7 @@ func TestSlowWriteLogIsRateLimited(t *testing.T) {
 		s := SlowWrites{logger: slog.New(slog.NewTextHandler(&out, nil)), limit: time.Second, start: time.Now()}
 		slow := node.WriteTimes{Group: 7, Index: 904, Queue: time.Millisecond, Log: 2 * time.Second,
 			Replicate: 3 * time.Millisecond, Apply: time.Millisecond}
-		logs := func(what, want string) {
+		check := func(what, want string) {
 			t.Helper()
 			_, got, _ := strings.Cut(out.String(), "level=")
 			if out.Reset(); got != want {
@@ -27,14 +27,14 @@ func TestSlowWriteLogIsRateLimited(t *testing.T) {
 			}
 		}
 		s.logStages(&node.WriteTimes{Group: 7, Index: 903, Log: 999 * time.Millisecond}, trace.TraceID{})
-		logs("a quick write", "")
+		check("fast", "")
 		s.logStages(&slow, trace.TraceID{})
-		logs("a slow one", "WARN msg=\"slow write\" group=7 index=904 took=2.005s queue=1ms log=2s replicate=3ms apply=1ms not_logged=0\n")
+		check("slow", "WARN msg=\"slow write\" group=7 index=904 took=2.005s queue=1ms log=2s replicate=3ms apply=1ms not_logged=0\n")
 		s.logStages(&slow, trace.TraceID{})
 		s.LogForwarded(7, 2, time.Minute, nil, trace.TraceID{})
-		logs("two more at once", "")
+		check("rate limited", "")
 		time.Sleep(time.Second)
 		s.LogForwarded(7, 2, time.Minute, errors.New("lost"), trace.TraceID{})
-		logs("a forwarded write", "WARN msg=\"slow write\" group=7 leader=2 took=1m0s outcome=unknown not_logged=2\n")
+		check("forwarded", "WARN msg=\"slow write\" group=7 leader=2 took=1m0s outcome=unknown not_logged=2\n")
 	})
 }

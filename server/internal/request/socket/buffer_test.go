@@ -26,7 +26,7 @@ func TestBufferGrowsAsBytesArrive(t *testing.T) {
 	}
 }
 
-func TestInBuffersShareABudget(t *testing.T) {
+func TestInputBuffersShareABudget(t *testing.T) {
 	budget := NewBudget(256 << 10)
 	first, second := NewBuffer(budget), NewBuffer(budget)
 	zeros := func(n int) *bytes.Reader { return bytes.NewReader(make([]byte, n)) }
@@ -37,7 +37,7 @@ func TestInBuffersShareABudget(t *testing.T) {
 		err = second.Fill(source)
 	}
 	if err != ErrNoMemory || len(second.Unread()) != LargeBytes {
-		t.Fatalf("%d bytes arrived, then %v", len(second.Unread()), err)
+		t.Fatalf("got %d unread bytes, %v; want LargeBytes, ErrNoMemory", len(second.Unread()), err)
 	}
 	first.Release()
 	if err := second.Fill(zeros(1)); err != nil {

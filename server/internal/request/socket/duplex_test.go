@@ -24,30 +24,30 @@ func budgetOf(size int64) *atomic.Int64 {
 // The client and the server both write more than the network buffers before they read.
 func TestBothSidesWriteFirst(t *testing.T) {
 	t.Parallel()
-	request := make([]byte, largeAnswer)
+	request := make([]byte, largeResponse)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(request)
 	for name, test := range map[string]struct {
 		budget         int64
 		readAheadAfter time.Duration
 		want           error
 	}{
-		"enough memory":     {2 * largeAnswer, slowPeriod / 4, nil},
-		"too little memory": {largeAnswer / 4, slowPeriod / 4, os.ErrDeadlineExceeded},
-		"not allowed":       {2 * largeAnswer, 0, os.ErrDeadlineExceeded},
+		"enough memory":     {2 * largeResponse, slowPeriod / 4, nil},
+		"too little memory": {largeResponse / 4, slowPeriod / 4, os.ErrDeadlineExceeded},
+		"not allowed":       {2 * largeResponse, 0, os.ErrDeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				ours, client := pair(t)
+				server, client := pair(t)
 				go func() {
 					if _, err := client.Write(request); err == nil {
 						_, _ = io.Copy(io.Discard, client)
 					}
 				}()
 				budget := budgetOf(test.budget)
-				d := NewDuplex(ours, budget)
+				d := NewDuplex(server, budget)
 				d.ReadAheadAfter(test.readAheadAfter)
 				_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
-				if _, err := d.Write(make([]byte, largeAnswer)); !errors.Is(err, test.want) {
+				if _, err := d.Write(make([]byte, largeResponse)); !errors.Is(err, test.want) {
 					t.Fatalf("got %v, want %v", err, test.want)
 				}
 				got := make([]byte, len(request)/2) // the rest is left to Release
@@ -66,18 +66,18 @@ func TestBothSidesWriteFirst(t *testing.T) {
 }
 
 // The client sends nothing while the write is blocked.
-func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
+func TestReadDeadlineAppliesToPendingReadAhead(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		ours, client := pair(t)
-		budget := budgetOf(largeAnswer)
-		d := NewDuplex(ours, budget)
+		server, client := pair(t)
+		budget := budgetOf(largeResponse)
+		d := NewDuplex(server, budget)
 		d.ReadAheadAfter(slowPeriod / 4)
 		time.AfterFunc(slowPeriod, func() { _, _ = io.Copy(io.Discard, client) })
-		if _, err := d.Write(make([]byte, largeAnswer)); err != nil {
+		if _, err := d.Write(make([]byte, largeResponse)); err != nil {
 			t.Fatal(err)
 		}
-		if budget.Load() != largeAnswer {
+		if budget.Load() != largeResponse {
 			t.Error("an idle client holds memory")
 		}
 		_ = d.SetReadDeadline(time.Now().Add(slowPeriod))
@@ -87,13 +87,13 @@ func TestDeadlineEndsAReadThatOutlastsTheWrite(t *testing.T) {
 	})
 }
 
-// One client sends more than the whole budget, and never reads.
+// One client sends more than the entire budget, and never reads.
 func TestClientsShareTheBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		request, budget := make([]byte, largeAnswer), budgetOf(4*largeAnswer)
+		request, budget := make([]byte, largeResponse), budgetOf(4*largeResponse)
 		exchange := func(requests int) (*Duplex, error) {
-			ours, client := pair(t)
+			server, client := pair(t)
 			go func() {
 				for range requests {
 					if _, err := client.Write(request); err != nil {
@@ -102,7 +102,7 @@ func TestClientsShareTheBudget(t *testing.T) {
 				}
 				_, _ = io.Copy(io.Discard, client)
 			}()
-			d := NewDuplex(ours, budget)
+			d := NewDuplex(server, budget)
 			d.ReadAheadAfter(slowPeriod / 8)
 			_ = d.SetWriteDeadline(time.Now().Add(slowPeriod))
 			_, err := d.Write(request)
@@ -122,19 +122,19 @@ func TestClientsShareTheBudget(t *testing.T) {
 	})
 }
 
-// TestSendOverTCP uses a real socket, which takes a part of a large reply at once and the rest by ordinary writes.
+// TestSendOverTCP uses a real socket, which accepts part of a large reply immediately. The rest needs blocking writes.
 func TestSendOverTCP(t *testing.T) {
 	t.Parallel()
-	ours, client := pair(t)
-	reply := make([]byte, largeAnswer)
+	server, client := pair(t)
+	reply := make([]byte, largeResponse)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(reply)
-	d, received := NewDuplex(ours, budgetOf(0)), make(chan []byte)
+	d, received := NewDuplex(server, budgetOf(0)), make(chan []byte)
 	go func() {
 		all, _ := io.ReadAll(client)
 		received <- all
 	}()
-	for _, part := range [][]byte{reply[:5], reply[5 : largeAnswer-5], reply[largeAnswer-5:]} {
-		_ = d.SetWriteDeadline(time.Unix(1, 0)) // as an earlier write leaves it
+	for _, part := range [][]byte{reply[:5], reply[5 : largeResponse-5], reply[largeResponse-5:]} {
+		_ = d.SetWriteDeadline(time.Unix(1, 0)) // an expired deadline from an earlier write
 		if err := d.Send(part, waittest.Timeout); err != nil {
 			t.Error(err)
 		}
@@ -152,10 +152,10 @@ func TestSendOverTCP(t *testing.T) {
 func TestNothingIsSentAfterAFailure(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		ours, client := pair(t)
-		d, received := NewDuplex(ours, budgetOf(0)), make(chan []byte)
-		if err := d.Send(make([]byte, largeAnswer), slowPeriod); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("to a client that does not read: %v, want a timeout", err)
+		server, client := pair(t)
+		d, received := NewDuplex(server, budgetOf(0)), make(chan []byte)
+		if err := d.Send(make([]byte, largeResponse), slowPeriod); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("Send to a stalled client = %v, want a timeout", err)
 		}
 		go func() {
 			all, _ := io.ReadAll(client)
@@ -164,7 +164,7 @@ func TestNothingIsSentAfterAFailure(t *testing.T) {
 		err := d.Send([]byte("next"), waittest.Timeout)
 		_ = d.Close()
 		if got := <-received; err == nil || bytes.HasSuffix(got, []byte("next")) {
-			t.Errorf("the next reply: error %v, and the client's input ends with %q", err, got[max(0, len(got)-8):])
+			t.Errorf("second Send = %v, received data ends with %q; want an error and no second reply", err, got[max(0, len(got)-8):])
 		}
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/test/memnet"
 )
 
-// A load balancer uses a connection again after it has been idle for up to ten minutes.
-func TestIdleConnectionOutlastsALoadBalancer(t *testing.T) {
+// A load balancer reuses a connection after it has been idle for up to ten minutes.
+func TestIdleTimeoutExceedsLoadBalancerTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Network
 		l, err := network.Listen(network.Address())

@@ -19,32 +19,32 @@ func TestSlowReaderWithTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		made, err := ca.Issue(certs.NodeName("test", 1), nil)
+		issued, err := ca.Issue(certs.NodeName("test", 1), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		own, err := tls.X509KeyPair(made.Cert, made.Key)
+		cert, err := tls.X509KeyPair(issued.Cert, issued.Key)
 		if err != nil {
 			t.Fatal(err)
 		}
 		socket, other := pair(t)
 		const period = slowPeriod / 4
-		ours := tls.Server(UnderTLS(socket, period), &tls.Config{Certificates: []tls.Certificate{own}})
+		server := tls.Server(UnderTLS(socket, period), &tls.Config{Certificates: []tls.Certificate{cert}})
 		client := tls.Client(other, &tls.Config{InsecureSkipVerify: true})
 		written := make(chan error, 1)
-		go func() { written <- Write(ours, make([]byte, largeAnswer), period) }()
-		begun := time.Now()
-		if err := other.SetDeadline(begun.Add(time.Minute)); err != nil {
+		go func() { written <- Write(server, make([]byte, largeResponse), period) }()
+		start := time.Now()
+		if err := other.SetDeadline(start.Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
-		for read := 0; read < largeAnswer; read += 1 << 20 {
+		for read := 0; read < largeResponse; read += 1 << 20 {
 			if _, err := io.CopyN(io.Discard, client, 1<<20); err != nil {
-				t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(begun), err, <-written)
+				t.Fatalf("after %d bytes and %v: %v, %v", read, time.Since(start), err, <-written)
 			}
 			time.Sleep(period / 8) // simulates a slow reader
 		}
-		if err := <-written; err != nil || time.Since(begun) < 2*period {
-			t.Errorf("after %v: %v", time.Since(begun), err)
+		if err := <-written; err != nil || time.Since(start) < 2*period {
+			t.Errorf("after %v: %v", time.Since(start), err)
 		}
 	})
 }

@@ -180,7 +180,7 @@ type observer struct {
 	unconfirmed int
 }
 
-func (o *observer) note(result mark, index uint64) {
+func (o *observer) record(result mark, index uint64) {
 	o.seen = append(o.seen, statemachine.Update[mark]{Answer: result, Index: index})
 	o.count.Store(result.Count)
 }
@@ -195,7 +195,7 @@ func (o *observer) watchUpdates(ctx context.Context, c *client.Client) {
 		case err != nil || u.IsAnew:
 			o.t.Errorf("Go: %+v, %v", u, err)
 		default:
-			o.note(u.Answer, u.Index)
+			o.record(u.Answer, u.Index)
 		}
 	}
 }
@@ -255,7 +255,7 @@ func (o *observer) readEvents(stream io.Reader, node int, id string) string {
 			}
 			id = fields["id"]
 			o.node.Store(int64(node))
-			o.note(result, index)
+			o.record(result, index)
 		}
 		clear(fields)
 	}

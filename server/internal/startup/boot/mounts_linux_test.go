@@ -37,8 +37,8 @@ func TestCheckMounted(t *testing.T) {
 		{name: "a mount unit", data: "TOP/disk/a", unit: "[Mount]\nWhere=TOP/disk\n", mounted: root, waits: true},
 		{name: "mounted", data: "TOP/disk/a", fstab: root + disk, mounted: root + disk},
 		{name: "mounted through a link", data: "TOP/disk/a", fstab: "/dev/b TOP/link ext4", mounted: root + disk},
-		{name: "a volume further down", data: "TOP/disk/a", fstab: disk, mounted: root + "/dev/c TOP/disk/a xfs"},
-		{name: "a log is there", data: "TOP/disk/old", fstab: disk, mounted: root},
+		{name: "nested volume", data: "TOP/disk/a", fstab: disk, mounted: root + "/dev/c TOP/disk/a xfs"},
+		{name: "existing WAL", data: "TOP/disk/old", fstab: disk, mounted: root},
 		{name: "not to be mounted at boot", data: "TOP/disk/a", fstab: "/dev/b TOP/disk ext4 user,noauto 0 0", mounted: root},
 		{name: "a similar name", data: "TOP/disk2", fstab: disk, mounted: root},
 		{name: "a comment, and swap", data: "TOP/disk", fstab: " #" + disk + "/dev/c none swap", mounted: root},
@@ -56,15 +56,15 @@ func TestCheckMounted(t *testing.T) {
 	}
 }
 
-// A line of fstab may be out of date, and the user of the node may not be allowed to change it.
+// An fstab entry may be stale, and the operator may lack permission to edit it.
 func TestMountsAreIgnoredWithoutAWait(t *testing.T) {
 	top := resolve(t.TempDir())
 	machine := fstest.MapFS{
 		"etc/fstab":        {Data: []byte("/dev/b " + strings.ReplaceAll(top, " ", `\040`) + " ext4 nofail")},
 		"proc/self/mounts": {Data: []byte("/dev/a / ext4 rw")},
 	}
-	for w, refuses := range map[*Waiter]bool{nil: false, {Limit: 0}: false, {Limit: 1}: true} {
-		if err := w.CheckMounted(machine, top); (err != nil) != refuses {
+	for w, wantErr := range map[*Waiter]bool{nil: false, {Limit: 0}: false, {Limit: 1}: true} {
+		if err := w.CheckMounted(machine, top); (err != nil) != wantErr {
 			t.Errorf("%+v: %v", w, err)
 		}
 	}

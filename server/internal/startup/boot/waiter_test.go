@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-func TestWaitEnds(t *testing.T) {
+func TestWaiterRetriesOnlyTemporaryErrors(t *testing.T) {
 	bind := func(errno syscall.Errno) error {
 		return &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", errno)}
 	}
@@ -46,10 +46,10 @@ func TestWaitEnds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			w := Waiter{Limit: limit, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-			begun := time.Now()
+			start := time.Now()
 			err := w.Do(t.Context(), func() error { return fmt.Errorf("step: %w", c.err) })
-			if took := time.Since(begun); !errors.Is(err, c.err) || took != c.want || w.Reason() != nil {
-				t.Errorf("%v: Do returns %v after %v, want %v; the reason is still %v", c.err, err, took, c.want, w.Reason())
+			if took := time.Since(start); !errors.Is(err, c.err) || took != c.want || w.Reason() != nil {
+				t.Errorf("%v: Do = %v after %v, want %v; Reason = %v, want nil", c.err, err, took, c.want, w.Reason())
 			}
 			if lines, want := strings.Count(log.String(), "\n"), int(c.want/logInterval); lines != want {
 				t.Errorf("%v: %d lines in the log, want %d", c.err, lines, want)
@@ -58,25 +58,25 @@ func TestWaitEnds(t *testing.T) {
 	}
 }
 
-func TestStopEndsTheWaitAtOnce(t *testing.T) {
+func TestCancellationStopsWaiterImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stopAfter = time.Second + time.Millisecond
 		ctx, cancel := context.WithTimeout(t.Context(), stopAfter)
 		defer cancel()
-		w, begun := Waiter{Limit: time.Hour, Logger: slog.New(slog.DiscardHandler)}, time.Now()
-		if err := w.Do(ctx, func() error { return wal.ErrLocked }); !errors.Is(err, ErrStopped) || time.Since(begun) != stopAfter {
-			t.Errorf("Do returns %v after %v", err, time.Since(begun))
+		w, start := Waiter{Limit: time.Hour, Logger: slog.New(slog.DiscardHandler)}, time.Now()
+		if err := w.Do(ctx, func() error { return wal.ErrLocked }); !errors.Is(err, ErrStopped) || time.Since(start) != stopAfter {
+			t.Errorf("Do = %v after %v", err, time.Since(start))
 		}
 	})
 }
 
-// The virtual clock begins in the year 2000, as that of a machine without a battery does.
-func TestCertificateIsAcceptedWhenTheClockReachesIt(t *testing.T) {
+// The virtual clock starts in the year 2000, like a machine without an RTC battery.
+func TestWaiterRetriesUntilCertificateIsValid(t *testing.T) {
 	authority, ca, err := certs.NewAuthority("test")
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, err := authority.Issue(certs.NodeName("test", 1), nil)
+	issued, err := authority.Issue(certs.NodeName("test", 1), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestCertificateIsAcceptedWhenTheClockReachesIt(t *testing.T) {
 		}
 		return path
 	}
-	files, now := certs.Files{Cert: write(own.Cert), Key: write(own.Key), CA: write(ca.Cert)}, time.Now()
+	files, now := certs.Files{Cert: write(issued.Cert), Key: write(issued.Key), CA: write(ca.Cert)}, time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		w := Waiter{Limit: 100 * 365 * 24 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 		tries := 0
@@ -99,7 +99,7 @@ func TestCertificateIsAcceptedWhenTheClockReachesIt(t *testing.T) {
 			return err
 		})
 		if err != nil || tries != 3 {
-			t.Errorf("Do returns %v after %d tries, want nil after 3", err, tries)
+			t.Errorf("Do = %v after %d tries, want nil after 3", err, tries)
 		}
 	})
 }

@@ -136,7 +136,7 @@ func TestAnotherHistoryIsNotChecked(t *testing.T) {
 	n.expect(t, 3, "- +", 2)
 }
 
-func TestUnusableFileStopsNothing(t *testing.T) {
+func TestUnusableFileDoesNotStopReplay(t *testing.T) {
 	n := &fakeNode{dir: t.TempDir()}
 	path := filepath.Join(n.dir, fileName)
 	n.expect(t, 1, "+ -", 0)
@@ -175,7 +175,7 @@ func TestBackgroundFlushAndCompaction(t *testing.T) {
 	})
 }
 
-func TestLimitsKeepTheNewest(t *testing.T) {
+func TestLimitsKeepNewestEntries(t *testing.T) {
 	var all record
 	for i := range uint64(100) {
 		all.entries, all.binaries = append(all.entries, entry{index: i + 1}), append(all.binaries, i+1)

@@ -59,10 +59,10 @@ func TestProfilesParse(t *testing.T) {
 	}
 }
 
-// things is a package variable because the runtime allows only one profile of a name, also with -count.
+// things is a package variable because the runtime allows only one profile per name, and -count reruns the test.
 var things = pprof.NewProfile("things")
 
-func TestSecondsSelectsTheChange(t *testing.T) {
+func TestSecondsReturnsDeltaProfile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		add := func(count int) {
 			for range count {
@@ -83,7 +83,7 @@ func TestSecondsSelectsTheChange(t *testing.T) {
 			sum += sample.Value[0]
 		}
 		if sum != 2 {
-			t.Errorf("the profile has %d things, want the 2 that were added meanwhile", sum)
+			t.Errorf("delta profile total = %d, want 2", sum)
 		}
 	})
 }

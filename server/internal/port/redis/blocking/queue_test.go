@@ -88,8 +88,8 @@ func TestWaitersRetryInArrivalOrderAcrossKeys(t *testing.T) {
 	expect(1)
 }
 
-// BenchmarkTurn serves one waiter, lets the next one fail, and adds a new one. The time should hardly depend on how many wait.
-func BenchmarkTurn(b *testing.B) {
+// BenchmarkServeWaiter serves one waiter, fails the next, and adds a new one. The time should be nearly independent of the queue length.
+func BenchmarkServeWaiter(b *testing.B) {
 	for _, distinct := range []int{1, 1 << 30} {
 		for _, count := range []int{1000, 10_000} {
 			b.Run(fmt.Sprintf("waiters=%d/commands=%d", count, min(distinct, count)), func(b *testing.B) {

@@ -19,13 +19,13 @@ func subscribed(t *testing.T, names ...string) *pubsub.Hub {
 	return h
 }
 
-// watched is a context that calls onErr after each call of Err.
-type watched struct {
+// hookedContext is a context that calls onErr after each call of Err.
+type hookedContext struct {
 	context.Context
 	onErr func()
 }
 
-func (c watched) Err() error {
+func (c hookedContext) Err() error {
 	defer c.onErr()
 	return c.Context.Err()
 }
@@ -38,7 +38,7 @@ func TestCountIsCanceledDuringMatch(t *testing.T) {
 		t.Fatalf("%d names match, want 1", len(counts))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if counts := h.Count(watched{ctx, cancel}, 1, query); len(counts) != 0 {
+	if counts := h.Count(hookedContext{ctx, cancel}, 1, query); len(counts) != 0 {
 		t.Error("matching continued after the context was canceled")
 	}
 }
@@ -47,7 +47,7 @@ func TestCountRunsOneFullScanAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := subscribed(t, "a")
 		var scans atomic.Int64
-		slow := watched{t.Context(), func() {
+		slow := hookedContext{t.Context(), func() {
 			scans.Add(1)
 			<-t.Context().Done()
 		}}

@@ -16,9 +16,9 @@ import (
 	"github.com/connectraft/connect/internal/storage/boltfile"
 )
 
-type closed struct{}
+type closedWriter struct{}
 
-func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (closedWriter) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 // After a failed write, for example while the node closes, the rest of a large state is not read. Here reading the last
 // page would panic.
@@ -49,7 +49,7 @@ func TestWriteStateStopsAfterWriteError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = db.View(func(tx *bbolt.Tx) error { return writeState(tx, closed{}) })
+	err = db.View(func(tx *bbolt.Tx) error { return writeState(tx, closedWriter{}) })
 	if !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("writeState = %v, want io.ErrClosedPipe", err)
 	}
