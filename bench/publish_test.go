@@ -54,7 +54,7 @@ func TestPublishSavedResults(t *testing.T) {
 	expect(true, "Left out: a run of ", len(o.studies)-1)
 }
 
-// The comparison alone updates its tables and the README's headline, and leaves the other studies unchanged.
+// Publishing only the comparison study updates its tables and the README's headline, and leaves the other studies unchanged.
 func TestPublishComparison(t *testing.T) {
 	s := comparison(systems())
 	r := s.report(time.Second)

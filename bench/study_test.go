@@ -28,9 +28,9 @@ func TestFilterRows(t *testing.T) {
 		t.Errorf("one matching row: got %d jobs, %v; want 1 job", len(s.jobs), err)
 	}
 	if err := overload().filterRows(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"8,192 commands"`) {
-		t.Errorf("no row: %v", err)
+		t.Errorf("filterRows without a match = %v, want an error that lists the rows", err)
 	}
 	if err := failover(nil).filterRows(regexp.MustCompile("")); err == nil || !strings.Contains(err.Error(), "-systems") {
-		t.Errorf("no system: %v", err)
+		t.Errorf("filterRows without systems = %v, want an error that mentions -systems", err)
 	}
 }

@@ -103,7 +103,7 @@ func TestPeerEvictionKeepsInflightRequests(t *testing.T) {
 		}
 		close(more)
 		if r, err := p.wait(t.Context(), f, nil); err != nil || r.Status != wire.OK {
-			t.Errorf("the request in flight: %v, %v", r.Status, err)
+			t.Errorf("in-flight request = %v, %v; want OK", r.Status, err)
 		}
 	})
 }

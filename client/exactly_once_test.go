@@ -131,7 +131,7 @@ func TestCallsShareOneSessionUntilClose(t *testing.T) {
 		_ = c.Close()
 		g.want(t, 101, 1, 0)
 		if _, err := c.Call(t.Context(), command("late")); !errors.Is(err, client.ErrClosed) {
-			t.Errorf("after Close: %v", err)
+			t.Errorf("Call after Close = %v, want ErrClosed", err)
 		}
 	})
 }
@@ -167,7 +167,7 @@ func TestAtMostOnceOpensNoSession(t *testing.T) {
 	})
 }
 
-// The second client is assigned the ID of the session that the first client lost.
+// A client opens a new session when the cluster has dropped its old one, even if another client has been assigned the old ID.
 func TestLostSessionIsReplaced(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(func(g *table, request wire.Frame, _ *wire.Frame) {
@@ -219,7 +219,8 @@ func TestWriteSucceedsWhenEverySessionIsEvicted(t *testing.T) {
 	})
 }
 
-// The cluster has dropped an idle session, and the reply to the next write is lost.
+// The client replaces an idle session before writing, because the cluster may have dropped it. The write can then be retried after a
+// lost reply.
 func TestIdleSessionIsNotReused(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		isLost := false
@@ -251,7 +252,8 @@ func TestStartWithoutWait(t *testing.T) {
 	})
 }
 
-// A write with an unknown outcome blocks its session's window until Wait. Here that affects more sessions than the client's pool holds.
+// A write with an unknown outcome blocks its session's window until Wait. Writes must continue even if more sessions are
+// blocked than the client's pool holds.
 func TestBlockedWindowsDoNotStallWrites(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const writes = 20 * 1024
@@ -303,20 +305,20 @@ func TestCloseDoesNotWaitLongForSessions(t *testing.T) {
 		}
 		start := time.Now()
 		if _ = c.Close(); time.Since(start) > 500*time.Millisecond {
-			t.Errorf("Close took %v", time.Since(start))
+			t.Errorf("Close took %v, want at most 500ms", time.Since(start))
 		}
 	})
 }
 
-// A write without a session was never sent, regardless of the outcome of the request to open the session.
-func TestNoSessionMeansNotApplied(t *testing.T) {
+// If opening a session has an unknown outcome, the write itself was never sent. It must fail with ErrUnavailable, not ErrUnknown.
+func TestFailedSessionOpenReturnsUnavailable(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		g := newTable(everyNth(1, wire.Unknown))
 		c := open(t, serve(t, g.serve))
 		start := time.Now()
 		p := c.Start(t.Context(), command("x"))
 		if time.Since(start) > time.Second {
-			t.Errorf("Start took %v", time.Since(start))
+			t.Errorf("Start took %v, want at most 1s", time.Since(start))
 		}
 		if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown) {
 			t.Errorf("got %v, want ErrUnavailable", err)

@@ -155,7 +155,7 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 
 const electionTime = 300 * time.Millisecond
 
-// replaceLeader puts node 1 into a state, and makes the other nodes elect node 3 after electionTime.
+// replaceLeader puts node 1 into the given faulty state, and makes the other nodes elect node 3 after electionTime.
 func (m *mockCluster) replaceLeader(fault mockState) {
 	m.change(func() { m.nodes[1] = fault })
 	m.served.Go(func() {
@@ -247,7 +247,7 @@ func TestWriteFailsOverFromFormerLeader(t *testing.T) {
 func TestWatchFailsOverToHealthyNode(t *testing.T) {
 	for name, fail := range map[string]func(*mockCluster){
 		"silent leader":     func(m *mockCluster) { m.replaceLeader(mockState{isSilent: true}) },
-		"leaderless leader": func(m *mockCluster) { m.replaceLeader(mockState{term: 1, isStuck: true}) },
+		"leader steps down": func(m *mockCluster) { m.replaceLeader(mockState{term: 1, isStuck: true}) },
 		"silent follower":   func(m *mockCluster) { m.change(func() { m.nodes[1].isSilent = true }) },
 	} {
 		for _, isBalanced := range []bool{false, true} {
@@ -271,7 +271,7 @@ func TestWatchFailsOverToHealthyNode(t *testing.T) {
 						}
 						time.Sleep(1050 * time.Millisecond)
 						if dials := m.dials.Load(); dials != 1 {
-							t.Errorf("a watch on a healthy node caused %d dials", dials)
+							t.Errorf("a watch on a healthy node caused %d dials, want 1", dials)
 						}
 						fail(m)
 						start = time.Now()
@@ -341,7 +341,8 @@ func TestSlowRequestIsNotDuplicated(t *testing.T) {
 	}
 }
 
-// An address that is not the advertised one may still lead to a single node.
+// During a slow request, the client redials an address that may be a load balancer, to query a second node (a witness) for the leader.
+// The number of dials must be bounded if the address always leads to the same node.
 func TestSearchForAWitnessIsBounded(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
@@ -360,7 +361,7 @@ func TestSearchForAWitnessIsBounded(t *testing.T) {
 	})
 }
 
-// On a slow network the probes are late too, which must not cause more probes.
+// Slow requests trigger leader probes. Slow probes must not trigger further probes, or an idle client would never stop.
 func TestIdleClientStopsProbing(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
@@ -372,7 +373,7 @@ func TestIdleClientStopsProbing(t *testing.T) {
 		before := m.probes.Load()
 		time.Sleep(time.Minute)
 		if n := m.probes.Load() - before; n != 0 {
-			t.Errorf("an idle client sent %d probes", n)
+			t.Errorf("an idle client sent %d probes, want 0", n)
 		}
 	})
 }
@@ -398,7 +399,8 @@ func TestUnreachableLeaderAddressStallsNoRequest(t *testing.T) {
 	})
 }
 
-// A node without a leader rejects requests immediately, so none is late. Only a new connection can reach another node.
+// A node without a leader rejects requests immediately, so no timeout fires. The client must still redial the load balancer to reach
+// another node.
 func TestRedialsBalancerWhenNodeHasNoLeader(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)

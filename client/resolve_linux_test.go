@@ -59,8 +59,9 @@ func serveStatus(t *testing.T, address string, status wire.Status) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// The node at 127.0.0.2 is partitioned, the one at .3 is down, and the one at .4 serves.
-func TestOneNameForSeveralNodes(t *testing.T) {
+// The client must find the healthy node among the addresses of one DNS name. The node at 127.0.0.2 is partitioned, .3 is down, and .4
+// is healthy.
+func TestFailoverAcrossDNSRecords(t *testing.T) {
 	port := serveStatus(t, "127.0.0.2:0", wire.NoLeader)
 	serveStatus(t, fmt.Sprint("127.0.0.4:", port), wire.OK)
 	for name, records := range map[string]struct{ first, later []byte }{
@@ -87,7 +88,7 @@ func TestOneNameForSeveralNodes(t *testing.T) {
 	}
 }
 
-// Each lookup takes twice as long as the dial timeout, and there are more nodes than a request has time to dial.
+// The client must still dial a node if each DNS lookup takes twice the dial timeout, and the request has no time to try all nodes.
 func TestSlowLookups(t *testing.T) {
 	_, _ = (&net.Resolver{PreferGo: true}).LookupHost(t.Context(), "localhost") // package net must create its channels outside the bubble
 	synctest.Test(t, func(t *testing.T) {

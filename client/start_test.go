@@ -14,7 +14,7 @@ import (
 )
 
 // One goroutine can start more requests than the in-flight limit, and wait for the responses afterwards.
-func TestOneGoroutineStartsMoreThanTheWindow(t *testing.T) {
+func TestStartBeyondInflightLimit(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		n := serve(t, echo)
 		c := openWith(t, client.Options{Addresses: []string{n.address}, Inflight: 4, Timeout: waitMax, AtMostOnce: true})

@@ -135,15 +135,15 @@ func TestLinksResolve(t *testing.T) {
 			}
 		}
 		for _, m := range source.FindAllStringSubmatch(string(text), -1) {
-			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil && page != "tutorial.md" { // which names files of a new service
+			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil && page != "tutorial.md" { // the tutorial names generated files
 				t.Errorf("%s names %s, which does not exist", page, m[1])
 			}
 		}
 	}
 }
 
-// TestTheFirstServiceIsShort limits the length of the README and of the first typed service.
-func TestTheFirstServiceIsShort(t *testing.T) {
+// TestReadmeAndSeatsExampleLength limits the length of the README and of the first typed service.
+func TestReadmeAndSeatsExampleLength(t *testing.T) {
 	lines := 0
 	for _, file := range []string{"../example/seats/main.go", "../example/seats/seats/seats.go"} {
 		text, err := os.ReadFile(file)

@@ -33,7 +33,7 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 	} {
 		mustExist(t, page+".md", "")
 	}
-	// Their error messages name these sections.
+	// Error messages of released binaries refer to these sections.
 	for page, sections := range map[string][]string{
 		"backup":             {"Restore"},
 		"changing-a-service": {"Rules"},

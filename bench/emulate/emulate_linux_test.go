@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// This process acts as the only server. The times are lower bounds, which a busy machine cannot violate.
+// TestDelays checks that the emulator delays fsyncs and round trips, with this process as the only server. It checks only lower
+// bounds, which also hold on a busy machine.
 func TestDelays(t *testing.T) {
 	const roundTrip, fsync = 40 * time.Millisecond, 30 * time.Millisecond
 	check := func(err error) {
@@ -26,7 +27,7 @@ func TestDelays(t *testing.T) {
 	defer file.Close()
 	start := time.Now()
 	if check(file.Sync()); time.Since(start) < fsync {
-		t.Errorf("an fsync took %v", time.Since(start))
+		t.Errorf("fsync took %v, want at least the emulated delay", time.Since(start))
 	}
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,7 +49,7 @@ func TestDelays(t *testing.T) {
 		check(err)
 		_, err = conn.Read(make([]byte, 1))
 		if check(err); time.Since(start) < roundTrip {
-			t.Errorf("a round trip took %v", time.Since(start))
+			t.Errorf("round trip took %v, want at least the emulated delay", time.Since(start))
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestConfidenceIntervalCoverage(t *testing.T) {
 	}
 }
 
-// The machine's speed cancels out within a pair, and a slice without a completed operation still counts.
+// PairedRow computes ratios per pair, so changes in machine speed cancel out. Time slices without a completed operation still count.
 func TestPairedRow(t *testing.T) {
 	totals := func(perSecond float64) (sum Totals) {
 		sum.Add(trial.Outcome{Cores: 1.5, Result: &load.Result{Seconds: 0.1, PerSecond: 2 * perSecond}})

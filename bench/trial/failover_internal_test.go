@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// electingCluster is a cluster with one probe for each election. A probe never responds to the attempts that start during its election.
+// electingCluster is a fake cluster with one probe per entry of elections. Calls to a probe hang if they start within that duration
+// after Fail.
 type electingCluster struct {
 	elections []time.Duration
 	failed    time.Time
@@ -40,7 +41,7 @@ func TestFailoverWaitsForEveryProbeButNotForLostAttempts(t *testing.T) {
 			t.Errorf("got %v, %v; want 32ms", pauses, err)
 		}
 		if _, err := failover(t.Context(), &electingCluster{elections: []time.Duration{time.Hour}}, []Row{{}}); err == nil {
-			t.Error("a cluster that stays unavailable caused no error")
+			t.Error("failover succeeded for a cluster that stays unavailable, want an error")
 		}
 	})
 }

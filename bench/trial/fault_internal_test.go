@@ -17,9 +17,9 @@ func TestFaultMetrics(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if got := metricsOf(append(requests, request{start: 900 * ms, end: 1200 * ms}), time.Second); got[1] != want[1] {
-		t.Errorf("with a slow request long after the recovery, got %v", got)
+		t.Errorf("with a slow request long after the recovery: got %v, want an unchanged recovery time", got)
 	}
 	if got := metricsOf(requests[:4], time.Second); got[0].Value != 995 {
-		t.Errorf("without a later success, got %v", got)
+		t.Errorf("without a later success: got %v, want a pause of 995", got)
 	}
 }

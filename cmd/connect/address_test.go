@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAdminAddressesThatNodesAccept(t *testing.T) {
+func TestAdminFlagAcceptsUnusualAddressForms(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1, 1)
 	_, port, _ := net.SplitHostPort(f.address(1))
@@ -32,7 +32,7 @@ func TestInitAndCertAcceptAllHosts(t *testing.T) {
 	file := filepath.Join(dir, "cluster.toml")
 	expect(t, 0, "init", "-o", file, "[::1]", "fe80::1%Ethernet 2", "node_3.example.")
 	if text, _ := os.ReadFile(file); !strings.Contains(string(text), `"[fe80::1%Ethernet 2]:7101"`) {
-		t.Errorf("the cluster file is:\n%s", text)
+		t.Errorf("cluster file lacks the IPv6 address with a zone:\n%s", text)
 	}
 	cert := []string{"cert", "--config", file, "--dir", filepath.Join(dir, "certs")}
 	expect(t, 0, cert...)

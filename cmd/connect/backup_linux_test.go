@@ -83,12 +83,12 @@ func TestBackupFollowsALink(t *testing.T) {
 		t.Errorf("Readlink = %q, %v; want the original target", to, err)
 	}
 	if b, err := os.ReadFile(file); string(b) != string(content) || err != nil {
-		t.Errorf("the file has %d bytes, %v", len(b), err)
+		t.Errorf("ReadFile(link target) = %d bytes, %v; want the backup", len(b), err)
 	}
 }
 
-// TestBackupToFullDisk simulates a full disk with a file size limit. Retrying on other members would only make each write a useless
-// snapshot.
+// TestBackupToFullDisk simulates a full disk with a file size limit. The command must not retry on other members, because each of
+// them would take a useless snapshot.
 func TestBackupToFullDisk(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)

@@ -140,7 +140,7 @@ func TestCorruptedBackupIsRejected(t *testing.T) {
 		t.Log(test.name, expect(t, test.code, "backup", "verify", file).stderr)
 		expect(t, test.code, "restore", file, "--config", config, "--data", data)
 		if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("%s: there is a data directory: %v", test.name, err)
+			t.Fatalf("%s: Stat(data directory) = %v, want ErrNotExist", test.name, err)
 		}
 	}
 }

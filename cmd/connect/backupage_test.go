@@ -29,7 +29,7 @@ func TestOldBackupsReportTheirAge(t *testing.T) {
 			}
 		}
 		if printed := expect(t, 1, "backup", "verify", path, "--max-age", "2d").stderr; !strings.Contains(printed, "TOO OLD") {
-			t.Errorf("with --max-age: %s", printed)
+			t.Errorf("with --max-age: stderr = %s, want TOO OLD", printed)
 		}
 	}
 	restorable(t, file)
@@ -75,11 +75,12 @@ func TestFollowSkipsLaggingMember(t *testing.T) {
 		AsOf time.Time `json:"as_of"`
 	}
 	if err := json.Unmarshal([]byte(expect(t, 0, "backup", "verify", dir, "--json").stdout), &shown); err != nil || shown.AsOf.Before(checked.Taken) {
-		t.Errorf("the directory is as of %v, %v: want %v", shown.AsOf, err, checked.Taken)
+		t.Errorf("as_of = %v, %v; want at least %v", shown.AsOf, err, checked.Taken)
 	}
 }
 
-// After an interruption a full backup is due. Its snapshots let the member truncate the log that the directory still lacks.
+// If a full backup is due when backup --follow restarts, the log must be fetched first. The full backup's snapshots let the member
+// truncate entries that are not backed up yet.
 func TestFollowFetchesLogBeforeFullBackup(t *testing.T) {
 	t.Parallel()
 	f, dir := newFake(t, 1, 1), t.TempDir()
@@ -102,11 +103,11 @@ func TestFollowFetchesLogBeforeFullBackup(t *testing.T) {
 		t.Errorf("files = %v, want a log backup before the next full backup", files)
 	}
 	if h, err := backup.ReadHeader(backup.Local{}, files[1].Path); err != nil || h.Previous != 1 {
-		t.Errorf("the log does not name its predecessor: %+v, %v", h, err)
+		t.Errorf("log backup header = %+v, %v; want Previous 1", h, err)
 	}
 }
 
-func TestAgeOnly(t *testing.T) {
+func TestBackupVerifyAgeOnly(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	verify := func(code int, want string, flags ...string) {

@@ -65,7 +65,7 @@ func servingFake(t *testing.T, content []byte) string {
 	return f.address(1)
 }
 
-// stalledBackup starts a backup to a file, and returns when it waits for the member. resume lets the member respond.
+// stalledBackup starts a backup to a file, and returns once the member has received the request. resume lets the member respond.
 func stalledBackup(t *testing.T, path string, wrapper ...string) (cmd *exec.Cmd, resume func()) {
 	f, content := newFake(t, 1, 1), smallBackup(t)
 	requested, resumed := make(chan struct{}), make(chan struct{})
@@ -148,7 +148,7 @@ func TestFollowSavesKeepOnlyForTheSameCluster(t *testing.T) {
 	}
 }
 
-// The follower must also survive a closed stdout: it reports the first full backup before it writes the log.
+// backup --follow removes its own partial files and keeps unrelated files. It must also keep running when its stdout is closed.
 func TestFollowRemovesOnlyItsOwnFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -166,7 +166,7 @@ func TestFollowRemovesOnlyItsOwnFiles(t *testing.T) {
 	}
 	for _, name := range slices.Concat(foreign, own) {
 		if exists := len(namesMatching(dir, name)) > 0; exists != slices.Contains(foreign, name) {
-			t.Errorf("%s exists: %v", name, exists)
+			t.Errorf("%s exists = %v, want only unrelated files to remain", name, exists)
 		}
 	}
 	expect(t, 0, "backup", "verify", dir)
@@ -179,7 +179,7 @@ func TestBackupCleansUpAfterSignals(t *testing.T) {
 		// The tests may run under nohup.
 		cmd, _ := stalledBackup(t, filepath.Join(dir, "a.backup"), "env", "--default-signal=HUP")
 		if code, left := signalAndWait(cmd, signal), namesMatching(dir, "*"); code != 1 || len(left) > 0 {
-			t.Errorf("%v: exit code %d, with %v left", signal, code, left)
+			t.Errorf("%v: exit code %d, remaining files %v; want 1 and none", signal, code, left)
 		}
 	}
 	cmd, resume := stalledBackup(t, filepath.Join(dir, "a.backup"), "nohup")
@@ -199,7 +199,7 @@ func TestBackupCleansUpAfterKilledRuns(t *testing.T) {
 	expect(t, 0, "backup", "--output", filepath.Join(dir, "tuesday.backup"), "--admin", servingFake(t, smallBackup(t)))
 	resume()
 	if err, left := running.Wait(), namesMatching(dir, "*"); err != nil || !slices.Equal(left, []string{"tuesday.backup"}) {
-		t.Errorf("the concurrent run ended with %v, and the directory has %v", err, left)
+		t.Errorf("concurrent backup = %v, files = %v; want nil and only tuesday.backup", err, left)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestBackupToAPipe(t *testing.T) {
 	content := smallBackup(t)
 	address := servingFake(t, content)
 	if r := expect(t, 0, "backup", "--output", "/dev/stdout", "--admin", address); r.stdout != string(content) {
-		t.Errorf("/dev/stdout has %q", r.stdout)
+		t.Errorf("stdout = %q, want the backup", r.stdout)
 	}
 
 	var output strings.Builder
@@ -231,7 +231,7 @@ func TestBackupToAPipe(t *testing.T) {
 	_, err = out.Read(make([]byte, 1))
 	must(err)
 	if code := signalAndWait(cmd, syscall.SIGTERM); code != 1 {
-		t.Errorf("a stalled pipe: exit code %d", code)
+		t.Errorf("a stalled pipe: exit code %d, want 1", code)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestRestoreFromAPipe(t *testing.T) {
 		t.Errorf("a concurrent restore: %v: %s", err, output)
 	}
 	if code, left := signalAndWait(first, syscall.SIGTERM), namesMatching(temp, "*"); code != 1 || len(left) > 0 {
-		t.Errorf("interrupted: exit code %d, with %v left", code, left)
+		t.Errorf("interrupted restore: exit code %d, temporary files %v; want 1 and none", code, left)
 	}
 	if _, err := generation.Read(filepath.Join(data, "1")); !errors.Is(err, generation.ErrRestoring) {
 		t.Errorf("generation.Read after the interruption = %v, want ErrRestoring", err)
@@ -268,11 +268,11 @@ func TestRestoreFromAPipe(t *testing.T) {
 	signalAndWait(stalled(), syscall.SIGKILL)
 	output, err := restore("/dev/stdin").CombinedOutput()
 	if left := namesMatching(temp, "*"); err != nil || bytes.Count(output, []byte("is ready to start")) != 3 || len(left) > 0 {
-		t.Errorf("%v, with %v left: %s", err, left, output)
+		t.Errorf("restore = %v, temporary files %v; want 3 restored members and no files: %s", err, left, output)
 	}
 }
 
-// A follower replaces the files with a new full backup after the restore has listed them.
+// A restore must succeed if backup --follow replaces the files with a new full backup after the restore has listed them.
 func TestRestoreWhileTheDirectoryChanges(t *testing.T) {
 	t.Parallel()
 	dir, config, content := t.TempDir(), filepath.Join(t.TempDir(), "cluster.toml"), restorableContent(t)

@@ -74,7 +74,7 @@ func TestCertIssuesAndRenews(t *testing.T) {
 			t.Fatal(err)
 		}
 		if strings.HasSuffix(name, ".key") && info.Mode() != 0o600 {
-			t.Errorf("%s has mode %v", name, info.Mode())
+			t.Errorf("%s has mode %v, want 0600", name, info.Mode())
 		}
 	}
 	appendTo(t, "cluster.toml", table)
@@ -135,7 +135,7 @@ func TestStatusOfAMemberWithoutTLS(t *testing.T) {
 	}
 }
 
-// A key may exist only on its node's machine. If it is missing, the command explains how to regenerate it.
+// connect cert keeps a certificate whose key is missing, since the key may be on the node's machine, and explains how to regenerate it.
 func TestCertWithoutItsKey(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitOK {

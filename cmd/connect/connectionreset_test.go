@@ -22,7 +22,7 @@ func TestReplaceRetriesAfterLostConnections(t *testing.T) {
 		})
 		expect(t, 0, "member", "replace", "3="+four, "--admin", f.address(1))
 		if got := f.voters(1); got != "[1 2 4]" {
-			t.Errorf("after lost connections for %s, the voters are %s", path, got)
+			t.Errorf("after lost connections for %s: voters = %s, want [1 2 4]", path, got)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestDevReloadsAfterEdits(t *testing.T) {
 		t.Errorf("want no restart of node 2, and no suggestion of --fresh:\n%s", output)
 	}
 
-	edit(`"push"`, `"add"`) // the log has a push
+	edit(`"push"`, `"add"`) // renames a command that is already in the log
 	dev.await("node 1 failed with the new binary", "--fresh", "rolled back to the previous binary")
 	f.connect(cli.ExitOK, "", "status", "--wait")
 
@@ -58,7 +58,7 @@ func TestDevReloadsAfterEdits(t *testing.T) {
 	dev.await("warning: main.go:21: a read changes the state")
 }
 
-// TestDevMovesToFreePorts runs two copies of a folder, so both services even have the same cluster ID.
+// TestDevMovesToFreePorts runs two services with the same ports and cluster ID. The second one to start must move to free ports.
 func TestDevMovesToFreePorts(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)

@@ -19,18 +19,18 @@ const (
 func TestErrorsAreEscaped(t *testing.T) {
 	t.Parallel()
 	if r := expect(t, 2, "wal", "stat", controlText); !strings.Contains(r.stderr, escapedText) {
-		t.Errorf("stderr is %q", r.stderr)
+		t.Errorf("stderr = %q, want escaped control characters", r.stderr)
 	}
 }
 
-// The program escapes nothing itself, like one that was built with an earlier release.
+// connect replay escapes control characters in a service binary's output, because binaries built with earlier releases do not.
 func TestReplayIsEscaped(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "program") // not in parallel: a concurrent fork would keep the file open for writing
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$2\"; echo \"$2\" >&2\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if r := expect(t, 0, "replay", program, controlText); r.stdout != escapedText+"\n" || r.stderr != escapedText+"\n" {
-		t.Errorf("stdout is %q, stderr %q", r.stdout, r.stderr)
+		t.Errorf("stdout = %q, stderr = %q; want both escaped", r.stdout, r.stderr)
 	}
 	if r := expect(t, 0, "replay", program, controlText, "get"); r.stdout != controlText+"\n" {
 		t.Errorf("read response on a pipe = %q, want it unescaped", r.stdout)

@@ -95,6 +95,6 @@ func TestInspectionCommands(t *testing.T) {
 func TestInspectionOfAnOlderRelease(t *testing.T) {
 	t.Parallel()
 	if r := expect(t, 1, "state", "--admin", newFake(t, 3, 1).address(2)); !strings.Contains(r.stderr, "upgrade them") {
-		t.Errorf("got %q", r.stderr)
+		t.Errorf("stderr = %q, want advice to upgrade", r.stderr)
 	}
 }

@@ -39,7 +39,7 @@ func TestLogLevel(t *testing.T) {
 }
 
 // A removed member may still be in the cluster file. The command does not wait for it.
-func TestLogLevelWithoutARemovedMember(t *testing.T) {
+func TestLogLevelSkipsRemovedMember(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	gone := f.add(t, 4, admin.StateRemoved)

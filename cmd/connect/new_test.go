@@ -55,7 +55,7 @@ func TestInit(t *testing.T) {
 			t.Errorf("%v: %v", test.hosts, c)
 		}
 		if code, _, stderr := runIn(t, dir, "init", "127.0.0.1"); code != cli.ExitFailed || !strings.Contains(stderr, "exists") {
-			t.Errorf("again: exit code %d: %s", code, stderr)
+			t.Errorf("second init: exit code %d: %s", code, stderr)
 		}
 	}
 	for _, bad := range []string{"a b", "10.0.0.1:7001/x", ""} {

@@ -311,14 +311,15 @@ func TestMembersRejoinWithNewDisks(t *testing.T) {
 	s.checkServing(3)
 }
 
-// With replace_after = "never" the node prints a command, and that command works. So does a new node with a new id.
+// With replace_after = "never" a node that lost its disk suggests a member replace command, which must readmit it. Replacing the member
+// with a node that has a new ID must work too.
 func TestOperatorReplacesADisk(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	s := newSite(t, 3, "never")
 	s.bootstrap(1, 2, 3)
 	s.run("group", "create", "2")
-	for range 2 { // an initial replica, then a later one
+	for range 2 { // replaces the bootstrap replica, then the rejoined replica
 		s.loseDisk(2)
 		command := "connect member replace 2=" + s.admin(2)
 		s.awaitReadyz(2, command)
@@ -396,7 +397,7 @@ func TestRecoverFromARejoinedReplica(t *testing.T) {
 	s.checkServing(1)
 }
 
-// Repeating a membership command has no effect on real nodes.
+// Each membership command runs twice against real nodes. The second run must succeed and report that there is nothing to do.
 func TestMembershipChangesAreIdempotent(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -437,7 +438,7 @@ func TestMembershipChangesAreIdempotent(t *testing.T) {
 }
 
 // A single-node cluster grows after two members are added to its cluster file.
-func TestOneNodeBecomesThree(t *testing.T) {
+func TestGrowSingleNodeCluster(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, "1s")
 	s.bootstrap(1)

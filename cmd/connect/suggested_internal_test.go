@@ -23,7 +23,7 @@ import (
 type quoting int
 
 const (
-	inProse quoting = iota // it ends at the first English word
+	inProse quoting = iota // a sentence, in which the command ends at the first English word
 	inCode                 // inline code, which may only name a command or a flag
 	inShell                // a line to be run
 )
@@ -262,7 +262,7 @@ func (s suggestion) resolve() (*cobra.Command, []string, error) {
 func (s suggestion) parse(c *cobra.Command, words []string) error {
 	isComplete := s.quoting == inShell || len(words) > 0
 	if s.quoting != inShell && len(words) > 0 && valueFlag(c, words[len(words)-1]) != nil {
-		words, isComplete = append(slices.Clone(words), computed), false // it only names the flag
+		words, isComplete = append(slices.Clone(words), computed), false // the text mentions the flag without a value
 	}
 	var first error
 	for _, argument := range []string{"1", "127.0.0.1:1", "1=127.0.0.1:1"} { // what a placeholder may stand for

@@ -23,7 +23,7 @@ func TestUpgradeCheck(t *testing.T) {
 	c.Ready()
 	at := "--config=" + c.Config
 	if r := expect(t, 0, "upgrade", "check", lock, at); r.stdout != "member 1: the program will start\nrollback remains possible\n" {
-		t.Errorf("the same program: %s", r.stdout)
+		t.Errorf("unchanged binary: stdout = %s, want no findings", r.stdout)
 	}
 	checkContains := func(r result, words ...string) {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestUpgradeCheck(t *testing.T) {
 	}
 	checkContains(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be rejected", `"acquire" is missing`, "two snapshots")
 	if check := decode[admin.UpgradeCheckResponse](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Rejections) != 1 {
-		t.Errorf("%+v", check)
+		t.Errorf("upgrade check = %+v, want 1 rejection", check)
 	}
 	checkContains(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")
 	c.Kill(c.Nodes[0])

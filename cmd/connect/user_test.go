@@ -69,7 +69,7 @@ func TestUsers(t *testing.T) {
 	}
 	for _, name := range []string{"users.toml", "token"} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v, %v", name, info, err)
+			t.Errorf("Stat(%s) = %v, %v; want mode 0600", name, info, err)
 		}
 	}
 }

@@ -108,7 +108,7 @@ var savingsModel = porcupine.Model{
 	},
 }
 
-// underLoad runs a change and waits for the moves that it causes, while workers call the bank. No call may fail.
+// underLoad runs a change and waits for the resulting shard moves, while workers call the bank. No call may fail.
 func (c *cluster) underLoad(change func()) {
 	c.whileCalling(func() {
 		change()
@@ -178,7 +178,7 @@ func (c *cluster) checkAccounts() {
 // checkReplicas checks that each node runs exactly its share of the replicas, and has no snapshot of any other shard.
 func (c *cluster) checkReplicas() {
 	for _, n := range c.Nodes {
-		// On a slow machine, no shard may have reached the snapshot threshold. The search below must be shown to find snapshots.
+		// Force snapshots for the check below: on a slow machine, no shard may have reached the snapshot threshold.
 		c.operator.Run("snapshot --all-groups", fmt.Sprint(n.ID), "--config", c.Config)
 		runs := map[uint64]bool{}
 		for _, g := range n.Report().Groups {
@@ -249,7 +249,7 @@ func TestGrowAndShrinkWithFaults(t *testing.T) {
 	})
 }
 
-// The client has no sessions here, so it would report any write whose outcome is unknown.
+// Moving shards must not fail any call. The client uses no sessions, so retries cannot hide a write with an unknown outcome.
 func TestMovesCauseNoErrors(t *testing.T) {
 	proctest.Long(t)
 	c := start(t, "[raft]\nelection_ticks = 50\n", client.Options{AtMostOnce: true}) // a busy machine must not cause elections

@@ -13,7 +13,7 @@ import (
 
 var released = flag.String("released", "", "path of a counter binary from an earlier release, for the upgrade tests")
 
-// releasedCluster starts three nodes of the release.
+// releasedCluster starts three nodes with the earlier release's binary, given by -released.
 func releasedCluster(t *testing.T) *proctest.Cluster {
 	t.Helper()
 	if *released == "" {
@@ -28,9 +28,9 @@ func releasedCluster(t *testing.T) *proctest.Cluster {
 	return c
 }
 
-// TestUpgradeAndBack performs a rolling upgrade of a cluster that an earlier release bootstrapped, and then a rolling downgrade. The
+// TestUpgradeAndDowngrade performs a rolling upgrade of a cluster that an earlier release bootstrapped, and then a rolling downgrade. The
 // load is continuous, both versions exchange snapshots, and one client keeps its session.
-func TestUpgradeAndBack(t *testing.T) {
+func TestUpgradeAndDowngrade(t *testing.T) {
 	t.Parallel()
 	c := releasedCluster(t)
 	l := startLoad(8, c.Nodes)
@@ -66,8 +66,8 @@ func TestUpgradeWithAnEmptyDisk(t *testing.T) {
 	}
 }
 
-// withoutRejoin returns a cluster file with which a node of the release does not rejoin by itself. Releases before 0.3 never do,
-// and reject the key.
+// withoutRejoin returns a cluster file with which a node of the earlier release does not rejoin automatically. Releases before 0.3
+// never rejoin, and reject the replace_after key.
 func withoutRejoin(t *testing.T, c *proctest.Cluster) string {
 	t.Helper()
 	program, err := os.ReadFile(*released)

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// TestUpgradeWithTracing sends traced writes to a release, from a client and through an upgraded follower.
+// TestUpgradeWithTracing sends traced writes to nodes of an earlier release, from a client and through an upgraded follower.
 func TestUpgradeWithTracing(t *testing.T) {
 	t.Parallel()
 	c, recorder := releasedCluster(t), tracetest.NewSpanRecorder()

@@ -148,7 +148,7 @@ func (p *pod) probe(ctx context.Context, c container, restarts int) {
 		}
 		err := p.report("Running", ready) // the next iteration retries
 		if err == nil && ready == "True" && c.ReadinessProbe != nil && c.ReadinessProbe.Exec != nil {
-			return // commands are too expensive to repeat
+			return // exec probes are too expensive to repeat
 		}
 	}
 }

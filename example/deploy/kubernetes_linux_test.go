@@ -26,7 +26,7 @@ const (
 )
 
 func TestKubernetes(t *testing.T) {
-	guidetest.Blocks(t, guide, "sh") // checks the length
+	guidetest.Blocks(t, guide, "sh") // fails if the guide is too long
 	if !*kubernetes {
 		t.Skip("needs -kubernetes")
 	}
@@ -104,7 +104,7 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	if roles := cfg.Access.OIDC.Roles; !slices.Equal(roles["R&D.ops"], []string{"admin"}) {
-		t.Errorf("got the roles %v", roles)
+		t.Errorf("roles = %v, want R&D.ops mapped to admin", roles)
 	}
 }
 
@@ -210,7 +210,7 @@ func (c *cluster) testRendered(t *testing.T) {
 	c.run(t, kubectl("delete", 2))
 }
 
-// testShards changes a cluster that uses every value, while a client writes to it.
+// testShards upgrades and scales a sharded cluster under load, and then restores it. The cluster sets every chart value.
 func (c *cluster) testShards(t *testing.T) {
 	c.build(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
 	c.run(t, guidetest.Blocks(t, guide, "sh", "queue", "bank")[1])
@@ -266,7 +266,7 @@ func (c *cluster) checkGuards(t *testing.T) {
 	c.await(t, "kubectl get pdb bank -o jsonpath={.status.expectedPods},{.status.disruptionsAllowed} | grep -x 3,1")
 }
 
-// checkMetrics scrapes a member with the settings of the PodMonitor, and the metric of the backup's alert.
+// checkMetrics scrapes a member with the settings of the PodMonitor, and checks that the backup exports the metric that its alert uses.
 func (c *cluster) checkMetrics(t *testing.T) {
 	c.run(t, `
 		field() { kubectl get podmonitor bank -o "jsonpath={.spec.podMetricsEndpoints[0].$1}"; }

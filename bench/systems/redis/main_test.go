@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// By default, Redis rewrites its log when it has doubled in size. That is a snapshot, which no system takes during a measurement.
+// Automatic AOF rewrites must be disabled. A rewrite is equivalent to a snapshot, which no other system takes during a measurement.
 func TestLogIsNotRewritten(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		t.Skipf("redis-server is not installed: %v", err)

@@ -19,6 +19,6 @@ func TestDelays(t *testing.T) {
 		t.Errorf("delays %v and %d missing, want %v and 1", delays, missing, want)
 	}
 	if l := summarize(delays); l.P50 != 2000 || l.P99 != 5000 || l.Count != 3 {
-		t.Errorf("summary %+v", l)
+		t.Errorf("summarize = %+v, want P50 2000, P99 5000, Count 3", l)
 	}
 }

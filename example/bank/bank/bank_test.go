@@ -51,7 +51,7 @@ func TestReconciliation(t *testing.T) {
 	smtest.Complete(s, bank.Deliver, item.Key, struct{}{}, nil)
 
 	if status, err := bank.Send.Call(ctx, s, transfer); status != "complete" {
-		t.Errorf("status %q, %v", status, err)
+		t.Errorf("Send = %q, %v; want complete", status, err)
 	}
 	for account, want := range map[string]int64{"ann": 70, "bob": 30} {
 		if got, err := bank.Balance.Call(ctx, s, account); got != want {

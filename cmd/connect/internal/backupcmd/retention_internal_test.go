@@ -30,7 +30,7 @@ func oldBackup(t *testing.T, cluster string) []byte {
 	return b.Bytes()
 }
 
-func TestFullDiskPrunesOnlyAConfirmedHistory(t *testing.T) {
+func TestFullDiskPrunesOnlyAfterVerifyingCluster(t *testing.T) {
 	for name, response := range map[string][]byte{"own": oldBackup(t, "own"), "other": oldBackup(t, "other"), "down": nil} {
 		t.Run(name, func(t *testing.T) {
 			member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(response) }))
@@ -52,7 +52,7 @@ func TestFullDiskPrunesOnlyAConfirmedHistory(t *testing.T) {
 				t.Fatal(err)
 			}
 			if isPruned := isMissing(c.store, expired); isPruned != (name == "own") {
-				t.Errorf("the expired backup was deleted: %t", isPruned)
+				t.Errorf("expired backup pruned = %t, want true only for the same cluster", isPruned)
 			}
 			if errors.Is(w.err, errOtherHistory) != (name == "other") {
 				t.Errorf("backup error = %v, want errOtherHistory only for another cluster", w.err)

@@ -24,11 +24,11 @@ func TestDevWritesAClusterFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, cfg, err := devConfig("", true); err != nil || cfg.Members[2].HTTP != "127.0.0.1:7303" {
-		t.Fatalf("%v, %v", cfg, err)
+		t.Fatalf("devConfig = %v, %v; want member 3 on HTTP port 7303", cfg, err)
 	}
 	c := &remote.Cluster{Command: new(cobra.Command)}
 	if err := c.Locate(); err != nil || len(c.Endpoints) != 3 || c.Endpoints[0].Admin != "127.0.0.1:7201" {
-		t.Errorf("%v, %v", c.Endpoints, err)
+		t.Errorf("Endpoints = %v, %v; want 3, starting with 127.0.0.1:7201", c.Endpoints, err)
 	}
 }
 

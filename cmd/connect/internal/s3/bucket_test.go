@@ -50,7 +50,7 @@ func (s *store) testTwoWriters(t *testing.T) {
 		for i, u := range uploads {
 			for chunk := range slices.Chunk(content(i), chunkBytes) {
 				if _, err := u.Write(chunk); err != nil || len(u.buffer) > partBytes {
-					t.Fatalf("%d bytes are buffered, error %v", len(u.buffer), err)
+					t.Fatalf("Write buffered %d bytes, error %v; want at most one part", len(u.buffer), err)
 				}
 			}
 		}
@@ -66,21 +66,21 @@ func (s *store) testTwoWriters(t *testing.T) {
 		before := s.incompleteUploads(t, path)
 		uploads[1-winner].Discard()
 		if size > partBytes && s.incompleteUploads(t, path) != before-1 {
-			t.Error("the loser's parts remain")
+			t.Error("Discard did not abort the rejected multipart upload")
 		}
 		if !bytes.Equal(read(t, b, path), content(winner)) {
-			t.Errorf("%d bytes: the object is not the winner's", size)
+			t.Errorf("%d bytes: object content differs from the successful upload", size)
 		}
 	}
 	if names, err := b.Names("s3://backups/two writers+ü/"); len(names) != 3 || names[0] != "100" {
-		t.Errorf("Names = %v, %v", names, err)
+		t.Errorf("Names = %v, %v; want 3 names, starting with 100", names, err)
 	}
 }
 
 func (s *store) testLease(t *testing.T) {
 	const dir, keep = "s3://backups/lease", "s3://backups/lease/keep"
 	ctx := t.Context()
-	first, _, err := s.Lock(ctx, dir, func() { t.Error("waiting for an unused prefix") })
+	first, _, err := s.Lock(ctx, dir, func() { t.Error("Lock waited although the prefix was not locked") })
 	must(t, err)
 	must(t, first.Confirm(ctx, 7))
 	must(t, first.Replace(ctx, keep, []byte("first")))
@@ -96,7 +96,7 @@ func (s *store) testLease(t *testing.T) {
 	must(t, second.Replace(ctx, keep, []byte("second")))
 	for i, err := range []error{first.Confirm(ctx, 8), first.Replace(ctx, keep, []byte("late")), first.Close()} {
 		if !errors.Is(err, backup.ErrLockLost) {
-			t.Errorf("call %d of the former holder: %v", i, err)
+			t.Errorf("call %d by the former holder = %v, want ErrLockLost", i, err)
 		}
 	}
 	if err := s.put(ctx, keep, []byte("delayed"), stale.ETag); !errors.Is(err, fs.ErrExist) || string(read(t, s.Bucket, keep)) != "second" {
@@ -110,6 +110,6 @@ func (s *store) testIgnoredConditions(t *testing.T) {
 		return forward
 	})
 	if _, _, err := newBucket(t).Lock(t.Context(), "s3://backups/ignored", nil); !strings.Contains(fmt.Sprint(err), "ignores conditional") {
-		t.Errorf("Lock: %v", err)
+		t.Errorf("Lock = %v, want an error about ignored conditional writes", err)
 	}
 }

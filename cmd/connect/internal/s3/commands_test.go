@@ -23,7 +23,7 @@ import (
 
 const root = "../../../../"
 
-// cluster runs an example, and is the default cluster of the command line.
+// cluster runs an example service. CONNECT_CONFIG points connect commands to it.
 type cluster struct {
 	*proctest.Cluster
 	*proctest.Operator
@@ -78,7 +78,7 @@ func (s *store) awaitCurrent(c cluster, dir string) string {
 	return now.Format(time.RFC3339Nano)
 }
 
-// The guide runs with shards, users and an unreliable store.
+// testGuide runs the commands of docs/object-stores.md against a sharded cluster with authentication and an unreliable store.
 func (s *store) testGuide(t *testing.T) {
 	const dir, secret, accounts = "s3://backups/shop", "the-secret-of-the-operator", 20
 	work := t.TempDir()
@@ -125,7 +125,7 @@ func (s *store) testGuide(t *testing.T) {
 	s.awaitCurrent(c, dir)
 	follower.stop(t)
 	if files, err := backup.List(s, dir); err != nil || len(files) > 1+int(time.Since(started)/(10*time.Second)) {
-		t.Errorf("%d objects after %v, error %v", len(files), time.Since(started), err)
+		t.Errorf("got %d objects after %v, error %v; want at most one new object per 10s", len(files), time.Since(started), err)
 	}
 
 	output := guidetest.Run(t, work, exports+restore, "UNTIL="+until)
@@ -165,7 +165,7 @@ func (s *store) testGuide(t *testing.T) {
 	c.expect(1, "signature", "backup --follow", dir)
 }
 
-// A standby continues the log of a process that was killed during a multipart upload.
+// A backup --follow process is killed during a multipart upload. A standby process must take over without a gap in the log.
 func (s *store) testKilledFollower(t *testing.T) {
 	const dir, valueBytes = "s3://backups/killed", 1 << 19
 	c := startCluster(t, "kv", 1, "")
@@ -208,7 +208,8 @@ func (s *store) testKilledFollower(t *testing.T) {
 	c.do("STRLEN large7", valueBytes)
 }
 
-// A process that retains no history is paused, and its full backup arrives after the successor has written more of the log.
+// A backup --follow process without --keep is paused during a full backup, whose upload completes after a successor has taken over.
+// When the process resumes, it must not prune the successor's history.
 func (s *store) testPausedFollower(t *testing.T) {
 	const dir = "s3://backups/paused"
 	c := startCluster(t, "kv", 1, "")
@@ -296,7 +297,7 @@ func (s *store) testOutages(t *testing.T) {
 	c.Restore(c.Operator, dir+" --until "+until)
 	c.do("INCR n", 3)
 
-	// Unreadable objects are not corrupted. In particular, the new cluster's backup must not replace them.
+	// Unreadable objects must not be treated as corrupted. In particular, the new cluster's backup must not replace them.
 	denied.Store(".whole GET")
 	c.expect(2, "request failed", "backup verify", dir)
 	c.expect(2, "request failed", "restore", dir, "--until", until, "--data", t.TempDir())

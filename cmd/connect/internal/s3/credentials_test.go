@@ -13,19 +13,19 @@ import (
 	"testing"
 )
 
-// This test sends no request: it only constructs providers.
+// newProvider fails if the environment has no complete source of credentials. The test sends no requests.
 func TestNoProviderWithoutASource(t *testing.T) {
 	startFake(t)
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	for _, name := range []string{"AWS_PROFILE", "AWS_ROLE_ARN", "AWS_CONTAINER_AUTHORIZATION_TOKEN", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"} {
 		t.Setenv(name, "x")
 		if _, err := newProvider(region); !errors.Is(err, errNoCredentials) {
-			t.Errorf("with %s: %v", name, err)
+			t.Errorf("with only %s: newProvider = %v, want errNoCredentials", name, err)
 		}
 	}
 }
 
-// Each source returns the current content of a file as the access key.
+// The client reloads credentials that the store rejects. Each source takes its access key from a file, which the test rewrites.
 func TestCredentialsAreReloaded(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	var requests atomic.Int64

@@ -51,7 +51,7 @@ func TestPartsHaveEqualSizes(t *testing.T) {
 	must(t, u.Publish(nil))
 	f.set(func() {
 		if got := fmt.Sprintf("%s", f.parts); got != "[abcd efgh ijkl mnop]" {
-			t.Errorf("the parts are %s", got)
+			t.Errorf("parts = %s, want [abcd efgh ijkl mnop]", got)
 		}
 	})
 
@@ -70,11 +70,11 @@ func TestListingIsCheckedAgainstTheLock(t *testing.T) {
 	}
 	f.set(func() { f.unlisted = want[1:5] })
 	if names, err := newBucket(t).Names("s3://backups"); !slices.Equal(names, want) {
-		t.Errorf("Names = %v, %v", names, err)
+		t.Errorf("Names = %v, %v; want all objects, including unlisted ones", names, err)
 	}
 	f.set(func() { f.unlisted = want[1:] })
 	if names, err := newBucket(t).Names("s3://backups"); !errors.Is(err, backup.ErrUnavailable) {
-		t.Errorf("without the lock, Names = %v, %v", names, err)
+		t.Errorf("with the lock object unlisted: Names = %v, %v; want ErrUnavailable", names, err)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestLeaseSkipsRedundantRenewals(t *testing.T) {
 	}
 }
 
-// More than a page of delete markers precedes the files.
+// Listing a versioned bucket must find the backup files even if more than a page of delete markers precedes them.
 func (s *store) testVersioning(t *testing.T) {
 	const dir, deleted, total = "s3://versioned/shop", 1100, 1600
 	b, err := New(t.Context(), dir)
@@ -158,7 +158,7 @@ func TestArchivedAndMissingObjects(t *testing.T) {
 		}
 		checked, err := backup.NewReader(bytes.NewReader(f.objects["shop/"+backup.FileName(1, true)]))
 		must(t, err)
-		f.objects["shop/checked"], err = backup.Checked(checked.Header(), 1) // the interrupt may have preceded it
+		f.objects["shop/checked"], err = backup.Checked(checked.Header(), 1) // the process may have stopped before writing it
 		must(t, err)
 	})
 	c.expect(2, "is archived", "restore", dir, "--data", t.TempDir())

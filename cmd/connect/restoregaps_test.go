@@ -129,14 +129,14 @@ func writeLog(dir string, number, previous, group, index uint64) {
 	must(errors.Join(err, os.WriteFile(filepath.Join(dir, backup.FileName(number, false)), stored.Bytes(), 0o600)))
 }
 
-func TestGapWithoutTheCheckedFile(t *testing.T) {
+func TestBackupGapDetectionWithoutCheckedFile(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "cluster.toml")
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
 	for _, test := range []struct {
 		name            string
-		previous, index uint64 // of file 4; there is no file 3
+		previous, index uint64 // the predecessor and entry index of file 4; file 3 does not exist
 		command, want   string
 		code            int
 	}{

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// The former leader has applied the write, so the retry must keep its sequence number.
+// The old leader applies a write but does not reply. The retry on the new leader must reuse the sequence number.
 func TestMovedWriteIsAppliedOnce(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		m := newMockCluster(t)
@@ -24,7 +24,7 @@ func TestMovedWriteIsAppliedOnce(t *testing.T) {
 	})
 }
 
-func TestReadMovesUnlessItIsExecuting(t *testing.T) {
+func TestReadFailsOverUnlessExecuting(t *testing.T) {
 	waiting := mockState{term: 1, leader: 3, isStuck: true}
 	executing, executingAnother := waiting, waiting
 	executing.executing, executingAnother.executing = make([]uint64, 1000), []uint64{1000}
@@ -42,7 +42,7 @@ func TestReadMovesUnlessItIsExecuting(t *testing.T) {
 		"executing":                    {executing, executing, healthy, "[1]", client.ErrUnavailable},
 		"queued behind another read":   {executingAnother, executingAnother, healthy, "[1 2]", nil},
 		"the node pauses":              {executing, pausing, healthy, "[1]", client.ErrUnavailable},
-		"the node falls silent":        {executing, mockState{isSilent: true}, healthy, "[1 2]", nil},
+		"unresponsive node":            {executing, mockState{isSilent: true}, healthy, "[1 2]", nil},
 		"the hedged copy is executing": {waiting, waiting, executing, "[1 2]", client.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
