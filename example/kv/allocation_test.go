@@ -40,7 +40,7 @@ func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
 		responses, _ := io.ReadAll(conn.In) // the node may close the connection after a timeout
 		return string(responses)
 	}
-	c.Await("two costly writes have a budget", func() bool { // once the members have announced their commands
+	c.Await("the transaction memory budget is enforced", func() bool { // once the members have announced their commands
 		return strings.Contains(send("multi\nsetrange a 11000000 x\nsetbit b 1 1\ndel a\nexec"), errTransactionMemory.Error())
 	})
 	for _, burst := range []struct{ before, command, after string }{
@@ -63,7 +63,7 @@ func TestBurstsStayWithinTheMemoryLimit(t *testing.T) {
 			return err == nil
 		})
 		if t.Logf("%s: %d keys", burst.command, keys); keys*4 > 96*8/10 {
-			t.Errorf("%s has grown the state to %d MiB", burst.command, keys*4)
+			t.Errorf("%s: state size = %d MiB, want at most 80%% of the memory limit", burst.command, keys*4)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestCopiesShareNoMemory(t *testing.T) {
 	perform(t, s, "sadd", "set", long)
 	for _, line := range []string{"copy text a", "copy set b", "sunionstore c set", "zrangestore d zset 0 0", "sort set alpha store e"} {
 		if got := allocatedBy(func() { perform(t, s, strings.Fields(line)...) }); got < size {
-			t.Errorf("%s allocates only %d bytes", line, got)
+			t.Errorf("%s allocated %d bytes, want at least 1 MiB", line, got)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestRestoreAllocatesAValueOnce(t *testing.T) {
 	in := bufio.NewReader(strings.NewReader(string(snapshot(t, s))))
 	var err error
 	if got := allocatedBy(func() { err = s.Restore(in) }); err != nil || got > size*5/4 {
-		t.Errorf("allocated %d bytes: %v", got, err)
+		t.Errorf("Restore allocated %d bytes, error %v; want at most 1.25 times the value's size", got, err)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestLongArgumentsOfScriptsAreNotCopied(t *testing.T) {
 			h.selectDatabase(0)
 			call := slices.Replace(slices.Clone(words), i, i+1, long)
 			if got := allocatedBy(func() { _, _ = h.Run(call, nil) }); got > size*3/2 {
-				t.Errorf("word %d of %s: allocated %d bytes", i, row, got)
+				t.Errorf("word %d of %s: allocated %d bytes, want at most 1.5 MiB", i, row, got)
 			}
 		}
 	})
@@ -123,7 +123,7 @@ func TestScriptsAreChargedForRemovals(t *testing.T) {
 		}
 		timeCall(t, s, strings.Fields("eval redis.call(unpack(ARGV)) 0 "+line))
 		if got := s.entry.transaction.steps; got < n*elementSteps {
-			t.Errorf("%s costs %d steps", line, got)
+			t.Errorf("%s was charged %d steps, want at least elementSteps per element", line, got)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestSortRangeIsLinear(t *testing.T) {
 		sortRange(all, from, from+10, 32, func(a, b sortItem) int { compared++; return a.index - b.index })
 		for i := from; i < from+10; i++ {
 			if all[i].index != i || compared > 8*n {
-				t.Fatalf("rank %d has %d after %d comparisons", i, all[i].index, compared)
+				t.Fatalf("all[%d].index = %d after %d comparisons, want sorted order within 8n comparisons", i, all[i].index, compared)
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func BenchmarkGrowthOfSource(b *testing.B) {
 	}
 	for command, took := range fastest {
 		if b.ReportMetric(float64(took[1])/float64(took[0]), "x/"+command); took[1] > 3*took[0] {
-			b.Errorf("%s takes %v", command, took)
+			b.Errorf("%s with a short and a long source took %v, want a ratio of at most 3", command, took)
 		}
 	}
 }

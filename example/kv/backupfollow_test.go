@@ -87,7 +87,7 @@ func TestFollowAndRestore(t *testing.T) {
 		})
 	}
 	awaitBackup()
-	o.Run("group create 2 --admin", c.Nodes[0].Admin) // its entry in the log names the old members
+	o.Run("group create 2 --admin", c.Nodes[0].Admin) // the log entry that creates the group lists the members from before the restore
 	in(t, c.Nodes[0], 2, "set name second")
 	c.Await("the directory has the new group", func() bool { return backedUpIndex(t, o, dir, 2) >= 3 })
 

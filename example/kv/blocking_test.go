@@ -55,8 +55,8 @@ func TestLongTimeouts(t *testing.T) {
 	}
 }
 
-// BenchmarkWaiter measures the time from sending LPUSH to a follower until BLPOP has its reply on another node of three. A follower
-// learns of the push later than the leader, which defers a commit index in case the next entry can carry it.
+// BenchmarkWaiter measures the time from sending LPUSH to a follower until a blocked BLPOP returns on another node. A follower
+// applies the push later than the leader, which delays sending the commit index to piggyback it on the next entry.
 func BenchmarkWaiter(b *testing.B) {
 	cluster := smtest.NewCluster(b, service(), 3)
 	leader := cluster.Leader()

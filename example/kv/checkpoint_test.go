@@ -66,7 +66,8 @@ func TestRollBackUndoesAllCommands(t *testing.T) {
 	}
 }
 
-// writeFrozen writes a snapshot in the background. await writes it again, and checks that both match the state when it was frozen.
+// writeFrozen freezes the store and writes its snapshot in the background. await writes the snapshot again, and checks that both
+// copies match the state at the time of the freeze.
 func writeFrozen(t *testing.T, s *store) (await func()) {
 	want, write, isSame := snapshot(t, s), s.Freeze(), make(chan bool, 1)
 	check := func() bool {

@@ -48,7 +48,7 @@ func awaitDirectories(t *testing.T, c *proctest.Cluster) {
 	})
 }
 
-// copyClusterConfig returns a cluster with the same ID as another. It has new addresses, except for those copied by the keep callback.
+// copyClusterConfig returns a new cluster with the given cluster's ID. Its addresses are new, except those that keep copies.
 func copyClusterConfig(t *testing.T, of *proctest.Cluster, keep func(copied, original []harness.Member)) *proctest.Cluster {
 	t.Helper()
 	members := proctest.New(t, "", len(of.Nodes), "").Members() // only for their addresses
@@ -56,8 +56,9 @@ func copyClusterConfig(t *testing.T, of *proctest.Cluster, keep func(copied, ori
 	return proctest.NewWith(t, proctest.Self(t), "test", members, "")
 }
 
-// TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still contains addresses of a running cluster.
-func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
+// TestCopiedClusterFileIsRejected starts empty nodes whose cluster file still contains addresses of a running cluster.
+// The nodes must be rejected, and their writes must not reach that cluster.
+func TestCopiedClusterFileIsRejected(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	o := proctest.NewOperator(t, "../../cmd/connect")
@@ -66,9 +67,9 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	production.Ready()
 	awaitDirectories(t, production)
 	for name, keep := range map[string]func(copied, original []harness.Member){
-		"one member":  func(copied, original []harness.Member) { copied[2] = original[2] },
-		"two members": func(copied, original []harness.Member) { copy(copied[1:], original[1:]) },
-		"its own peer address too": func(copied, original []harness.Member) {
+		"addresses of one member":  func(copied, original []harness.Member) { copied[2] = original[2] },
+		"addresses of two members": func(copied, original []harness.Member) { copy(copied[1:], original[1:]) },
+		"addresses of two members and own peer address": func(copied, original []harness.Member) {
 			copy(copied[1:], original[1:])
 			copied[0].ListenPeer, copied[0].Peer = copied[0].Peer, original[0].Peer
 		},
@@ -83,7 +84,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 			if reply := replyOf(t, n, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
 				t.Errorf("SET over RESP = %s, want CLOSED", reply)
 			}
-			// This client retries until its timeout, so that is the only way it can fail.
+			// The binary client retries rejected writes until its timeout, so keep the timeout short.
 			binary, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: 300 * time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
@@ -100,7 +101,7 @@ func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	}
 	production.Ready()
 	if reply := replyOf(t, production.Nodes[0], "EXISTS written"); reply != ":0" {
-		t.Errorf("a write has reached the original: %s", reply)
+		t.Errorf("EXISTS on the original cluster = %s, want :0", reply)
 	}
 }
 
@@ -127,7 +128,7 @@ func TestLostDirectoryWithAddressesOfAnotherCluster(t *testing.T) {
 		c.Start(c.Nodes[0])
 		c.Nodes[0].AwaitNotReady(`replace_after is "never"`) // it now looks for a member to serve its clients
 		if reply := replyOf(t, lost, "SET written here"); !strings.HasPrefix(reply, "-CLOSED") {
-			t.Errorf("with the %s admin addresses: %s", name, reply)
+			t.Errorf("SET with the %s admin addresses = %s, want CLOSED", name, reply)
 		}
 		c.Kill(c.Nodes[0])
 	}

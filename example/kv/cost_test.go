@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/test/servertest"
 )
 
-func TestStringValueEqualsBytes(t *testing.T) {
+func TestStringValueMatchesByteSliceModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 40 {
 		want := bytes.Repeat([]byte("abc"), r.IntN(4)*r.IntN(pageBytes))
@@ -34,7 +34,7 @@ func TestStringValueEqualsBytes(t *testing.T) {
 	}
 }
 
-// TestPagedStringsEqualFlatOnes compares a store with one that is restored from a snapshot, and so has flat strings, before each command.
+// TestPagedStringsEqualFlatOnes runs each command on paged and flat strings. Restoring a snapshot flattens them.
 func TestPagedStringsEqualFlatOnes(t *testing.T) {
 	paged, flat, r := newFixedClockStore(), newFixedClockStore(), rand.New(rand.NewPCG(3, 4))
 	lines := strings.Split("setbit k BIT 1; setbit k BIT 0; setrange k BYTE abc; append k xyz; bitfield k incrby i37 BIT -99 get u9 BIT; "+
@@ -72,7 +72,7 @@ func TestSmallChangesDoNotCopyAString(t *testing.T) {
 		{"bitfield", "k", "set", "u8", "99", "1"}, {"eval", "redis.call('setbit', 'k', 99999, 1) redis.pcall('incr', 'k')", "0"}} {
 		s.Freeze()
 		if got := allocatedBy(func() { perform(t, s, words...) }); got > 1<<20 {
-			t.Errorf("%q allocates %d bytes", words, got)
+			t.Errorf("%q allocated %d bytes, want at most 1 MiB", words, got)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestScriptsAllocateLongStringsOnce(t *testing.T) {
 		var response string
 		got := allocatedBy(func() { response = perform(t, newStore(), "eval", source, "0") })
 		if response != fmt.Sprint(size) || got > size*5/4 {
-			t.Errorf("%s: %s, after allocating %d bytes", source, response, got)
+			t.Errorf("%s = %s and allocated %d bytes, want 8000000 and at most 10 MB", source, response, got)
 		}
 	}
 }
@@ -98,13 +98,13 @@ func TestDifferenceOfSmallerAndLargerSets(t *testing.T) {
 		run(s, line)
 	}
 	if got := perform(t, s, "zdiff", "4", "first", "small", "none", "large"); got != "[a c]" {
-		t.Error(got)
+		t.Errorf("ZDIFF = %s, want [a c]", got)
 	}
 }
 
 func TestTransactionHasOneBudget(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
-		// Each SORT costs 2,000,000 steps and takes no time.
+		// Each SORT is charged 2,000,000 steps, but runs quickly.
 		const fill = `eval "for i = 1, 25000 do redis.call('rpush', 's', i) end" 0; `
 		start(1, fill+"ping").expect("$-1 +PONG")
 		const sort = "; sort s by nosort limit 0 1 store c"
@@ -113,7 +113,7 @@ func TestTransactionHasOneBudget(t *testing.T) {
 			c.expect("+OK" + strings.Repeat(" +QUEUED", 63) + " *63" + strings.Repeat(" :1", 50) +
 				strings.Repeat(" -ERR "+errTransactionSteps.Error(), 11))
 			if got := show(t, c.In, "incr"); !strings.HasPrefix(got, "(integer)") {
-				t.Error(got)
+				t.Errorf("INCR = %s, want an integer", got)
 			}
 			c.expect(":1 :1")
 		}
@@ -126,7 +126,8 @@ func TestTransactionHasOneBudget(t *testing.T) {
 	})
 }
 
-// TestCostlyWritesAreCounted also checks that they run without a bound outside of a budget, as in the logs of earlier releases.
+// TestCostlyWritesAreCounted checks that expensive writes are charged steps, and are unlimited when no budget is open, as in the
+// logs of earlier releases.
 func TestCostlyWritesAreCounted(t *testing.T) {
 	base, isCounted := growthStore(t, 20, 2), map[string]bool{}
 	base.entry.transaction = transactionBudget{steps: transactionSteps}

@@ -214,7 +214,8 @@ func TestDatabasesInSnapshots(t *testing.T) {
 		t.Errorf("the snapshots differ: %v", err)
 	}
 	if restored.Databases() != 0xfffb || restored.IsEmpty(1) || !restored.NextWake().Equal(recorded.Add(100001*time.Millisecond)) {
-		t.Errorf("databases %x, next expiry at %v", restored.Databases(), restored.NextWake())
+		t.Errorf("after the restore: Databases = %x, NextWake = %v; want fffb, the expiry of h, and a key in database 1",
+			restored.Databases(), restored.NextWake())
 	}
 	for n := range want {
 		if restored.Restore(bytes.NewReader(want[:n])) == nil {

@@ -32,7 +32,7 @@ func TestExpiry(t *testing.T) {
 		{10*time.Second + time.Millisecond, "exists a", 0},
 		{10*time.Second + time.Millisecond, "keys *", []any{}},
 		{10*time.Second + time.Millisecond, "type a", server.Simple("none")},
-		{10*time.Second + time.Millisecond, "incr a", int64(1)}, // and not 2
+		{10*time.Second + time.Millisecond, "incr a", int64(1)}, // the expired value is ignored
 		{10*time.Second + time.Millisecond, "ttl a", -1},
 		{10*time.Second + time.Millisecond, "setex b 2 x", okResponse},
 		{10*time.Second + time.Millisecond, "append b y", 2},
@@ -97,7 +97,8 @@ func TestReadsObserveExpiry(t *testing.T) {
 	}
 }
 
-// TestExpiryWithoutCommands lets keys expire on a cluster that gets only reads. DBSIZE counts what is stored.
+// TestExpiryWithoutCommands checks that expired keys are deleted on a cluster that receives only reads. DBSIZE counts expired keys
+// until they are deleted.
 func TestExpiryWithoutCommands(t *testing.T) {
 	t.Parallel()
 	c := proctest.New(t, proctest.Self(t), 3, "")

@@ -17,7 +17,7 @@ import (
 )
 
 // TestFirstRelease starts a node on data from the first release: a snapshot and the log after it. The log contains commands that the
-// release rejected, but that are valid today.
+// first release rejected, but that are valid today.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	addresses := porttest.Addresses(t, 3)

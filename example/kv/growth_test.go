@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// growthRows has a call of each command on growthStore, under the complexity that Redis documents for that call. N is the size of the
+// growthRows maps each complexity that Redis documents to sample commands, which run on a growthStore. N is the size of the
 // stored values and the number of keys, and M the number of arguments or of requested elements.
 //
 // In a call, the words in braces are repeated M times with # counting from 0. Calls before a semicolon prepare the last one.
@@ -68,7 +68,7 @@ var growthRows = map[string]string{
 	"O(N log N + M)": `zunion M+1 zset {set:#} | zunionstore k M+1 zset {set:#} | zdiff M+1 zset {set:#} | zdiffstore k M+1 zset {set:#}`,
 }
 
-// growthStore has values of size n, and m small sets and sketches.
+// growthStore returns a store with a value of size n for each type, and m small sets and HyperLogLog sketches.
 func growthStore(t testing.TB, n, m int) *store {
 	s := newFixedClockStore()
 	s.SetDatabases(1<<databaseCount - 1)
@@ -110,7 +110,7 @@ func growthWords(call string, n, m int) (words []string) {
 	return words
 }
 
-// timeCall runs a command that has to succeed.
+// timeCall runs a command and returns its name and duration. It fails the test on any error but NOTBUSY.
 func timeCall(t testing.TB, s *store, words []string) (name string, took time.Duration) {
 	c, call, err := commands.resolve(words)
 	if err != nil {
@@ -124,7 +124,7 @@ func timeCall(t testing.TB, s *store, words []string) (name string, took time.Du
 	} else {
 		_, err = s.Apply(statemachine.Meta{Time: recorded}, call)
 	}
-	took = min(time.Since(start), threadTime(t)-startCPU) // the first is more precise, the second leaves out other processes
+	took = min(time.Since(start), threadTime(t)-startCPU) // wall time is more precise, but CPU time excludes other processes
 	if err != nil && !strings.HasPrefix(err.Error(), "NOTBUSY") {
 		t.Fatalf("%.9q: %v", words[:min(len(words), 9)], err)
 	}
@@ -180,8 +180,8 @@ func TestEveryCommandHasAGrowthRow(t *testing.T) {
 	}
 }
 
-// BenchmarkGrowth reports how much longer each command takes with ten times N, ten times M, and both. It fails if that is far above what
-// the complexity of Redis allows. The margin is for logarithms and processor caches. Run it with -benchtime 20x: it uses the fastest run.
+// BenchmarkGrowth reports how much longer each command takes with ten times N, ten times M, and both. It fails if the ratio far exceeds
+// Redis's documented complexity. The margin covers logarithmic factors and CPU caches. Run it with -benchtime 20x; the fastest run counts.
 func BenchmarkGrowth(b *testing.B) {
 	const n, m, margin = 2000, 100, 4
 	small, large := growthStore(b, n, 10*m), growthStore(b, 10*n, 10*m)
@@ -212,7 +212,7 @@ func BenchmarkGrowth(b *testing.B) {
 				ratio := float64(fastest[1+i]) / float64(fastest[0])
 				b.ReportMetric(ratio, in.unit)
 				if ratio > float64(margin*in.allowed) {
-					b.Errorf("%.1f %s, where %s allows %d", ratio, in.unit, complexity, in.allowed)
+					b.Errorf("slowdown = %.1f %s, but %s allows a factor of %d", ratio, in.unit, complexity, in.allowed)
 				}
 			}
 		})

@@ -33,7 +33,7 @@ func TestHyperLogLogMatchesRedis(t *testing.T) {
 	}
 }
 
-// Clients can store any string with SET.
+// PFCOUNT must handle malformed sketches, because clients can store any string with SET.
 func TestMalformedHyperLogLog(t *testing.T) {
 	header := func(form string) string { return sketchMagic + form + strings.Repeat("\x00", 11) }
 	corrupt, other := "error: "+errCorruptSketch.Error(), "error: "+errNotSketch.Error()

@@ -41,10 +41,10 @@ func TestInsertReopensFullGap(t *testing.T) {
 	}
 	run(s, "linsert l after first second")
 	if got, want := run(s, "lrange l 0 2"), []any{"first", "second", "x"}; !reflect.DeepEqual(got, want) {
-		t.Errorf("the list begins with %v, want %v", got, want)
+		t.Errorf("LRANGE l 0 2 = %v, want %v", got, want)
 	}
 	if got := run(s, "lindex l -1"); got != "last" || run(s, "llen l") != gap+3 {
-		t.Errorf("the list ends with %v and has %v elements", got, run(s, "llen l"))
+		t.Errorf("last element = %v, length = %v; want last and gap+3", got, run(s, "llen l"))
 	}
 	h, _ := s.databases[0].collections.Get("l")
 	items := &h.collection.(*list).items

@@ -18,11 +18,11 @@ func TestMemoryUsageReflectsValueSize(t *testing.T) {
 		}
 		got := run(s, "memory usage k")
 		if n, _ := got.(int64); n < count*length || n > 2*count*length {
-			t.Errorf("%s: got %v for %d bytes", add, got, count*length)
+			t.Errorf("%s: MEMORY USAGE = %v, want 1 to 2 times %d", add, got, count*length)
 		}
 		restore(t, restored, s)
 		if again := run(restored, "memory usage k samples 0"); again != got {
-			t.Errorf("%s: got %v, and %v after a restore", add, got, again)
+			t.Errorf("%s: MEMORY USAGE = %v before a restore and %v after it, want equal values", add, got, again)
 		}
 	}
 }

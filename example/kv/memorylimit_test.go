@@ -42,7 +42,7 @@ func TestFullNodeRestartsAndFreesMemory(t *testing.T) {
 			break
 		}
 		if do("dbsize") == ":32" {
-			t.Fatal("the state has reached the limit, and no write is rejected")
+			t.Fatal("state reached the memory limit, want MEMORYFULL before that")
 		}
 	}
 	size := do("dbsize")
@@ -52,10 +52,10 @@ func TestFullNodeRestartsAndFreesMemory(t *testing.T) {
 		t.Errorf("%s keys after the restart, want %s", got, size)
 	}
 	if got := do("del 0"); got != ":1" {
-		t.Errorf("del: %s", got)
+		t.Errorf("DEL = %s, want :1", got)
 	}
 	if got := do("flushall"); got != "+OK" {
-		t.Errorf("flushall: %s", got)
+		t.Errorf("FLUSHALL = %s, want +OK", got)
 	}
 	c.Await("writes are accepted again", func() bool { return !isRejected("set key value") })
 }
@@ -84,6 +84,6 @@ func TestRestoreDropsTheOldStateFirst(t *testing.T) {
 		return n, err
 	}))
 	if err != nil || old != nil {
-		t.Errorf("the store had %v while the last byte was read: %v", old, err)
+		t.Errorf("GET during Restore = %v, Restore error = %v; want nil for both", old, err)
 	}
 }

@@ -110,7 +110,8 @@ func TestClientTracking(t *testing.T) {
 	})
 }
 
-// With NOLOOP a client is not notified of its own changes. It may cache what its script read after writing, or failed to change.
+// With NOLOOP a client is not notified of its own changes. A key must stay tracked if the client's script reads it after writing it,
+// or if the script's write is rolled back.
 func TestOwnScriptLeavesKeysTracked(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		listener := start(1, "client id; subscribe __redis__:invalidate")

@@ -24,7 +24,7 @@ func BenchmarkPeakMemory(b *testing.B) {
 		}
 		b.ReportMetric(float64(most), phase+"-MiB")
 		if *benchLimit != 0 && most > *benchLimit {
-			b.Errorf("%s: a node has used %d MiB", phase, most)
+			b.Errorf("%s: peak memory = %d MiB, want at most -kv.limit", phase, most)
 		}
 	}
 	c.StartAll()
@@ -51,7 +51,7 @@ func BenchmarkPeakMemory(b *testing.B) {
 		c.Start(follower)
 		c.Ready()
 		if index := follower.Report().Groups[0].SnapshotIndex; index < missed {
-			b.Fatalf("the follower has installed no snapshot: its newest is %d, the leader's %d", index, missed)
+			b.Fatalf("follower's SnapshotIndex = %d, want at least %d", index, missed)
 		}
 		peak("install", follower)
 		peak("send", leader)

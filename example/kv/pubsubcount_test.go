@@ -38,7 +38,8 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 	awaitSubscribers(t, c, leader, 2)
 }
 
-// TestUpgradeCountsNoSubscriberOnAnOlderNode also checks that the request for counts does not disrupt the older node.
+// TestUpgradeCountsNoSubscriberOnAnOlderNode checks that PUBSUB NUMSUB works while one node runs an earlier release, and that the
+// request for subscriber counts does not disrupt that node.
 func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.StartAll()

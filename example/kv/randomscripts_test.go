@@ -95,7 +95,7 @@ func TestRandomScriptsWithRedis(t *testing.T) {
 	compareRuns(t, *scriptN, func(s *randomScript) [][]string { return [][]string{s.command()} })
 }
 
-// TestRandomScriptsAsFunctions does the same with each script as the body of a function.
+// TestRandomScriptsAsFunctions is like TestRandomScriptsWithRedis, but runs each script as the body of a function.
 func TestRandomScriptsAsFunctions(t *testing.T) {
 	compareRuns(t, (*scriptN+9)/10, func(s *randomScript) [][]string {
 		library := "#!lua name=l\nredis.register_function('f', function(KEYS, ARGV) " + string(s.source) + "\nend)"
@@ -103,7 +103,8 @@ func TestRandomScriptsAsFunctions(t *testing.T) {
 	})
 }
 
-// compareRuns compares the responses to the commands that run each of count scripts, and the data after them.
+// compareRuns runs count random scripts on a node and on Redis, and compares the responses and the resulting data. run returns the
+// commands that execute a script.
 func compareRuns(t *testing.T, count int, run func(*randomScript) [][]string) {
 	if *redis == "" {
 		t.Skip("needs a running Redis to compare with: give its address with -kv.redis")
@@ -181,7 +182,7 @@ func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
 	if err := c.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	go c.Write(request) // If it fails, so does a read.
+	go c.Write(request) // a write error also fails the reads below
 	responses := make([]string, len(commands))
 	for i := range responses {
 		var response strings.Builder

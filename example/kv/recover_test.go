@@ -38,7 +38,7 @@ func TestLostMajority(t *testing.T) {
 	}
 }
 
-// drill is one cluster of three groups that loses disks.
+// drill is the fixture for disk-loss tests: a cluster of three groups, and a record of its acknowledged writes.
 type drill struct {
 	*testing.T
 	*proctest.Cluster
@@ -89,7 +89,7 @@ func (d *drill) run() {
 	dirs := d.dirsOf(survivors)
 	if code, output := d.operator.Try("recover --config", d.Config, "--apply", d.dirsOf(d.Nodes)); code != 1 ||
 		!strings.Contains(output, "a quorum has survived") {
-		d.Errorf("exit code %d with the directories of all members:\n%s", code, output)
+		d.Errorf("recover with the directories of all members: exit code %d, want 1:\n%s", code, output)
 	}
 	output := d.operator.Run("recover --config", d.Config, dirs)
 	cutoffs := d.cutoffs(d.operator.Run("recover --json --config", d.Config, dirs))
@@ -125,7 +125,7 @@ func (d *drill) dirsOf(nodes []*proctest.Node) string {
 	return strings.Join(dirs, " ")
 }
 
-// loseMajority writes to all groups until a majority is gone, and then stops the others.
+// loseMajority kills a majority of the nodes while clients write to all groups, and then kills the survivors too.
 func (d *drill) loseMajority() (lost, survivors []*proctest.Node) {
 	ctx, stop := context.WithCancel(context.Background())
 	var sessions []*client.Session
@@ -154,7 +154,7 @@ func (d *drill) loseMajority() (lost, survivors []*proctest.Node) {
 	d.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	lost, survivors = nodes[:len(nodes)/2+1], nodes[len(nodes)/2+1:]
 	d.awaitWrites(50 + d.random.IntN(150))
-	for _, n := range survivors { // in some rounds they lag when the majority is lost
+	for _, n := range survivors { // suspend some survivors, so that they lag when the majority is lost
 		if d.random.IntN(2) == 0 {
 			if err := n.Signal(syscall.SIGSTOP); err != nil {
 				d.Fatal(err)
@@ -178,7 +178,7 @@ func (d *drill) loseMajority() (lost, survivors []*proctest.Node) {
 	return lost, survivors
 }
 
-// incrementToTwo increments the counter, which is 1 on all members, and expects 2. It waits through the recovery.
+// incrementToTwo increments the counter, which is 1 on all members, and expects 2. It blocks until the cluster is recovered.
 func incrementToTwo(s *client.Session) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waittest.Max)
 	defer cancel()
@@ -252,7 +252,7 @@ func (d *drill) cutoffs(output string) map[uint64]time.Time {
 	return cutoffs
 }
 
-// check compares the state with what was acknowledged.
+// check verifies that node n has every write that was acknowledged before its group's cutoff.
 func (d *drill) check(n *proctest.Node, cutoffs map[uint64]time.Time) {
 	d.Helper()
 	one, err := client.Open(client.Options{Addresses: []string{n.Client}})

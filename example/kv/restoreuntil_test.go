@@ -66,7 +66,7 @@ func TestRestoreUntil(t *testing.T) {
 	found := o.Run("backup log", dir, "--command FLUSHALL")
 	flushed, _, _ := strings.Cut(found, " ")
 	if strings.Count(found, "\n") != 1 || !strings.Contains(found, "group 1") {
-		t.Fatalf("the log has: %s", found)
+		t.Fatalf("backup log printed %s, want one FLUSHALL in group 1", found)
 	}
 	var again string // the --after flag that a restore prints for the next attempt
 	restore := func(until string) (generation string) {
@@ -105,7 +105,7 @@ func TestRestoreUntil(t *testing.T) {
 	}
 	first := restore(flushed)
 	checkLength(":2")
-	o.Run("group create 3 --admin", n.Admin) // it did not exist yet
+	o.Run("group create 3 --admin", n.Admin) // group 3 did not exist at the restore point
 	in(t, n, 3, "set name new")
 	if err := follower.Wait(); proctest.ExitCode(err) != 1 {
 		t.Errorf("after the restore, backup --follow exited with %v, want exit code 1: %s", err, &output)
@@ -121,7 +121,7 @@ func TestRestoreUntil(t *testing.T) {
 			t.Fatalf("time outside the retained range: exit code %d, %s", code, text)
 		}
 		if _, closest, ok := strings.Cut(text, "closest earlier restore point:"); ok != until.After(early) {
-			t.Errorf("for %v: %s", until, text)
+			t.Errorf("restore --until %v: want a suggested restore point only if an earlier one exists:\n%s", until, text)
 		} else if ok {
 			o.Run("restore", dir, closest, "--config", c.Config, "--data", t.TempDir())
 		}
@@ -129,7 +129,7 @@ func TestRestoreUntil(t *testing.T) {
 }
 
 // The first full backup is pruned once a later one is older than the retention period.
-func TestKeptHistoryExpires(t *testing.T) {
+func TestBackupRetentionPrunesOldFiles(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	o := proctest.NewOperator(t, "../../cmd/connect")

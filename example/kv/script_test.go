@@ -37,7 +37,7 @@ func perform(t testing.TB, s *store, words ...string) string {
 	return fmt.Sprint(response)
 }
 
-func TestScriptsSeeTheStore(t *testing.T) {
+func TestScriptAndFunctionCommands(t *testing.T) {
 	s := newStore()
 	s.SetDatabases(1<<databaseCount - 1)
 	const library = "#!lua name=l\nlocal n = 0 redis.register_function('f', function(k, a) n = n + 1 return {n, k[1], a[1]} end)"
@@ -70,7 +70,7 @@ func TestScriptsSeeTheStore(t *testing.T) {
 	}
 }
 
-// TestAbortedScriptChangesNothing compares with a store that has only loaded the script.
+// TestAbortedScriptChangesNothing checks that an aborted script leaves the same state as only loading the script.
 func TestAbortedScriptChangesNothing(t *testing.T) {
 	const source = `
 		redis.call('hset', 'h', 'f', 2) redis.call('rpop', 'l') redis.call('persist', 'e') redis.call('zadd', 'z', 2, 'm')
@@ -86,14 +86,14 @@ func TestAbortedScriptChangesNothing(t *testing.T) {
 	}
 	perform(t, other, "script", "load", source)
 	if got := perform(t, aborted, "eval", source, "0"); !strings.HasSuffix(got, "it has changed nothing") {
-		t.Fatal(got)
+		t.Fatalf("EVAL = %s, want an abort", got)
 	}
 	if !bytes.Equal(snapshot(t, aborted), snapshot(t, other)) || !aborted.NextWake().Equal(other.NextWake()) {
 		t.Error("the script has changed the state")
 	}
 }
 
-// The expected numbers come from a newly started Redis server.
+// The sequence of math.random must continue after a restore. The expected numbers come from a newly started Redis server.
 func TestRandomSequenceSurvivesRestore(t *testing.T) {
 	s, restored := newStore(), newStore()
 	perform(t, s, "function", "load", "#!lua name=l\nredis.register_function('f', function() return math.random(1e9) end)")
@@ -105,11 +105,11 @@ func TestRandomSequenceSurvivesRestore(t *testing.T) {
 	perform(t, s, "flushall")
 	restore(t, restored, s)
 	if got = append(got, perform(t, restored, "fcall", "f", "0")); strings.Join(got, " ") != "396464774 840485370 353336098" {
-		t.Error(got)
+		t.Errorf("random numbers = %v, want [396464774 840485370 353336098]", got)
 	}
 }
 
-// Reads must not delete expired keys. Otherwise they would skip keys, depending on the shape of a node's tree.
+// KEYS and SCAN must not delete expired keys while iterating. Otherwise they would skip live keys, depending on the tree's shape.
 func TestScriptsListKeysAmongExpiredOnes(t *testing.T) {
 	for _, list := range []string{"redis.call('keys', '*')", "redis.call('scan', 0, 'count', 5000)[2]"} {
 		s := newStore()
@@ -128,7 +128,7 @@ func TestScriptsAreChargedForExpiredKeys(t *testing.T) {
 		var paid spent
 		h := host{request: request{store: s, database: &s.databases[0], now: recorded.UnixMilli() + 1000}}
 		if _, err := h.Run(words, &paid); err != nil || paid.steps < 1000 {
-			t.Errorf("%s costs %d steps, %v", words, paid.steps, err)
+			t.Errorf("%s was charged %d steps, error %v; want at least 1000 steps", words, paid.steps, err)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestScriptCommandsAreMetered(t *testing.T) {
 		"for i = 1, 5000 do redis.call('sadd', 's', i) end for i = 1, 1e5 do redis.call('sintercard', 2, 's', 's', 'limit', 1) end",
 	} {
 		if got := perform(t, newStore(), "eval", source, "0"); !strings.HasPrefix(got, script.ErrAborted.Error()) {
-			t.Errorf("%s: %s", source, got)
+			t.Errorf("%s = %s, want ErrAborted", source, got)
 		}
 	}
 	for name := range extraCosts {
@@ -155,8 +155,8 @@ func TestScriptCommandsAreMetered(t *testing.T) {
 	}
 }
 
-// TestLargeJobFitsTheBounds moves 10,000 jobs as a queue does, with eight commands for each.
-func TestLargeJobFitsTheBounds(t *testing.T) {
+// TestLargeScriptStaysWithinLimits checks that a job queue's script can move 10,000 jobs, with eight commands each, within the limits.
+func TestLargeScriptStaysWithinLimits(t *testing.T) {
 	fulltest.Only(t)
 	got := perform(t, newStore(), "eval", `
 		for i = 1, 10000 do
@@ -173,11 +173,11 @@ func TestLargeJobFitsTheBounds(t *testing.T) {
 		end
 		return redis.call('llen', 'wait')`, "0")
 	if got != "10000" {
-		t.Error(got)
+		t.Errorf("EVAL = %s, want 10000", got)
 	}
 }
 
-// TestRestoredStoreEvictsTheSameScript also pins how many scripts are kept.
+// TestRestoredStoreEvictsTheSameScript checks that the script cache's eviction order survives a restore. It also pins the cache size.
 func TestRestoredStoreEvictsTheSameScript(t *testing.T) {
 	s, restored := newStore(), newStore()
 	source := func(i int) string { return "return " + strconv.Itoa(i) }
@@ -189,7 +189,7 @@ func TestRestoredStoreEvictsTheSameScript(t *testing.T) {
 	for _, s := range []*store{s, restored} {
 		perform(t, s, "eval", source(-1), "0")
 		if got := perform(t, s, "script", "exists", script.Digest(source(0)), script.Digest(source(1)), script.Digest(source(2))); got != "[1 0 1]" {
-			t.Error(got)
+			t.Errorf("SCRIPT EXISTS = %s, want [1 0 1]", got)
 		}
 	}
 }
@@ -205,7 +205,8 @@ func TestScriptsKeepReplicasEqualWithAllSeeds(t *testing.T) {
 	checkScriptsOnReplicas(t)
 }
 
-// checkScriptsOnReplicas runs scripts that try to leave state in the interpreter, and others that store what they observe of it.
+// checkScriptsOnReplicas checks that interpreter state cannot make replicas diverge. Some scripts try to modify that state, and
+// others write it to the store.
 func checkScriptsOnReplicas(t *testing.T) {
 	sources := []string{
 		"math.randomseed(7) cjson.encode_max_depth(1) redis.setresp(3) return tostring({})",

@@ -20,7 +20,7 @@ const (
 	endless   = "while true do " + costly + " end"
 )
 
-func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
+func TestScriptsInOneEntryShareStepBudget(t *testing.T) {
 	const (
 		longer  = "for i = 1, 10000 do end"
 		library = "#!lua name=l\nredis.register_function('f', function() %s end) %s"
@@ -35,7 +35,7 @@ func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
 	}
 	run(s, makeLarge)
 	expect(s, 1, "l<nil>", "function load", fmt.Sprintf(library, longer, ""))
-	for range 15_000 { // more than the shared steps
+	for range 15_000 { // together these exceed the entry's shared step budget
 		expect(s, 2, "<nil> <nil>", "eval", costly, "0")
 	}
 	for range 3 {
@@ -55,7 +55,8 @@ func TestScriptsOfAnEntryShareTheirSteps(t *testing.T) {
 	}
 }
 
-// TestTransactionOfEndlessScripts counts the scripts that used all their steps, as a measure of how long the group was blocked.
+// TestTransactionOfEndlessScripts checks that the transaction budget limits how long endless scripts block the group: only four
+// may run up to their own step limit.
 func TestTransactionOfEndlessScripts(t *testing.T) {
 	withStreamClients(t, func(_ *servertest.Cluster, start func(int, string) *streamClient) {
 		c := start(1, makeLarge+"; multi"+strings.Repeat(`; eval "redis.call('incr', 'n') `+endless+`" 0`, 100)+
@@ -63,7 +64,7 @@ func TestTransactionOfEndlessScripts(t *testing.T) {
 		c.expect(":1000001 +OK" + strings.Repeat(" +QUEUED", 101))
 		got := show(t, c.In, "exec")
 		if strings.Count(got, ownLimitError) != 4 || strings.Count(got, errTransactionSteps.Error()) != 97 {
-			t.Error(got)
+			t.Errorf("EXEC = %s, want 4 script limit errors and 97 transaction limit errors", got)
 		}
 		for node := range 3 {
 			start(node, "get n").expect("$-1")

@@ -98,7 +98,7 @@ func (s *randomScript) addCommand(isUnordered bool) {
 			break
 		}
 	}
-	// Redis leaves members with equal weights in the order of a hash table, which differs from one start to the next. So sort the list.
+	// Redis returns members with equal weights in hash table order, which varies between runs. Sort the list key instead.
 	if words[0] == "sort" && slices.Contains(words, "by") && slices.Contains(words, "alpha") && (words[1] == "d" || words[1] == "key:1") {
 		words[1] = "c"
 	}

@@ -14,7 +14,7 @@ func TestSortWritesOnlyWithStore(t *testing.T) {
 		{"sort", "l", "STORE", "m"}: false, {"sort", "l", "by", "store", "store", "m", "desc"}: false,
 	} {
 		if c, _, err := commands.resolve(*words); err != nil || c.isRead != isRead {
-			t.Errorf("%q: got %+v, %v", *words, c, err)
+			t.Errorf("resolve(%q) = %+v, %v; want a write only with a STORE destination", *words, c, err)
 		}
 	}
 	s := newStore()

@@ -120,7 +120,7 @@ func TestStreamResponsesAreBounded(t *testing.T) {
 	}
 }
 
-// Copies of a stream share its blocks and groups, with each other and with the snapshots that are being written.
+// Copies and snapshots of a stream share its blocks and groups. Modifying one copy must not affect the others.
 func TestStreamCopiesAreIndependent(t *testing.T) {
 	t.Parallel()
 	shared, unshared, r := newFixedClockStore(), newFixedClockStore(), rand.New(rand.NewPCG(1, 2))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A name is compared for each delivery, and the name of a group is repeated for each stream that a consumer waits for.
+// Name lengths are limited, because names are compared on each delivery, and a blocked XREADGROUP repeats the group's name per stream.
 func TestGroupAndConsumerNamesAreBounded(t *testing.T) {
 	s, longest, rejected := newStore(), strings.Repeat("n", nameBytesMax), "error: "+errLongName.Error()
 	expectAt(t, s, 0, "xgroup create s "+longest+"x 0 mkstream", rejected, "exists s", "0",
@@ -20,12 +20,12 @@ func TestGroupAndConsumerNamesAreBounded(t *testing.T) {
 	const streams = poppedBytesMax / nameBytesMax
 	got := run(s, "xreadgroup group "+longest+" ann block 0 streams"+strings.Repeat(" s", streams)+strings.Repeat(" >", streams))
 	if got != "error: "+errTooManyStreams.Error() {
-		t.Errorf("waiting for %d streams: got %v", streams, got)
+		t.Errorf("XREADGROUP on %d streams = %v, want errTooManyStreams", streams, got)
 	}
 }
 
-// A script can make an entry that is larger than any command.
-func TestEveryEntryFitsInAResponse(t *testing.T) {
+// XADD must reject an entry that is too large for a response. A script can build one, because it is not bound by the command size limit.
+func TestOversizedStreamEntryIsRejected(t *testing.T) {
 	expectAt(t, newStore(), 0, fmt.Sprint("setrange half ", poppedBytesMax/2, " x"), fmt.Sprint(poppedBytesMax/2+1),
 		"eval return(redis.pcall('xadd','s','*',redis.call('get','half'),redis.call('get','half')).err) 0",
 		errLargeEntry.Error(), "exists s", "0")

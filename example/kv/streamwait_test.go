@@ -99,7 +99,7 @@ func TestBlockingXreadgroup(t *testing.T) {
 		all[0].expect("*1 *2 $1 s *1" + entryLines("1-0"))
 		otherGroup.expect("*1 *2 $1 s *1" + entryLines("1-0"))
 		if n := applied() - before; n > 4 { // XADD, two deliveries, and one attempt that finds nothing
-			t.Errorf("one entry for ten consumers has caused %d entries in the log", n)
+			t.Errorf("XADD with ten blocked consumers applied %d log entries, want at most 4", n)
 		}
 		start(0, "xgroup setid s g 0")
 		all[1].expect("*1 *2 $1 s *1" + entryLines("1-0"))

@@ -35,7 +35,7 @@ func TestSyntax(t *testing.T) {
 	}
 	for name, address := range servers {
 		conn := dialRaw(t, address)
-		for _, c := range append(cases, otherSources()...) {
+		for _, c := range append(cases, loaderCases()...) {
 			got := strings.TrimSuffix(conn.pipeline(t, [][]string{c.command})[0], "\r\n")
 			if got[0] == '$' {
 				_, got, _ = strings.Cut(got, "\r\n")
@@ -174,7 +174,7 @@ func failingLines() [][2]string {
 	}
 }
 
-func otherSources() []syntaxCase {
+func loaderCases() []syntaxCase {
 	loadstring := func(source, name string) []string {
 		return []string{"eval", "local f, e = loadstring(ARGV[1], ARGV[2]) return e or select(2, pcall(f))", "0", source, name}
 	}

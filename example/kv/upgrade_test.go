@@ -30,10 +30,10 @@ func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 	return c, proctest.NewOperator(t, "../../cmd/connect")
 }
 
-// releaseHasDatabases reports whether the release has separate databases, as 0.3 and later ones do.
+// releaseHasDatabases reports whether the -released binary has separate databases, as releases 0.3 and later do.
 func releaseHasDatabases(t *testing.T) bool { return releaseContains(t, "partdb") }
 
-// releaseContains reports whether the binary of the release contains a text.
+// releaseContains reports whether the -released binary contains text.
 func releaseContains(t *testing.T, text string) bool {
 	t.Helper()
 	program, err := os.ReadFile(*released)
@@ -43,7 +43,7 @@ func releaseContains(t *testing.T, text string) bool {
 	return bytes.Contains(program, []byte(text))
 }
 
-// clusterWithoutDatabases is releasedCluster for tests of the releases in which SELECT 0 and SELECT 1 have the same keys.
+// clusterWithoutDatabases is like releasedCluster, but skips the test if the earlier release has separate databases.
 func clusterWithoutDatabases(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 	t.Helper()
 	c, o := releasedCluster(t)
@@ -84,12 +84,12 @@ func checkKeyPerDatabase(t *testing.T, c *proctest.Cluster, want map[int]string)
 	}
 }
 
-// TestUpgradeKeepsDatabases takes a cluster of a release with databases through an upgrade, a downgrade and a backup. Each number
-// keeps its keys, whether it is a database or a group.
+// TestUpgradeKeepsDatabases upgrades, downgrades and restores a cluster from an earlier release that has databases. Each SELECT index
+// must keep its keys, whether it refers to a database or a group.
 func TestUpgradeKeepsDatabases(t *testing.T) {
 	c, o := releasedCluster(t)
 	if !releaseHasDatabases(t) {
-		t.Skip("this release has no databases: see TestUpgradeKeepsNumbers")
+		t.Skip("this release has no databases: see TestUpgradeKeepsSelectSemantics")
 	}
 	c.StartAll()
 	c.Ready()
@@ -107,8 +107,8 @@ func TestUpgradeKeepsDatabases(t *testing.T) {
 	upgradeDowngradeAndRestore(t, c, o, step)
 }
 
-// TestUpgradeKeepsNumbers takes a cluster through an upgrade, a downgrade and a restore. The meaning of SELECT must never change.
-func TestUpgradeKeepsNumbers(t *testing.T) {
+// TestUpgradeKeepsSelectSemantics takes a cluster through an upgrade, a downgrade and a restore. The meaning of SELECT must never change.
+func TestUpgradeKeepsSelectSemantics(t *testing.T) {
 	c, o := clusterWithoutDatabases(t)
 	c.StartAll()
 	c.Ready()
@@ -120,7 +120,7 @@ func TestUpgradeKeepsNumbers(t *testing.T) {
 		afterSelect(t, n, 1, "set k "+value)
 		checkKeyPerDatabase(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
 		dialNode(t, n).exchange("select 3 = (error) NOGROUP")
-		if value == "up0" || value == "up1" { // a member still runs the release
+		if value == "up0" || value == "up1" { // a member still runs the earlier release
 			dialNode(t, n).exchange("partdb 0 = (error) UPGRADING")
 		}
 	})
@@ -135,7 +135,7 @@ func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.O
 		step(n, fmt.Sprint("up", i))
 	}
 	for i, n := range c.Nodes {
-		if i == 1 { // the first replays its log
+		if i == 1 { // this node restarts from a snapshot, whereas the first node replays its log
 			o.Run("snapshot", fmt.Sprint(n.ID), "--admin", n.Admin)
 		}
 		restartWith(t, c, *released, n)
@@ -208,8 +208,8 @@ func TestUpgradeAndPartDB(t *testing.T) {
 	checkKeyPerDatabase(t, c, separated)
 }
 
-// TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. Releases up to 0.3 cannot agree on a UUID, so with them the
-// cluster bootstraps only once all nodes are restarted with the new program. With later ones the restart may interrupt the bootstrap.
+// TestUpgradeOfAMixedBootstrap starts empty nodes with old and new binaries. Releases up to 0.3 cannot agree on a UUID, so the
+// cluster bootstraps only once all nodes restart with the new binary. With later releases, the restart may interrupt the bootstrap.
 func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
@@ -231,8 +231,9 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	checkKeyPerDatabase(t, c, map[int]string{0: "(nil)", 1: `"one"`})
 }
 
-// TestUpgradeRestoresABackupOfTheRelease also checks that a backup of the upgraded cluster may overwrite one of the release.
-func TestUpgradeRestoresABackupOfTheRelease(t *testing.T) {
+// TestUpgradeRestoresPreUpgradeBackup restores a backup taken before the upgrade. It also checks that a backup of the upgraded
+// cluster may overwrite such a backup.
+func TestUpgradeRestoresPreUpgradeBackup(t *testing.T) {
 	c, o := releasedCluster(t)
 	if !releaseContains(t, "/v1/backup") {
 		t.Skip("this release has no backups")

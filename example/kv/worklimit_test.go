@@ -27,7 +27,7 @@ func TestWorkIsBounded(t *testing.T) {
 		{"sort names by nosort get * store target", errResponseTooLarge},
 	} {
 		if got := run(s, step.line); got != "error: "+step.want.Error() || run(s, "get target") != "stays" {
-			t.Errorf("%.50s: got %.80v, and target has %.20q", step.line, got, run(s, "get target"))
+			t.Errorf("%.50s = %.80v, target = %.20q; want a limit error and an unchanged target", step.line, got, run(s, "get target"))
 		}
 	}
 }

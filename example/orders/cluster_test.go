@@ -39,7 +39,7 @@ const (
 	declinedCents = 300
 )
 
-// provider is a payment provider that records the key of every attempt. Its receipts are the keys.
+// provider is a fake payment provider. It records the idempotency key of every attempt, and returns the key as the receipt.
 type provider struct {
 	mu       sync.Mutex
 	attempts map[payments.Payment][]string
@@ -165,7 +165,8 @@ func (s *shop) verify() (repeats int) {
 	return repeats
 }
 
-// Each leader is killed while the provider delays a response to it. One attempt in 50 fails temporarily.
+// TestLeaderKills kills each leader while its payment request is in flight, and checks that retries reuse the idempotency key.
+// One attempt in 50 fails temporarily.
 func TestLeaderKills(t *testing.T) {
 	t.Parallel()
 	var attempts, untilKill atomic.Int64

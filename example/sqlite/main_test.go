@@ -43,11 +43,11 @@ func TestNoWriteAfterAutomaticRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := l.Snapshot(io.Discard); err == nil {
-		t.Fatal("the snapshot succeeded")
+		t.Fatal("Snapshot without the accounts table succeeded, want an error")
 	}
 	_, _ = l.tx.Exec(`ROLLBACK`)
 	if _, err := l.Apply(statemachine.Meta{}, Entry{"ann", 1}); err == nil {
-		t.Error("a write was committed without its records")
+		t.Error("Apply after the rollback succeeded, want an error")
 	}
 }
 
@@ -89,7 +89,7 @@ func deposit(t *testing.T, c *client.Client, acknowledged *atomic.Int64) (stop f
 
 func TestFaults(t *testing.T) {
 	binary := proctest.Build(t, ".")
-	t.Chdir("../..") // the command line belongs to the main module
+	t.Chdir("../..") // cmd/connect is in the main module
 	operator := proctest.NewOperator(t, "./cmd/connect")
 	cluster := proctest.New(t, binary, 3, "[snapshot]\nentries = 20\n"+proctest.FastRejoin)
 	var acknowledged atomic.Int64
@@ -103,7 +103,7 @@ func TestFaults(t *testing.T) {
 		for _, n := range cluster.Nodes {
 			got, err := client.For[Entry, int64](connect(t, n)).Query(t.Context(), Entry{Account: "ann"})
 			if got != acknowledged.Load() || err != nil {
-				t.Fatalf("after %s, node %d has %d, %v, want %d", after, n.ID, got, err, acknowledged.Load())
+				t.Fatalf("after %s: balance on node %d = %d, %v, want %d", after, n.ID, got, err, acknowledged.Load())
 			}
 		}
 		operator.Run("status --wait --config", cluster.Config)

@@ -161,7 +161,7 @@ func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 	check(t, n, counted)
 }
 
-// A new member gets the state, and the snapshot that was sent is removed.
+// A new member receives the state as a snapshot, and the snapshot files are deleted afterwards.
 func TestNewMember(t *testing.T) {
 	t.Parallel()
 	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)

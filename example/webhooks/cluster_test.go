@@ -38,14 +38,14 @@ const (
 	secret = "a-secret-of-these-tests"
 )
 
-// There are more tenants than shards, so at least two share a state.
+// There are more tenants than shards, so at least two tenants share a shard.
 var tenants = []string{"ann", "bob", "eve"}
 
 // receiver serves the endpoints /TENANT/ok and /TENANT/broken. The latter redirects until isRepaired is set.
 type receiver struct {
 	isRepaired atomic.Bool
 	rejected   sync.Map // a bool for each deliveryID
-	// Requests for events after released hang until their sender disconnects or released increases.
+	// released is the last event number that gets a response. Later events block until it increases or their sender disconnects.
 	released atomic.Int64
 
 	mu       sync.Mutex
@@ -217,7 +217,7 @@ func (c *cluster) killDuring(tenant string, event int) {
 
 type feed = statemachine.FeedReader[*webhooks.State, webhooks.Delivery]
 
-// expectFeed checks that after a cursor, a feed has each of the tenant's events once and in order for each outcome, and nothing
+// expectFeed reads a feed after a cursor. For each outcome, it expects all of the tenant's events once and in order, and nothing
 // else. An outcome is "ENDPOINT:ERROR". It returns the last cursor.
 func (c *cluster) expectFeed(f *feed, tenant string, after statemachine.Cursor, outcomes ...string) statemachine.Cursor {
 	c.t.Helper()
@@ -250,6 +250,7 @@ func TestLeaderKills(t *testing.T) {
 	}
 }
 
+// testLeaderKills checks ordered delivery, tenant isolation and dead-letter replay across leader kills.
 // Every tenant passes the name "ann" in its arguments, which the nodes must ignore.
 func testLeaderKills(t *testing.T, c *cluster) {
 	for tenant, caller := range c.clients {

@@ -39,7 +39,7 @@ func TestCheckAddress(t *testing.T) {
 
 func TestNoProxy(t *testing.T) {
 	if transport.Proxy != nil {
-		t.Error("with a proxy, checkAddress would not see the address of the endpoint")
+		t.Error("transport.Proxy is set, want nil: a proxy hides the endpoint's address from checkAddress")
 	}
 }
 

@@ -77,7 +77,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 	}
 }
 
-// A program that only calls a service imports client and statemachine.
+// Client programs import only client and statemachine, so neither package may depend on Raft or bbolt.
 func TestClientsLinkNeitherRaftNorBbolt(t *testing.T) {
 	visited := make(map[string]bool)
 	var visit func(pkg, chain string)

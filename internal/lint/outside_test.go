@@ -27,7 +27,7 @@ func TestPublicPackagesWorkFromAnotherModule(t *testing.T) {
 		}
 	}
 
-	// The module has the requirements of this one, so the go command needs no network.
+	// The temporary module copies Connect's requirements, so the go command needs no network.
 	checkout, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)

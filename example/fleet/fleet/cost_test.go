@@ -11,7 +11,7 @@ import (
 func TestRejectingAGangStopsAtTheFirstInvalidJob(t *testing.T) {
 	gang := fleet.GangArgs{Jobs: make([]fleet.Spec, 1000)}
 	if count := testing.AllocsPerRun(1, func() { _ = gang.Validate().Error() }); count > 500 {
-		t.Errorf("got %v allocations for 1,000 jobs", count)
+		t.Errorf("Validate of 1,000 jobs: %v allocations, want at most 500", count)
 	}
 }
 
@@ -26,6 +26,6 @@ func TestSubmitDoesNotCopyTheWorkers(t *testing.T) {
 		must(fleet.Submit.Call(t.Context(), s, spec))
 	})
 	if count > 500 {
-		t.Errorf("got %v allocations for 1,000 workers", count)
+		t.Errorf("Submit with 1,000 workers: %v allocations, want at most 500", count)
 	}
 }

@@ -90,7 +90,7 @@ func TestGangStartsAllJobsOrNone(t *testing.T) {
 		}
 	}
 	if j := must(fleet.Submit.Call(t.Context(), s, first)); j.ID != 1 || j.Status != fleet.Running {
-		t.Errorf("the failed gangs have left changes: the next job is %+v", j)
+		t.Errorf("job submitted after the failed gangs = %+v, want ID 1 and status Running", j)
 	}
 }
 
@@ -107,6 +107,6 @@ func TestLeasesSurviveAnOutage(t *testing.T) {
 		}
 	}
 	if _, err := fleet.GetWorker.Call(t.Context(), s, "dead"); !errors.Is(err, fleet.ErrNotFound) {
-		t.Errorf("the worker without heartbeats has not expired: %v", err)
+		t.Errorf("GetWorker(dead) = %v, want ErrNotFound", err)
 	}
 }

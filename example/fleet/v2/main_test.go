@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// pauseVariable names a directory. While it has a file whose name is the ID of a job, indexing that job blocks.
+	// pauseVariable is the environment variable with a directory of pause files. Indexing a job blocks while a file is named after its ID.
 	pauseVariable = "FLEET_TEST_PAUSES"
 	// undeclaredVariable makes the binary add its index without a version.
 	undeclaredVariable = "FLEET_TEST_UNDECLARED"
@@ -61,12 +61,12 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// cluster runs version 1 in three processes, with formats and versions on hold.
+// cluster runs version 1 of the service in three processes, with upgrade.hold set.
 type cluster struct {
 	*proctest.Cluster
 	t      *testing.T
 	client *client.Client
-	// env holds further variables for the next processes.
+	// env holds additional environment variables for processes that start later.
 	env []string
 }
 
@@ -109,7 +109,7 @@ func (c *cluster) post(url, key, body string) (int, string) {
 	return response.StatusCode, string(must(io.ReadAll(response.Body)))
 }
 
-// want repeats a request while the cluster is unavailable, and checks its response.
+// want retries an HTTP command until the cluster is available, and checks the response's status and text.
 func (c *cluster) want(command, key, body string, wantStatus int, wantText string) {
 	c.t.Helper()
 	var status int

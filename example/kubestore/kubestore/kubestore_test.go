@@ -62,7 +62,7 @@ func listAll(t *testing.T, s *smtest.Service, revision int64) (all contents, pag
 	return all, pages
 }
 
-// The model keeps a copy of the store for each revision.
+// Reads at past revisions and change events must match a model that keeps a copy of the store for each revision.
 func TestHistoryMatchesModel(t *testing.T) {
 	s := smtest.NewService(t, kubestore.New, kubestore.Declarations...)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -134,10 +134,10 @@ func TestWorkIsBounded(t *testing.T) {
 			steps++
 		}
 		if _, pages := listAll(t, s, 0); steps < 5 || pages != 1 {
-			t.Errorf("compaction took %d steps, and left %d pages of tombstones", steps, pages-1)
+			t.Errorf("compaction took %d steps and left %d pages of tombstones, want at least 5 steps and 0 pages", steps, pages-1)
 		}
 		if _, err := kubestore.Changes.Call(t.Context(), s, kubestore.After(1)); !errors.Is(err, statemachine.ErrTrimmed) {
-			t.Errorf("reading compacted changes: %v", err)
+			t.Errorf("Changes after a compacted revision = %v, want ErrTrimmed", err)
 		}
 	}
 }

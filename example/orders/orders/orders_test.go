@@ -26,17 +26,17 @@ func TestAnOrderThatIsNotShippedIsRefunded(t *testing.T) {
 
 	s.Advance(time.Hour)
 	if _, err := orders.Ship.Call(t.Context(), s, id); !errors.Is(err, orders.ErrNotPaid) {
-		t.Errorf("ship after the deadline: %v", err)
+		t.Errorf("Ship after the deadline = %v, want ErrNotPaid", err)
 	}
 	refund := smtest.Pending(s, orders.Pay)[0]
 	if refund.Args.Cents != -500 {
-		t.Errorf("refund: %+v", refund)
+		t.Errorf("refund = %+v, want -500 cents", refund)
 	}
 	smtest.Complete(s, orders.Pay, refund.Key, "refunded", nil)
 
 	o, err := orders.Get.Call(t.Context(), s, id)
 	if err != nil || o.Status != "refunded" || !slices.Equal(o.Receipts, []string{"charged", "refunded"}) {
-		t.Errorf("order: %+v, %v", o, err)
+		t.Errorf("Get = %+v, %v, want a refunded order with both receipts", o, err)
 	}
 }
 

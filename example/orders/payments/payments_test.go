@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/example/orders/payments"
 )
 
-func TestRedirectIsNotAPayment(t *testing.T) {
+func TestSendFailsOnRedirect(t *testing.T) {
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/maintenance" {
 			http.Redirect(w, r, "/maintenance", http.StatusFound)

@@ -218,7 +218,7 @@ func TestIdleWorkerWritesNothingAndSurvivesSessionExpiry(t *testing.T) {
 		before := group.Status().LastIndex
 		time.Sleep(61 * time.Minute)
 		if after := group.Status().LastIndex; after != before {
-			t.Errorf("the log has grown from %d to %d", before, after)
+			t.Errorf("LastIndex advanced from %d to %d while the worker was idle, want no change", before, after)
 		}
 		submit(t, c, 1)
 		receive(t, started, 100*time.Millisecond)

@@ -70,7 +70,7 @@ func TestVersions(t *testing.T) {
 	set(nil, 4, nil)
 	set(new(uint64(1)), 4, ErrConflict)
 	if page, err := s.changes(ChangesArgs{After: 2}); err != nil || !slices.Equal(page, []Change{{3, "a", "", true}, {4, "a", "", false}}) {
-		t.Errorf("changes: %+v, %v", page, err)
+		t.Errorf("changes = %+v, %v, want a delete at version 3 and a set at version 4", page, err)
 	}
 }
 
@@ -101,10 +101,10 @@ func TestChangesSpanTheUpgrade(t *testing.T) {
 	mustSet(t, s, "a", "new")
 	want := []Change{{Kept + 5, "a", "old", false}, {Kept + 6, "a", "new", false}}
 	if got, err := Changes.Call(t.Context(), s, ChangesArgs{After: Kept + 4}); err != nil || !slices.Equal(got, want) {
-		t.Errorf("changes: %+v, %v", got, err)
+		t.Errorf("Changes = %+v, %v, want the last old change and the new change", got, err)
 	}
 	if got, err := Feed.Call(t.Context(), s, statemachine.FeedArgs{}); err != nil || len(got.Events) != 1 || got.Events[0].Data != want[1] {
-		t.Errorf("feed: %+v, %v", got, err)
+		t.Errorf("Feed = %+v, %v, want only the new change", got, err)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestCluster(t *testing.T) {
 	}
 	for id := range uint64(3) {
 		if n, err := stock.Total.Call(ctx, c.Server(id+1), struct{}{}); err != nil || n != 600 {
-			t.Errorf("node %d has %d, %v, want 600", id+1, n, err)
+			t.Errorf("Total on node %d = %d, %v, want 600", id+1, n, err)
 		}
 	}
 }

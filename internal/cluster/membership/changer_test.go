@@ -99,7 +99,7 @@ func TestLaggingLeaderCausesNoConflict(t *testing.T) {
 	o := newTestChanger(t, Change{Version: 7, Add: membersAt(4)})
 	o.record(reportAt(6, voters(1, 2, 3, 4)))
 	if !o.leaderLags() {
-		t.Error("a leader at version 6 does not count as lagging, although the change was decided on version 7")
+		t.Error("leaderLags() = false for a leader at version 6 and a change at version 7, want true")
 	}
 	o.record(reportAt(7, voters(1, 2, 3), 4))
 	if s, err := o.decide(); o.leaderLags() || err != nil || s.show() != "4=learner @7" {

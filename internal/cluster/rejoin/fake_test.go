@@ -33,7 +33,7 @@ type rejoiner struct {
 	peers  []uint64
 }
 
-// process runs one group. The methods that it does not override panic.
+// process is a fake drive.Process with one group. The methods that it does not override panic.
 type process struct {
 	drive.Process
 	group *drive.Group
@@ -65,7 +65,7 @@ func newReplica(t *testing.T, id uint64) *rejoiner {
 	return k
 }
 
-// newRejoiner returns a replica whose group has started. The initial replica has bootstrapped it with members 2 and 3.
+// newRejoiner returns a replica whose group has started. An initial replica has voters 1, 2 and 3; a later one has an empty membership.
 func newRejoiner(t *testing.T, id uint64) *rejoiner {
 	t.Helper()
 	k := newReplica(t, id)

@@ -45,7 +45,7 @@ func (k *rejoiner) after(ticks int64, l leaderView) string {
 	return strings.Join(words, " ")
 }
 
-// leaderView holds the leader's report, and the replica IDs that it expects when it dials this node.
+// leaderView describes the leader's report. Dialled reports whether the leader dials this node expecting the given replica ID.
 type leaderView struct {
 	Members            *pb.ConfState
 	Connected, Dialled func(id uint64) bool
@@ -81,7 +81,7 @@ func TestRejoinSteps(t *testing.T) {
 		"already a voter":                  {newDisk, voters(2, 3, newDisk), true, ""},
 		"the member was a learner":         {newDisk, withLearners(others, 1), true, "l:new r:first"},
 		"a learner is not promoted":        {newDisk, withLearners(others, newDisk), true, ""},
-		"a learner removes a dead one":     {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
+		"learner removes a dead learner":   {newDisk, withLearners(others, deadDisk, newDisk), true, "r:dead"},
 		"the member was removed":           {newDisk, voters(2, 3), true, ""},
 		"the previous disk returns":        {1, withLearners(three, deadDisk), false, "r:dead"},
 	} {
@@ -110,7 +110,7 @@ func TestRejoinIsBlocked(t *testing.T) {
 	}{
 		"the other replica runs":       {all, all, time.Second, "two machines use the same ID", drive.ErrRefused},
 		"no member dials this address": {none, none, time.Second, "has a different address for member 1", drive.ErrNotAdded},
-		"never":                        {none, all, -1, "waiting for an operator", drive.ErrRefused},
+		"replace_after is never":       {none, all, -1, "waiting for an operator", drive.ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newRejoiner(t, newDisk)
@@ -201,7 +201,8 @@ func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	}
 }
 
-// The nodes of a group that has removed the member may reject it, so a quorum check of that group might never end.
+// A replica does not count as replaced, and so keeps its WAL, if any group has removed its member. That group's nodes may reject the
+// replica, so the quorum check before a WAL reset might never complete.
 func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
 	for isReplaced, members := range map[bool]*pb.ConfState{true: voters(2, 3, newDisk), false: voters(2, 3)} {
 		k := newRejoiner(t, 1)

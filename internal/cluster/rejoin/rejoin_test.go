@@ -47,13 +47,13 @@ func TestQuorumCheckBeforeWALReset(t *testing.T) {
 		wantMissing  []uint64
 	}{
 		"no response":            {},
-		"one of three":           {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
-		"two of three":           {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
-		"one of two":             {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
+		"1 of 3 voters responds": {map[uint64]report{2: {1, 2, three}}, false, []uint64{3}},
+		"2 of 3 voters respond":  {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}}, true, nil},
+		"1 of 2 voters responds": {map[uint64]report{2: {1, 2, voters(1, 2)}}, false, nil},
 		"no leader":              {map[uint64]report{2: {1, 0, three}, 3: {1, 0, three}}, false, []uint64{2, 3}},
 		"this member leads":      {map[uint64]report{2: {1, 1, three}, 3: {1, deadDisk, three}}, false, []uint64{2, 3}},
 		"newer membership":       {map[uint64]report{2: {7, 2, five}, 3: {1, 2, three}}, false, []uint64{4, 5}},
-		"three of five":          {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
+		"3 of 5 voters respond":  {map[uint64]report{2: {1, 2, three}, 3: {1, 2, three}, 4: {7, 2, five}}, true, []uint64{5}},
 		"half of a joint quorum": {map[uint64]report{2: {7, 2, joint}, 4: {7, 2, joint}}, false, []uint64{3}},
 		"joint quorum":           {map[uint64]report{2: {7, 2, joint}, 3: {7, 2, joint}, 4: {7, 2, joint}}, true, nil},
 		"a non-member":           {map[uint64]report{2: {1, 2, three}, 9: {1, 2, three}}, false, []uint64{3}},

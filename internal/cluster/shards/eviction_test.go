@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// evictionHost is replica 1, an initial voter of shard 2. It records the operations of its Replicas.
+// evictionHost is a fake host for replica 1, an initial voter of shard 2. It records the start, stop and delete calls from Replicas.
 type evictionHost struct {
 	*fake
 	shards     *Replicas
@@ -89,9 +89,10 @@ func (h *evictionHost) respond(id, version uint64, conf *pb.ConfState, peers ...
 
 var afterRemoval = &pb.ConfState{Voters: []uint64{2, 3, 4}}
 
+// confirm responds to the current removal check from a quorum, with a membership that excludes this replica.
 func (h *evictionHost) confirm() { h.respond(h.checkID(), 5, afterRemoval, 2, 3) }
 
-// expect steps until nothing changes, and checks the operations since the last call.
+// expect calls Step until it makes no progress, and checks the operations recorded since the previous expect.
 func (h *evictionHost) expect(operations ...string) {
 	h.t.Helper()
 	for h.shards.Step() {
@@ -121,19 +122,20 @@ func (h *evictionHost) expectSnapshotRequest() {
 	deferred := drive.NewDeferredStart(h.driver)
 	_, err := deferred.Step()
 	if err != nil || h.driver.Started.Load() || deferred.WantedIndex() != 9 || !h.node.HasTombstone(2) {
-		h.t.Fatalf("started: %t, wanted index: %d, error: %v", h.driver.Started.Load(), deferred.WantedIndex(), err)
+		h.t.Fatalf("Started = %t, WantedIndex = %d, error = %v; want false, 9, nil and a tombstone",
+			h.driver.Started.Load(), deferred.WantedIndex(), err)
 	}
 }
 
 func TestUnconfirmedEvictionRestartsReplica(t *testing.T) {
 	for name, respond := range map[string]func(h *evictionHost, id uint64){
-		"no quorum":     func(h *evictionHost, id uint64) { h.respond(id, 5, afterRemoval, 2, 7) },
-		"earlier check": func(h *evictionHost, id uint64) { h.respond(id-1, 5, afterRemoval, 2, 3) },
+		"no quorum":      func(h *evictionHost, id uint64) { h.respond(id, 5, afterRemoval, 2, 7) },
+		"stale check ID": func(h *evictionHost, id uint64) { h.respond(id-1, 5, afterRemoval, 2, 3) },
 		"different versions": func(h *evictionHost, id uint64) {
 			h.respond(id, 5, afterRemoval, 2, 3)
 			h.respond(id, 8, afterRemoval, 4)
 		},
-		"joint": func(h *evictionHost, id uint64) {
+		"joint configuration": func(h *evictionHost, id uint64) {
 			h.respond(id, 7, &pb.ConfState{Voters: []uint64{2, 3, 5}, VotersOutgoing: []uint64{2, 3, 4}}, 2, 3)
 		},
 		"added again": func(h *evictionHost, id uint64) {
@@ -152,7 +154,7 @@ func TestUnconfirmedEvictionRestartsReplica(t *testing.T) {
 			h.shards.Step()
 			h.tick(removalCheckTimeouts * h.node.ElectionTicks)
 			h.expect("start")
-			respond(h, h.checkID()) // the first check has the same conditions
+			respond(h, h.checkID()) // the same responses must not confirm the check that precedes the stop either
 			h.expect()
 		})
 	}
@@ -196,7 +198,7 @@ func TestEvictionOfReplicaThatNeverStarted(t *testing.T) {
 	h.expect("delete")
 	h.expectSnapshotRequest()
 	if !h.driver.HasEmptyLog() {
-		t.Error("a replica with a tombstone has bootstrapped")
+		t.Error("HasEmptyLog() = false, want true: a replica with a tombstone must not bootstrap")
 	}
 }
 

@@ -66,7 +66,7 @@ func TestShardMapPrefersVersionThenTerm(t *testing.T) {
 		t.Helper()
 		g.UpdateGossip()
 		if got := n.ShardMap().Shards; len(got) != 1 || !reflect.DeepEqual(got[2], want) {
-			t.Errorf("the map has %+v, want only %+v", got, want)
+			t.Errorf("ShardMap().Shards = %+v, want only %+v", got, want)
 		}
 	}
 	leader, candidate := placement.Shard{Group: 2, Version: 5, Term: 2, Leader: 2}, placement.Shard{Group: 2, Version: 5, Term: 3}

@@ -20,13 +20,13 @@ func TestMoveStallsWhenItsSnapshotKeepsRestarting(t *testing.T) {
 	s.Shard, s.Move = placement.Shard{Group: 2, Version: 5, Learners: []uint64{4}}, placement.Move{From: 1, To: 4}
 	for _, received := range []uint64{10, 20, 30, 40, 10, 20, 30} {
 		if s.Stalled {
-			t.Fatalf("stalled at tick %d", n.Peers.Ticks())
+			t.Fatalf("Stalled = true at tick %d, want false", n.Peers.Ticks())
 		}
 		f.tick(1)
 		p.observeMove(&s, &placement.Report{Replicas: []placement.Replica{{Shard: s.Shard, SnapshotBytes: received}}})
 	}
 	if !s.Stalled {
-		t.Fatal("the move did not stall")
+		t.Fatal("Stalled = false after the snapshot transfer restarted, want true")
 	}
 	p.observeShard(&s, placement.Shard{Group: 2, Version: 6}, nil)
 	if s.Stalled || !slices.Equal(s.Failed, []uint64{4}) {

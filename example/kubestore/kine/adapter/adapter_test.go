@@ -35,7 +35,7 @@ func create(t *testing.T, b kine.Backend, key int64, size int) {
 	}
 }
 
-// receive checks that a watcher receives the revisions from first to last, and no progress beyond its events.
+// receive checks that a watcher receives revisions first to last in order, and that each batch's CurrentRev is the last one received.
 func receive(t *testing.T, w kine.WatchResult, first, last int64) error {
 	t.Helper()
 	for next := first; next <= last; {
@@ -50,13 +50,13 @@ func receive(t *testing.T, w kine.WatchResult, first, last int64) error {
 			next++
 		}
 		if batch.CurrentRev != next-1 {
-			t.Fatalf("progress is %d after revision %d", batch.CurrentRev, next-1)
+			t.Fatalf("CurrentRev = %d, want %d", batch.CurrentRev, next-1)
 		}
 	}
 	return nil
 }
 
-func TestWatchersMissNothing(t *testing.T) {
+func TestWatchersReceiveEveryRevision(t *testing.T) {
 	onTwoNodes(t, func(t *testing.T, a, b kine.Backend) {
 		ctx, cancel := context.WithCancel(t.Context())
 		future, fast, slow, stalled := b.Watch(ctx, 100), b.Watch(ctx, 0), b.Watch(ctx, 0), b.Watch(ctx, 0)
@@ -73,10 +73,10 @@ func TestWatchersMissNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := receive(t, stalled, 2, 200); !errors.Is(err, statemachine.ErrTrimmed) {
-			t.Errorf("a watcher behind the compaction ended with %v", err)
+			t.Errorf("watch of compacted revisions: error = %v, want ErrTrimmed", err)
 		}
 		if got := b.Watch(ctx, 200).CompactRevision; got != 201 {
-			t.Errorf("the oldest revision to watch is %d, want 201", got)
+			t.Errorf("CompactRevision = %d, want 201", got)
 		}
 		create(t, a, 201, 0)
 		if err := receive(t, slow, 201, 201); err != nil {
@@ -103,10 +103,10 @@ func TestListSpansPages(t *testing.T) {
 			}
 		}
 		if _, count, err := b.Count(t.Context(), "001", "009", 0); err != nil || count != 8 {
-			t.Errorf("counted %d keys: %v", count, err)
+			t.Errorf("Count = %d, %v, want 8", count, err)
 		}
 		if _, err := a.Create(t.Context(), "large", make([]byte, 3<<20), 0); !errors.Is(err, rpctypes.ErrGRPCRequestTooLarge) {
-			t.Errorf("creating a large value: %v", err)
+			t.Errorf("Create of a 3 MiB value = %v, want ErrGRPCRequestTooLarge", err)
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 // api is the client interface through which TestCompare measures a store.
 type api interface {
-	// write updates an object if it has the revision, or creates it if that is 0. It returns the new revision.
+	// write updates an object if its revision matches, or creates the object if revision is 0. It returns the new revision.
 	write(ctx context.Context, name string, revision int64) (int64, error)
 	// list reads all objects in pages, and returns their number.
 	list(ctx context.Context) (int, error)

@@ -63,7 +63,7 @@ func spawn(t *testing.T, args ...string) (*harness.Process, string) {
 	return p, log
 }
 
-func mustRun(t *testing.T, p *harness.Process) {
+func requireRunning(t *testing.T, p *harness.Process) {
 	t.Helper()
 	if !p.Running() {
 		t.Fatalf("the process exited with code %d", p.Wait())
@@ -136,7 +136,7 @@ func (s *store) start(t *testing.T, nodes ...int) {
 	for _, i := range nodes {
 		c := dial(t, s.endpoints[i])
 		await(t, func() error {
-			mustRun(t, s.processes[i])
+			requireRunning(t, s.processes[i])
 			c.ActiveConnection().ResetConnectBackoff()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
@@ -178,14 +178,14 @@ func startAPIServer(t *testing.T, s *store, flags ...string) (_ typedv1.ConfigMa
 	config.CAFile = filepath.Join(dir, "apiserver.crt")
 	var core *typedv1.CoreV1Client
 	await(t, func() (err error) {
-		mustRun(t, p)
+		requireRunning(t, p)
 		if _, err = os.Stat(filepath.Join(dir, "apiserver.key")); err == nil { // written after the certificate
 			core, err = typedv1.NewForConfig(config)
 		}
 		return err
 	})
 	await(t, func() error {
-		mustRun(t, p)
+		requireRunning(t, p)
 		_, err := core.Namespaces().Get(t.Context(), "default", metav1.GetOptions{})
 		return err
 	})

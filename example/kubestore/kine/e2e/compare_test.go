@@ -121,7 +121,7 @@ func (r trial) run() {
 	r.measureFailover()
 }
 
-// sum adds up a number in /proc over the nodes.
+// sum returns the total, over all nodes, of the number that pattern captures in /proc/PID/file.
 func (r trial) sum(file, pattern string) (total float64) {
 	for _, p := range r.store.processes {
 		n, err := strconv.ParseFloat(procField(r.t, fmt.Sprint(p.PID(), "/", file), pattern), 64)
@@ -215,7 +215,8 @@ func (r trial) measureWrites(workload string, clients int) {
 	r.record(workload+": p99, ms", all[len(all)*99/100])
 }
 
-// measureFailover starts a write every 5 ms until one succeeds. A single write would measure its timeout if it were lost.
+// measureFailover kills the leader and measures the time until a write succeeds. It starts a write every 5 ms, because a lost write
+// blocks until its timeout.
 func (r trial) measureFailover() {
 	leader := r.store.leader(r.t)
 	check(r.t, r.create())

@@ -27,10 +27,10 @@ import (
 
 var kills = flag.Int("kills", 10, "number of leaders that each subtest of TestLeaderKills kills")
 
-// lifecycle has the events of an object, with its value. Every other object is not deleted.
+// lifecycle lists the expected watch events of an object, as type and value. Half of the objects skip the deletion.
 var lifecycle = []string{"ADDED 0", "MODIFIED 1", "MODIFIED 2", "DELETED 2"}
 
-// writer causes the event lifecycle[step]. Repeating a step causes no second event.
+// writer performs the write that produces the event lifecycle[step]. Repeating a step produces no second event.
 type writer func(name string, step int) error
 
 func patchOf(step int) string { return fmt.Sprintf(`{"data":{"value":"%d"}}`, step) }
@@ -76,7 +76,7 @@ type workload struct {
 
 func (w *workload) writeObject(ctx context.Context, write writer, name string, steps int) error {
 	for step := range steps {
-		// A request to a killed node may have been applied. Only then may a retry find its work done.
+		// A request to a killed node may have been applied, so "already exists" or "not found" counts as success after another error.
 		uncertain := false
 		done := map[int]string{0: "already exists", 3: "not found"}[step]
 		err := harness.Poll(ctx, time.Minute, func() error {

@@ -18,7 +18,7 @@ func dialKubernetes(t *testing.T, s *store) kubernetes.Client {
 	return kubernetes.Client{Client: dial(t, s.endpoints...)}
 }
 
-// put writes a key that has a revision, or creates it if that is 0. It returns the new revision.
+// put updates a key if its revision matches, or creates the key if revision is 0. It returns the new revision.
 func put(t *testing.T, c kubernetes.Client, key string, value []byte, revision int64) (int64, error) {
 	r, err := c.OptimisticPut(t.Context(), key, value, revision, kubernetes.PutOptions{GetOnFailure: revision != 0})
 	if err == nil && !r.Succeeded {
@@ -61,10 +61,10 @@ func TestRestoreKeepsHistory(t *testing.T) {
 
 			c, revision = dialKubernetes(t, s), saved
 			if _, err := c.Get(t.Context(), "/key", kubernetes.GetOptions{Revision: saved - 2}); !errors.Is(err, rpctypes.ErrCompacted) {
-				t.Errorf("reading a compacted revision: %v", err)
+				t.Errorf("Get at a compacted revision = %v, want ErrCompacted", err)
 			}
 			if r, err := c.Get(t.Context(), "/key", kubernetes.GetOptions{Revision: saved - 1}); err != nil || string(r.KV.GetValue()) != "old" {
-				t.Errorf("reading a past revision: %v, %v", r.KV, err)
+				t.Errorf("Get at a past revision = %v, %v, want the old value", r.KV, err)
 			}
 			events := c.Watch(t.Context(), "/key", clientv3.WithRev(saved))
 			write("restored")
@@ -79,13 +79,13 @@ func TestRestoreKeepsHistory(t *testing.T) {
 				}
 			}
 			if got := fmt.Sprint(values); got != "[new restored]" {
-				t.Errorf("the watch received %s", got)
+				t.Errorf("watched values = %s, want [new restored]", got)
 			}
 		})
 	}
 }
 
-// The history of one key fills the memory, as it would if the API server did not compact.
+// Uncompacted revisions of one key fill the memory until writes are rejected. Compaction must allow writes again.
 func TestCompactionFreesFullMemory(t *testing.T) {
 	t.Setenv("CONNECT_STATE_STORAGE", "memory")
 	t.Setenv("GOMEMLIMIT", "256MiB")
@@ -98,7 +98,7 @@ func TestCompactionFreesFullMemory(t *testing.T) {
 		}
 		check(t, err)
 		if revision = next; revision > 2048 {
-			t.Fatal("the nodes have accepted twice their memory limit")
+			t.Fatal("no ErrNoSpace after writing twice the memory limit")
 		}
 	}
 	if r, err := c.Get(t.Context(), "/key", kubernetes.GetOptions{}); err != nil || r.KV.GetModRevision() != revision {

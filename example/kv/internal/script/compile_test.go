@@ -47,7 +47,7 @@ func TestCompileMutatedSource(t *testing.T) {
 	}
 }
 
-func TestLongestChainsRun(t *testing.T) {
+func TestLongExpressionChains(t *testing.T) {
 	fulltest.Only(t)
 	for source, want := range map[string]string{
 		"local a = 1 return a" + strings.Repeat("+a", 99_990):                                 "99991",
@@ -59,7 +59,7 @@ func TestLongestChainsRun(t *testing.T) {
 	}
 }
 
-// TestCompileAllocationsMatchCharge compiles the densest sources. They may allocate an eighth more than is charged, to allow for the
+// TestCompileAllocationsMatchCharge compiles the sources that allocate most per byte. They may exceed the charge by 1/8, to allow for the
 // race detector.
 func TestCompileAllocationsMatchCharge(t *testing.T) {
 	fill := func(start, piece string, tokens int, end string) string {

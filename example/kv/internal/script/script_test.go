@@ -115,7 +115,7 @@ func TestRunawayScriptsAreAborted(t *testing.T) {
 			_, err = e.Run(s, Call{Host: spender{leave: 200_000}})
 		}
 		if !errors.Is(err, ErrAborted) || strings.Contains(err.Error(), "fault") {
-			t.Errorf("%s: %v", source, err)
+			t.Errorf("%s: error = %v, want ErrAborted without an internal fault", source, err)
 		}
 	}
 }
