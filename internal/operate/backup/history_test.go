@@ -41,7 +41,7 @@ func TestHistory(t *testing.T) {
 		}
 		err := h.Add(test.next)
 		if err == nil != test.wantOK || errors.Is(err, backup.ErrHistoryReset) != test.isReset {
-			t.Errorf("%s: %v", test.name, err)
+			t.Errorf("%s: unexpected result of Add: %v", test.name, err)
 		}
 		if err := h.Add(first); err != nil {
 			t.Errorf("%s: adding the first header again: %v", test.name, err)

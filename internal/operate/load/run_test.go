@@ -55,7 +55,7 @@ func (c *conn) Close() error { return nil }
 
 func near(got, want float64) bool { return got > 0.97*want && got < 1.03*want }
 
-// Both runs last ten seconds and include a one-second stall. Only the open loop shows how many requests it affected.
+// A closed-loop and an open-loop run of ten seconds each include a one-second stall. Only the open loop shows the stall in its p99.
 func TestStall(t *testing.T) {
 	plan := load.Plan{Clients: 100, Depth: 1, WarmUp: time.Second, Duration: 10 * time.Second, Keys: 10}
 	measure := func(rate float64) (result *load.Result, seconds int) {

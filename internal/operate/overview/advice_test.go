@@ -45,6 +45,7 @@ func start(responses []overview.Response, ids ...int) {
 	}
 }
 
+// expire makes requests to members fail because their certificates have expired.
 func expire(responses []overview.Response, ids ...int) {
 	for _, id := range ids {
 		responses[id-1].Status = nil
@@ -126,7 +127,7 @@ func TestNext(t *testing.T) {
 		{"healthy cluster", func([]overview.Response) {}, nil},
 		{"a member is dead", func(a []overview.Response) { setDown(a, 3) },
 			[]string{"start it with its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
-		{"a member is frozen", func(a []overview.Response) { a[2].Status, a[2].Err = nil, overview.ErrTimeout },
+		{"a member is suspended", func(a []overview.Response) { a[2].Status, a[2].Err = nil, overview.ErrTimeout },
 			[]string{"still holds its ports, so kill it first", "connect status --wait"}},
 		{"the leader is dead, and none is elected yet", func(a []overview.Response) { setDown(a, 1); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",

@@ -86,7 +86,7 @@ func TestSnapshotTransfersInProgress(t *testing.T) {
 	changes := overview.Of(responses, nil, "").Changes
 	if len(changes) != 1 || changes[0].Group != 3 || changes[0].Part != 0.25 ||
 		changes[0].Text != "node 1 is sending node 2 the snapshot at index 7: 1.0 MiB of 4.0 MiB (25 %)" {
-		t.Errorf("got %+v", changes)
+		t.Errorf("Changes = %+v, want one transfer in group 3 that is a quarter done", changes)
 	}
 }
 
@@ -106,11 +106,11 @@ func TestEventsOfSeveralNodes(t *testing.T) {
 	}
 	events := overview.Of(responses, nil, "").Events
 	if len(events) != 4 || events[0].Nodes[0] != 3 || !events[0].Bad {
-		t.Fatalf("got %+v", events)
+		t.Fatalf("Events = %+v, want 4, starting with the disk_full event of node 3", events)
 	}
 	if e := events[3]; !slices.Equal(e.Nodes, []uint64{1, 2, 3}) || e.Text != "leader_changed peer 1 term 2" ||
 		e.More != 2 || e.Bad {
-		t.Errorf("got %+v", e)
+		t.Errorf("oldest event = %+v, want leader_changed merged from nodes 1, 2 and 3", e)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestConflicts(t *testing.T) {
 		situation overview.Situation
 		wantText  string
 	}{
-		{"one original disk returns", func(a []overview.Response) {
+		{"one original disk is reattached", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			bootstrapped(a[2:], "old", 2020)
 			isolate(a[2:])

@@ -37,7 +37,7 @@ func TestDivergedMembers(t *testing.T) {
 		}, "1: diverged from member 3", "the cluster is available, but members 1 2 3 have diverged", "Stop the rollout and roll back", true},
 		"all diverged": {func(a []overview.Response) { diverge(a, 1, 2, 3); diverge(a, 2, 1, 3) },
 			"3: diverged from members 1 2", "the cluster is available, but members 1 2 3 have diverged", "the faulty member cannot be identified", true},
-		"the third is not compared": {func(a []overview.Response) { diverge(a, 3, 1) },
+		"only two members were compared": {func(a []overview.Response) { diverge(a, 3, 1) },
 			"1: diverged from member 3", "the cluster is available, but members 1 3 have diverged", "the faulty member cannot be identified", true},
 		"the diverged member was stopped": {func(a []overview.Response) { diverge(a, 1, 3); diverge(a, 2, 3); setDown(a, 3) },
 			"3: connection refused", "the cluster is available, but 1 of 3 members are not healthy", "Member 3 is unreachable", false},

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// The test case for this situation in internal/test/situations runs only as root.
+// A member that is out of inodes gets specific advice. The end-to-end test in internal/test/situations runs only as root.
 func TestNoInodes(t *testing.T) {
 	self := admin.Member{ID: 1, Admin: "127.0.0.1:7201"}
 	group := admin.Group{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: admin.Membership{Group: 1, Voters: []admin.Member{self}}}
@@ -19,8 +19,9 @@ func TestNoInodes(t *testing.T) {
 	}
 }
 
-// The backup writes snapshots into the deleted directories, and a restore rejects a directory that has any.
-func TestLastCopiesAreRestoredIntoEmptyDirectories(t *testing.T) {
+// If every member's log was deleted, the advice must include moving the data directories aside. Taking a backup writes snapshots
+// into them, and a restore rejects a directory that contains snapshots.
+func TestAdviceWhenAllLogsAreDeleted(t *testing.T) {
 	responses := three()
 	for i := range responses {
 		responses[i].Status.Files.LogDeleted = true

@@ -70,7 +70,7 @@ func verdictAndAdvice(responses []overview.Response) string {
 	return output
 }
 
-func TestNodeWaitsWhileAMemberIsDown(t *testing.T) {
+func TestAdviceToReplaceDownMemberWithWaitingNode(t *testing.T) {
 	t.Parallel()
 	responses := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-func TestMemberWithAnotherAdminAddress(t *testing.T) {
+func TestAdviceForChangedAdminAddress(t *testing.T) {
 	for _, test := range []struct {
 		name      string
 		connected bool

@@ -27,7 +27,7 @@ func shardedResponses(size uint64) (responses []Response) {
 	return responses
 }
 
-// Five healthy members have one shard on members 1 to 3. Each case changes one thing.
+// Five healthy members have one shard on members 1 to 3. Each case edits their responses and checks the shard's reported state.
 func TestShardStates(t *testing.T) {
 	denied := &admin.Error{Kind: admin.KindDenied}
 	for _, test := range []struct {
@@ -54,7 +54,7 @@ func TestShardStates(t *testing.T) {
 		}
 		p, verdict := PlacementOf(responses), fmt.Sprint(Verdict(Rows(responses, 1)))
 		if p.Shards[0].State != test.state || verdict != test.verdict || p.Settled != test.settled {
-			t.Errorf("%s: state %q, verdict %q, settled %v", test.name, p.Shards[0].State, verdict, p.Settled)
+			t.Errorf("%s: unexpected State = %q, verdict = %q, Settled = %v", test.name, p.Shards[0].State, verdict, p.Settled)
 		}
 	}
 }

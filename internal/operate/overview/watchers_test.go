@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
+// Watcher statistics are summed over the members that report them.
 // The third member runs a release that reports no watchers, and later becomes unreachable.
 func TestWatchersAreSummed(t *testing.T) {
 	t.Parallel()

@@ -132,6 +132,7 @@ func (d *disk) must(err error) {
 	}
 }
 
+// read reads the data directories and returns the recovery verdict.
 func read(t *testing.T, disks ...*disk) *recovery.Verdict {
 	t.Helper()
 	var survivors []*recovery.Survivor
@@ -201,6 +202,7 @@ func (d *disk) checkServes(want map[uint64]string) {
 	}
 }
 
+// entries returns the state of a tape that has applied one command for each of the terms, starting at index 2.
 func entries(group uint64, terms ...uint64) (text string) {
 	for i, term := range terms {
 		text += command(group, term, uint64(i+2))
@@ -360,7 +362,7 @@ func TestLostSessionIsRejectedAfterRecovery(t *testing.T) {
 	}
 }
 
-// A copied log starts at a lower index than the target's own log of that group.
+// Recovery can copy a log that starts at a lower index than the target's own log of that group.
 func TestCopiedLogStartsEarlier(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
@@ -403,6 +405,7 @@ func TestStateWithoutTimestamp(t *testing.T) {
 }
 
 // One survivor has a hole in its log, with committed entries after it. The log of the other survivor is shorter.
+// Assess must fail, because a recovery would lose committed entries.
 func TestCommittedEntriesAfterAHole(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
@@ -421,7 +424,7 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 	}
 }
 
-// A membership change to the voters 1, 6 and 7 was in progress.
+// Recovery leaves a single voter even if the log has an uncommitted membership change, here to the voters 1, 6 and 7.
 func TestRecoveryDuringMembershipChange(t *testing.T) {
 	t.Parallel()
 	change := &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointImplicit.Enum()}

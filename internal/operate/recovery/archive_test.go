@@ -56,7 +56,7 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 	}
 }
 
-// If one of its entries cannot be moved either, the directory is left unchanged.
+// If a directory cannot be renamed and one of its entries cannot be moved, Apply fails and leaves the directory unchanged.
 func TestDirectoryThatCannotBeEmptied(t *testing.T) {
 	t.Parallel()
 	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{

@@ -72,7 +72,7 @@ func TestAssessSelectsNewestLog(t *testing.T) {
 			[]uint64{1}, 1, ""},
 		{"a replica that was replaced", []*recovery.Survivor{survivor(1, rejoined, at(2, 10)), survivor(2, three, at(2, 9))},
 			[]uint64{1}, 1, ""},
-		{"a leader", []*recovery.Survivor{survivor(1, three, at(2, 9)), with(survivor(2, three, at(2, 10)), running(3))},
+		{"a leader exists", []*recovery.Survivor{survivor(1, three, at(2, 9)), with(survivor(2, three, at(2, 10)), running(3))},
 			[]uint64{2}, 1, "group 1 has a leader, member 3"},
 		{"a running member with a newer log", []*recovery.Survivor{survivor(1, five, at(2, 9)),
 			with(survivor(2, five, at(2, 10)), running(0))}, []uint64{2}, 1, "member 2, running at 127.0.0.1:1, has the newest log"},

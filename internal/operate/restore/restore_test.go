@@ -108,7 +108,7 @@ func TestWrite(t *testing.T) {
 		{"gap in the log", [][]section{{state(40, 3, "forty")}, {log(42, 3, 45, 3)}}, 0, ""},
 		{"diverged history", [][]section{{state(40, 3, "forty")}, {log(39, 2, 45, 2)}}, 0, ""},
 		{"no state", [][]section{{log(39, 2, 45, 2)}}, 0, ""},
-		{"nothing", [][]section{{}}, 0, ""},
+		{"empty backup", [][]section{{}}, 0, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
-// The generation is derived from Placement.
+// The generation is derived from Placement, so different shard configurations must produce different placements.
 func TestPlacementDependsOnZonesAndReplicas(t *testing.T) {
 	of := func(replicas int, zone string) []byte {
 		m := restore.Target{Voters: []uint64{1, 2, 3, 4, 5}, Shards: placement.Config{Count: 4, Replicas: replicas, Zones: map[uint64]string{5: zone}}}

@@ -123,7 +123,8 @@ func TestSplitKeepsVersionTimersEffectsAndIdempotencyKeys(t *testing.T) {
 		must(t, g.Restore(apply.Position{Index: saved.Index, Clock: saved.Clock}, r))
 		sessions, _ := g.Sessions()
 		if sessions != 0 || g.ServiceVersion() != 2 || g.Index() != source.Index() || saved.Clock <= source.Position().Clock {
-			t.Errorf("%+v has %d sessions and version %d", saved, sessions, g.ServiceVersion())
+			t.Errorf("group %+v: %d sessions, version %d; want 0, 2, the source's index and a later clock",
+				saved, sessions, g.ServiceVersion())
 		}
 		if saved.ID != 1 {
 			g.invite(t, 0) // a retry, which must not be applied

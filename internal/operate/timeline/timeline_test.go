@@ -215,7 +215,7 @@ func (w *backupModel) checkRanges(want string) {
 	}
 }
 
-// The comments give the time after each step.
+// TestRanges checks which time ranges can be restored after each sequence of events. The numbers in comments are the time after a step.
 func TestRanges(t *testing.T) {
 	for _, test := range []struct {
 		name, want string
@@ -310,7 +310,8 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-// In any history a plan is exact, and does not change when files are added or expired files are pruned.
+// For random histories, a restore plan contains exactly the writes before its target time. The plan does not change when files are
+// added or expired files are pruned.
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -393,7 +394,7 @@ func TestIdleCluster(t *testing.T) {
 	content, err := backup.Checked(backup.Header{Cluster: "test", Taken: at(w.now)}, w.number)
 	w.must(errors.Join(err, os.WriteFile(filepath.Join(w.dir, backup.CheckedName), content, 0o600)))
 	w.checkRanges("[[1 9]]")
-	w.must(os.Remove(last)) // as in a copy that started earlier
+	w.must(os.Remove(last)) // as if the directory was copied before this file was written
 	w.checkRanges("[[1 1]]")
 }
 
@@ -463,8 +464,9 @@ func TestMissingLogOfAGroupThatBecameIdle(t *testing.T) {
 	}
 }
 
+// A gap in the file numbers is either a missing log backup or a failed full backup. Only a missing log reduces the restorable ranges.
 // The checked file counts only the logs after the latest full backup, and releases up to 0.5 wrote no count.
-func TestUnusedNumberBeforeTheLatestFullBackup(t *testing.T) {
+func TestFileNumberGapBeforeLatestFullBackup(t *testing.T) {
 	missingLog := func(w *backupModel) {
 		w.write(2)
 		w.must(os.Remove(w.poll()))

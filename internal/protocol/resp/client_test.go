@@ -72,6 +72,6 @@ func TestSkipReplyDoesNotAllocate(t *testing.T) {
 		}
 	})
 	if allocations > 0 {
-		t.Errorf("%v allocations per reply", allocations)
+		t.Errorf("%v allocations per reply, want 0", allocations)
 	}
 }

@@ -69,7 +69,7 @@ func TestCommands(t *testing.T) {
 		{"leading zeros", "*01\r\n$0004\r\nincr\r\n", [][]string{{"incr"}}},
 		{"too large word", fmt.Sprintf("*1\r\n$%d\r\n%s\r\nincr\r\n", testBytesMax+1, strings.Repeat("x", testBytesMax+1)),
 			[][]string{tooLarge, {"incr"}}},
-		{"too large together", "*3\r\n$1\r\na\r\n$1000\r\n" + strings.Repeat("x", 1000) + "\r\n$2\r\n\r\n\r\nincr\r\n",
+		{"total size too large", "*3\r\n$1\r\na\r\n$1000\r\n" + strings.Repeat("x", 1000) + "\r\n$2\r\n\r\n\r\nincr\r\n",
 			[][]string{tooLarge, {"incr"}}},
 		{"too many words", "*1001\r\n" + strings.Repeat("$0\r\n\r\n", 1001) + "incr\r\n", [][]string{tooLarge, {"incr"}}},
 		{"too large and unfinished", "*2\r\n$2000\r\n" + strings.Repeat("x", 2000) + "\r\n$", nil},
@@ -103,10 +103,10 @@ func TestProtocolErrors(t *testing.T) {
 		{"no count", "*\r\n", array},
 		{"count is not a number", "*x\r\n", array},
 		{"endless array header", "*" + strings.Repeat("1", 64), array},
-		{"no bulk", "*1\r\n:5\r\n", "expected '$', got ':'"},
-		{"no bulk after one too large", "*2\r\n$1001\r\n" + strings.Repeat("x", 1001) + "\r\n:5\r\n",
+		{"integer instead of a bulk string", "*1\r\n:5\r\n", "expected '$', got ':'"},
+		{"integer after an oversized bulk string", "*2\r\n$1001\r\n" + strings.Repeat("x", 1001) + "\r\n:5\r\n",
 			"expected '$', got ':'"},
-		{"bulk alone", "$5 hello\r\n", "expected '*', got '$'"},
+		{"bulk string outside an array", "$5 hello\r\n", "expected '*', got '$'"},
 		{"endless line", strings.Repeat("x", testBytesMax+1), "too big inline request"},
 		{"long line", strings.Repeat("x", testBytesMax+1) + "\n", "too big inline request"},
 		{"open quote", "set a \"b\r\n", "unbalanced quotes in request"},
@@ -131,14 +131,14 @@ func TestOversizedCommandIsNotBuffered(t *testing.T) {
 	for ; left > 0; left -= len(piece) {
 		piece = piece[:min(len(piece), left)]
 		if words, size, err := p.Next(piece); size != len(piece) || len(words) > 0 || err != nil {
-			t.Fatalf("%d bytes before the end: %d, %v", left, size, err)
+			t.Fatalf("Next with %d bytes left = %d, %v; want the chunk consumed", left, size, err)
 		}
 	}
 	if _, size, err := p.Next([]byte("\r\nget")); size != 2 || err != ErrTooLarge {
 		t.Fatalf("Next(end) = %d, %v; want 2, ErrTooLarge", size, err)
 	}
 	if words, size, err := p.Next([]byte("get a\n")); size != 6 || len(words) != 2 || err != nil {
-		t.Fatalf("the next command: %q, %d, %v", words, size, err)
+		t.Fatalf("Next(get a) = %q, %d, %v; want 2 words, 6, nil", words, size, err)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestSkip(t *testing.T) {
 		t.Fatalf("Next(end) = %d, %v; want 4 and the error passed to Skip", size, err)
 	}
 	if words, _, err := p.Next([]byte("ping\n")); len(words) != 1 || err != nil {
-		t.Fatalf("the next command: %q, %v", words, err)
+		t.Fatalf("Next(ping) = %q, %v; want 1 word, nil", words, err)
 	}
 }
 

@@ -13,7 +13,7 @@ func TestViewFormat(t *testing.T) {
 	current := old
 	current.Executing = []uint64{7, 300}
 	if got := wire.AppendView(nil, current); string(got) != release06+executing {
-		t.Errorf("encoded as %q", got)
+		t.Errorf("AppendView = %q, want the release 0.6 encoding followed by the Executing IDs", got)
 	}
 	for payload, want := range map[string]wire.View{release06: old, release06 + executing: current, release06 + executing + "later": current} {
 		if got, ok := wire.ParseView(&wire.Frame{Payload: []byte(payload)}); !ok || !reflect.DeepEqual(got, want) {

@@ -20,7 +20,7 @@ func TestTraceFrame(t *testing.T) {
 	sent := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: 1, Remote: true})
 	f, err := ReadFrame(bytes.NewReader(appendTraceFrame(nil, sent)), 1024)
 	if err != nil || f.ID != 0 || !f.IsTrace() || !f.SpanContext().Equal(sent) {
-		t.Fatalf("frame %+v, error %v", f, err)
+		t.Fatalf("ReadFrame = %+v, %v, want a trace frame with the span context that was sent", f, err)
 	}
 	payload := string(f.Payload)
 	for state, want := range map[string]string{"a=1": "a=1", "\xff": "", fmt.Sprintf("a=%0200d,b=%0200d,c=%0200d", 1, 2, 3): ""} {

@@ -122,7 +122,7 @@ func TestRestartResumesFromLastCommit(t *testing.T) {
 			}
 			sameState(t, seed, stage, follower)
 			if a, b := stage.Position(), follower.Position(); a.Index != b.Index || a.Term != b.Term || a.Clock != b.Clock {
-				t.Fatalf("seed %d: positions %+v and %+v", seed, a, b)
+				t.Fatalf("seed %d: positions = %+v and %+v, want them equal", seed, a, b)
 			}
 		}
 	}

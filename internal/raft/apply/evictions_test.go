@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// firstWrites returns one keyed write for each of count new users, all with the same plan.
+// firstWrites returns one keyed write for each of count new users, all with the same eviction plan.
 func firstWrites(plan *apply.Evictions, firstUser, count int) (commands []replica.Command) {
 	for user := firstUser; user < firstUser+count; user++ {
 		c := keyed(user, "", 0)
@@ -49,7 +49,7 @@ func TestRecentKeysOfManyUsersAreBounded(t *testing.T) {
 		run(t, s, l.entry(firstWrites(s.Evictions(limit), user, 1)...))
 	}
 	if _, keys := s.TableBytes(); keys > limit*23/10 {
-		t.Errorf("the keys take %d bytes with a limit of %d", keys, limit)
+		t.Errorf("key table size = %d bytes, want at most 2.3 times the limit of %d", keys, limit)
 	}
 	l.clock += int64(5 * time.Minute) // the plan still counts all keys as recent
 	must(t, run(t, s, l.entry(firstWrites(s.Evictions(limit), 5000, 1)...))[0].refusal)
@@ -70,7 +70,7 @@ func TestExpiredUsersLeaveNoMetadata(t *testing.T) {
 	var snapshot bytes.Buffer
 	must(t, s.Snapshot(&snapshot))
 	if metadata := snapshot.Len() - len(d.state); metadata > 200 || len(d.records) > 10 {
-		t.Errorf("%d bytes remain in a snapshot, and %d records on disk", metadata, len(d.records))
+		t.Errorf("snapshot metadata = %d bytes, on-disk records = %d; want at most 200 and 10", metadata, len(d.records))
 	}
 }
 
@@ -107,9 +107,9 @@ func TestActiveSessionsOutliveIdleOnes(t *testing.T) {
 	}
 }
 
-// Old and new eviction plans alternate around the change of rule. One replica restarts and installs snapshots, and another has
-// responses of a different size.
-func TestReplicasAgreeAcrossTheChangeOfRule(t *testing.T) {
+// Replicas apply the same writes while the leader alternates between the eviction policy of release 0.5 and the current policy.
+// One replica restarts and installs snapshots, and another has responses of a different size.
+func TestReplicasAgreeAcrossEvictionPolicyChange(t *testing.T) {
 	fulltest.Only(t)
 	limits := small
 	limits.SessionBytes, limits.Bytes = noLimit, noLimit

@@ -73,6 +73,7 @@ func (m *fixedResponse) Apply(statemachine.Meta, []byte) ([]byte, error) {
 
 func (m *fixedResponse) Freeze() func(io.Writer) error { return m.Snapshot }
 
+// A full idempotency key table rejects new keys until its oldest key is five minutes old.
 // The follower runs a binary with smaller responses, and must still apply the same writes as the leader.
 func TestKeyTableLimit(t *testing.T) {
 	large, empty := &fixedResponse{response: make([]byte, 64<<10-128)}, &fixedResponse{}

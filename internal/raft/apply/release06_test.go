@@ -39,6 +39,7 @@ func (m *tapeWithRules) Rules(version int) string {
 	return m.rules
 }
 
+// Loading the log, snapshot or on-disk records of release 0.6 must produce the same state.
 // The log activates format level 6, and service version 2 with atomic writes. Ann then sends the keyed writes a, b and c, and opens three
 // sessions. Six minutes later, she sends d and opens a session, in retention envelopes that keep two keys and one session.
 // The snapshot and the on-disk records hold the resulting state.
@@ -49,7 +50,7 @@ func TestRelease06LogSnapshotAndRecords(t *testing.T) {
 	for _, name := range []string{"format", "rules", "tables", "retention"} {
 		run(t, replayed, l.next(pb.EntryNormal, release06(t, name+".entry")))
 		if got := replayed.Format(); got != rollout.Format06 {
-			t.Fatalf("the format is %v after the entry %q", got, name)
+			t.Fatalf("Format() = %v after entry %q, want Format06", got, name)
 		}
 	}
 	must(t, replayed.Commit())
@@ -83,7 +84,7 @@ func TestRelease06LogSnapshotAndRecords(t *testing.T) {
 			t.Errorf("%s: the state differs from the snapshot", source)
 		}
 		if sessions, _ := s.Sessions(); sessions != 1 || s.Format() != rollout.Format06 || s.ServiceVersion() != 2 {
-			t.Errorf("%s: got %d sessions, format %v and version %d", source, sessions, s.Format(), s.ServiceVersion())
+			t.Errorf("%s: got %d sessions, format %v, version %d; want 1, Format06, 2", source, sessions, s.Format(), s.ServiceVersion())
 		}
 		// The key of c is retained, and that of a was evicted.
 		if got, want := run(t, s, retry), []answer{{text: "4:c"}, {text: "6:a"}}; !slices.Equal(got, want) {

@@ -15,7 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// multiUserEntry returns an entry with session commands and keyed writes of a few users. They often return after all their keys are gone.
+// multiUserEntry returns an entry with session commands and keyed writes of a few users.
+// Users often write again after all their idempotency keys have expired.
 func (h *history) multiUserEntry(plan *apply.Evictions) *pb.Entry {
 	h.clock += h.Int64N(int64(30*time.Hour)) >> h.IntN(24)
 	commands := make([]replica.Command, 1+h.IntN(6))
@@ -38,8 +39,8 @@ func (h *history) multiUserEntry(plan *apply.Evictions) *pb.Entry {
 	return h.log.entry(commands...)
 }
 
-// Both releases write the same entries, responses, snapshots and on-disk records, so either can lead a mixed cluster. The digest is the
-// result of this test at af1f6804, where Evictions05 is named Evictions.
+// With Evictions05, the current code writes the same entries, responses, snapshots and on-disk records as release 0.5, so either can
+// lead a mixed cluster. The digest is the result of this test at af1f6804, where Evictions05 is named Evictions.
 func TestReturningUsersMatchRelease05(t *testing.T) {
 	const want = "49fc0eeb7897ecbcba113b837b4ff68b158bb4029c6cb320925a048d4fa8419b"
 	digest := sha256.New()

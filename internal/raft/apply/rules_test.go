@@ -46,8 +46,9 @@ func TestStoredRulesRejectOtherDeclarations(t *testing.T) {
 	}
 }
 
-// A leader with Oldest(3) no longer declares the rules of version 2, which a member with the previous binary still does.
-func TestNewGroupPassesThroughDroppedRules(t *testing.T) {
+// A leader with Oldest(3) no longer declares the rules of version 2, but a member with the previous binary still does.
+// That member must accept a new group's activation of version 2 without those rules, directly followed by version 3.
+func TestNewGroupActivatesVersionWithDroppedRules(t *testing.T) {
 	m, err := statemachine.NewMachine(func() *int { return new(int) }, statemachine.Atomic[*int]().Since(2).Until(3))
 	must(t, err)
 	s, l := initializedState(m)

@@ -49,7 +49,7 @@ func TestShardRecords(t *testing.T) {
 	}
 	run(t, s.State, s.log.entry(replica.Command{System: true, Data: apply.DeclareKeys(many)}))
 	if keys := s.Catalog().Keys(); !maps.Equal(keys, map[string]string{"get": "first", "put": "second"}) || !wasNew || s.IsNew() {
-		t.Errorf("keys %v; new before: %v, and after: %v", keys, wasNew, s.IsNew())
+		t.Errorf("Keys() = %v, IsNew() = %v before and %v after; want each first declaration, true, false", keys, wasNew, s.IsNew())
 	}
 
 	setVoters(1, 2, 3, replicaid.New(4, 1<<20))
@@ -61,14 +61,14 @@ func TestShardRecords(t *testing.T) {
 	setVoters(1, 2, 3)
 	check(t, s, apply.SetNode(4, "late"), nil)
 	if after := s.Catalog(); after.HasNode(4) || after.IsDecommissioning(4) || before.Zone(4) != "c" || !before.IsDecommissioning(4) {
-		t.Errorf("before the removal: %+v\nafter: %+v", before, after)
+		t.Errorf("want node 4 in the catalog only before its removal\nbefore: %+v\nafter: %+v", before, after)
 	}
 }
 
 func TestTruncatedShardBootstrapIsMalformed(t *testing.T) {
 	for size := 1; size < len(twoShards); size++ {
 		if _, err := new(apply.Catalog).After(twoShards[:size]); !errors.Is(err, apply.ErrMalformed) {
-			t.Errorf("%d bytes: %v", size, err)
+			t.Errorf("command truncated to %d bytes: got %v, want ErrMalformed", size, err)
 		}
 	}
 }

@@ -129,12 +129,12 @@ func TestHeaviestUserLosesKeysFirst(t *testing.T) {
 
 func TestKeyLookupByRawAndCanonicalID(t *testing.T) {
 	s, l := initializedState(&tape{})
-	spelled := func(id, canonical int) replica.Command {
+	withIDs := func(id, canonical int) replica.Command {
 		c := keyed(id, "a", 0)
 		c.Key.Canonical = keyed(canonical, "", 0).Key.ID
 		return prepared(s, noLimit, ann, c)
 	}
-	got := run(t, s, l.entry(keyed(1, "a", 0), spelled(1, 2), spelled(3, 4), spelled(5, 4), spelled(4, 4)))
+	got := run(t, s, l.entry(keyed(1, "a", 0), withIDs(1, 2), withIDs(3, 4), withIDs(5, 4), withIDs(4, 4)))
 	if want := []answer{{text: "1:a"}, {text: "1:a"}, {text: "2:a"}, {text: "2:a"}, {text: "2:a"}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

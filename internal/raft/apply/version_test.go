@@ -32,7 +32,7 @@ func TestActivationTakesEffectOnceWithinAnEntry(t *testing.T) {
 	write := replica.Command{Data: []byte("write")}
 	run(t, s, l.entry(activation(3), write, activation(2), activation(2), activation(1), write))
 	if got, _ := s.Query(nil); string(got) != "1 false,2 true,2 false" {
-		t.Fatalf("applied %s", got)
+		t.Fatalf("applied %s, want a write at version 1, one upgrade, and a write at version 2", got)
 	}
 }
 
@@ -44,12 +44,12 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 		format             byte
 		canLoad, canReplay bool
 	}{
-		"before activation":     {[2]int{1, 2}, [2]int{1, 1}, []replica.Command{write}, 1, true, true},
-		"late rollback":         {[2]int{1, 2}, [2]int{1, 1}, []replica.Command{write, activation(2)}, 2, false, false},
-		"dropped too early":     {[2]int{1, 2}, [2]int{2, 2}, []replica.Command{write}, 1, false, false},
-		"dropped later":         {[2]int{1, 2}, [2]int{2, 2}, []replica.Command{write, activation(2)}, 2, true, false},
-		"new group":             {[2]int{3, 3}, [2]int{3, 3}, nil, 2, true, true},
-		"new group in progress": {[2]int{3, 3}, [2]int{3, 3}, []replica.Command{activation(2)}, 2, true, true},
+		"before activation":         {[2]int{1, 2}, [2]int{1, 1}, []replica.Command{write}, 1, true, true},
+		"rollback after activation": {[2]int{1, 2}, [2]int{1, 1}, []replica.Command{write, activation(2)}, 2, false, false},
+		"v1 dropped while active":   {[2]int{1, 2}, [2]int{2, 2}, []replica.Command{write}, 1, false, false},
+		"v1 dropped after upgrade":  {[2]int{1, 2}, [2]int{2, 2}, []replica.Command{write, activation(2)}, 2, true, false},
+		"new group":                 {[2]int{3, 3}, [2]int{3, 3}, nil, 2, true, true},
+		"new group in progress":     {[2]int{3, 3}, [2]int{3, 3}, []replica.Command{activation(2)}, 2, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			open := func(v [2]int, dir string) (*apply.State, error) {
@@ -79,7 +79,7 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 				isRejected := errors.Is(err, apply.ErrOtherVersion) && !errors.Is(err, statemachine.ErrCorrupt) &&
 					errcode.Of(err) == errcode.IncompatibleBinary
 				if isLoaded != isSupported || isRejected == isSupported {
-					t.Errorf("%s: version %d, error %v", what, reader.ServiceVersion(), err)
+					t.Errorf("%s: unexpected service version %d or error %v", what, reader.ServiceVersion(), err)
 				}
 			}
 			check("on-disk state", err, test.canLoad)

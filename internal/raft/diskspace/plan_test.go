@@ -41,7 +41,7 @@ func TestSharedDiskMeasurementsAreThrottled(t *testing.T) {
 	const gib = 1 << 30
 	u := usage{free: 2 * gib, total: 4000 * gib, files: 10 * gib, newest: 10 * gib, largest: 10 * gib}
 	if after := u.measureAfter(); after < 8<<20 {
-		t.Errorf("the disk is measured after every %d bytes of commands", after)
+		t.Errorf("measureAfter() = %d bytes, want at least 8 MiB", after)
 	}
 }
 
@@ -61,7 +61,8 @@ func TestSnapshotFileSize(t *testing.T) {
 		}
 		m, err := w.Commit()
 		if bound := snapshotFileSize(stream); err != nil || m.Size > bound || bound > m.Size+2<<20 {
-			t.Errorf("a stream of %d bytes gives a file of %d, and the estimate is %d: %v", stream, m.Size, bound, err)
+			t.Errorf("%d-byte stream: file size = %d, estimate = %d, error = %v; want an upper bound within 2 MiB",
+				stream, m.Size, bound, err)
 		}
 	}
 }
@@ -96,7 +97,8 @@ func TestRestartsUnderLoadLeaveSpaceForDeletes(t *testing.T) {
 			u.free, u.states = u.free-mib, u.states+mib
 		}
 		if u.free <= logSegmentsMin*u.segment || p.exemptAllowance(&u) == 0 {
-			t.Fatalf("after %d restarts, %d bytes are free, and deletes may use %d", restarts, u.free, p.exemptAllowance(&u))
+			t.Fatalf("restart %d: free = %d, exemptAllowance = %d; want space for the WAL and for deletes",
+				restarts, u.free, p.exemptAllowance(&u))
 		}
 	}
 	if p := (plan{isReleased: true}); p.shortage(&u) == drive.NoCommands {
@@ -104,18 +106,18 @@ func TestRestartsUnderLoadLeaveSpaceForDeletes(t *testing.T) {
 	}
 }
 
-func TestReleaseAdmitsDeletesWithoutHeadroom(t *testing.T) {
+func TestReleasedReserveAdmitsDeletesWithoutHeadroom(t *testing.T) {
 	const mib = 1 << 20
 	u := usage{free: 100 * mib, total: 2048 * mib, states: 1900 * mib, segment: 64 * mib, hasMaps: true, diskGroups: 1}
 	p := plan{isReleased: true}
 	for ; u.live < u.segment/8; u.live += mib { // the deletes stay in the log
 		if level := p.shortage(&u); level != drive.OnlySmall {
-			t.Fatalf("with a headroom of %d and a log of %d bytes: %s", u.headroom(), u.live, LevelName(level))
+			t.Fatalf("headroom %d, log of %d bytes: shortage = %s, want OnlySmall", u.headroom(), u.live, LevelName(level))
 		}
 	}
 	u.free, u.states = u.free-5*mib, u.states+5*mib
 	if level := p.shortage(&u); level != drive.NoCommands {
-		t.Errorf("after the state has grown: %s", LevelName(level))
+		t.Errorf("shortage after the state has grown = %s, want NoCommands", LevelName(level))
 	}
 }
 
@@ -133,7 +135,7 @@ func TestSmallLogIsRetainedUnlessItPinsSegments(t *testing.T) {
 	} {
 		test.segment = segment
 		if limit := test.smallLogBytes(false); (log < limit) != test.isRetained {
-			t.Errorf("%s: logs below %d bytes are retained", name, limit)
+			t.Errorf("%s: unexpected smallLogBytes = %d for a log of 1 MiB", name, limit)
 		}
 	}
 }

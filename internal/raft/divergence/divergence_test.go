@@ -36,7 +36,7 @@ func feed(m *Machine, from, to uint64, step time.Duration, badAt uint64) {
 }
 
 // Replicas that are at different indexes, or have skipped entries, compare only what both have seen.
-func TestResponsesOfABusyGroup(t *testing.T) {
+func TestCompareResponsesAtDifferentIndexes(t *testing.T) {
 	for _, restored := range []uint64{3001, 3500, 4096, 10_001} {
 		for badAt, want := range map[uint64]string{0: "", 12_400: "responses between index 12288 and 13304", 10_100: "a response at index 10100"} {
 			reference, other := newEcho(true), newEcho(true)
@@ -88,7 +88,7 @@ func replayed(c *Checksums) *Checksums {
 
 // If two builds return different responses, divergence is determined by the state checksums, provided that they are comparable.
 // A build may also add or change a Hash method.
-func TestResponsesOfAnotherBuild(t *testing.T) {
+func TestDivergenceDetectionAcrossBuilds(t *testing.T) {
 	for _, test := range []struct {
 		own, other *Checksums
 		want       string

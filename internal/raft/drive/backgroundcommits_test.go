@@ -47,7 +47,7 @@ func TestLogIsCompactedOnlyUpToFinishedCommits(t *testing.T) {
 	}
 	want("during the first commit", 1, 0)
 	applyRange(d, 7, 10)
-	want("after the next one has reached its limit", 2, 5)
+	want("after the second commit has reached its limit", 2, 5)
 	d.Applier.Do(Task{commitWritten: 5})
 	d.Applier.Do(Task{commit: true})
 	want("after an outdated notification and a tick", 2, 5)
@@ -66,13 +66,14 @@ func TestBackgroundCommitWithoutSpaceIsPostponed(t *testing.T) {
 	s.isFull = true
 	a.Do(Task{commitWritten: 5})
 	if !d.StateLacksSpace() || a.RejectsCommands() || a.PersistedIndex() != 0 {
-		t.Fatalf("lacks space: %v, rejects deletes: %v, durable up to %d", d.StateLacksSpace(), a.RejectsCommands(), a.PersistedIndex())
+		t.Fatalf("StateLacksSpace() = %v, RejectsCommands() = %v, PersistedIndex() = %d; want true, false, 0",
+			d.StateLacksSpace(), a.RejectsCommands(), a.PersistedIndex())
 	}
 	applyRange(d, 7, 20)
 	s.isFull = false
 	a.Do(Task{commit: true})
 	if a.PersistedIndex() != 17 {
-		t.Errorf("durable up to %d, want a pause and then a commit at 17", a.PersistedIndex())
+		t.Errorf("PersistedIndex() = %d, want 17, where apply paused", a.PersistedIndex())
 	}
 }
 
@@ -81,6 +82,6 @@ func TestFailedBackgroundCommitStopsTheGroup(t *testing.T) {
 	s.failure = errors.New("fsync failed")
 	d.Applier.Do(Task{commitWritten: 5})
 	if d.Failure() == nil || d.Applier.PersistedIndex() != 0 {
-		t.Errorf("failure %v, durable up to %d", d.Failure(), d.Applier.PersistedIndex())
+		t.Errorf("Failure() = %v, PersistedIndex() = %d; want a failure and 0", d.Failure(), d.Applier.PersistedIndex())
 	}
 }

@@ -158,7 +158,7 @@ func TestTransferIsDeclinedDuringBlockingSnapshot(t *testing.T) {
 	}
 }
 
-// A snapshot is due, and the leader quiesces the group before the next tick. Without ticks, the permit would never be requested.
+// A group must not quiesce while a snapshot is due. A quiesced group gets no ticks, so it would never request the permit.
 func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
@@ -168,7 +168,7 @@ func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 		t.Fatalf("setup: phase = %d, dueAt = %d; want phaseDue, 0", phase, c.permit.dueAt)
 	}
 	if !c.hasSnapshotWork() {
-		t.Error("the group may quiesce")
+		t.Error("hasSnapshotWork() = false, want true")
 	}
 }
 
@@ -250,7 +250,7 @@ func TestPermittedSnapshotIsRetried(t *testing.T) {
 		c.tick(1)
 	}
 	if phase := c.blockingSnapshot.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
-		t.Fatalf("phase %d, %d snapshots: want a permit that is not used", phase, len(c.store.list))
+		t.Fatalf("phase %d, %d snapshots: want phaseStarting and 0", phase, len(c.store.list))
 	}
 	c.Node.Disk.full.Store(false)
 	for range 2 * c.Node.ElectionTicks {

@@ -13,7 +13,7 @@ type largeStage struct {
 
 func (s *largeStage) CatchUpLimits() (int64, uint64) { return s.bytes, s.entries }
 
-// newLarge returns a follower with the entries 2 to 1001, which all fit in the limits. Member 3 is down.
+// newLarge returns a follower with the entries 2 to 1001, which all fit in the catch-up limits. Member 3 is down.
 func newLarge(t *testing.T) (*Driver, *largeStage) {
 	t.Helper()
 	d, counted := newCounted(t, []uint64{1, 2, 3}, 1001)

@@ -13,7 +13,7 @@ func TestStepDownAfterACommitStall(t *testing.T) {
 		receiver  uint64
 		stepsDown bool
 	}{
-		"no bytes arrive":           {alive: []uint64{2, 3}, stepsDown: true},
+		"both links are blocked":    {alive: []uint64{2, 3}, stepsDown: true},
 		"a follower's disk is slow": {alive: []uint64{2, 3}, receiver: 2},
 		"followers lack a quorum":   {alive: []uint64{2}},
 	} {
@@ -31,7 +31,7 @@ func TestStepDownAfterACommitStall(t *testing.T) {
 				c.tick(1)
 			}
 			if c.IsLeader() == test.stepsDown || c.Term.Load() != term {
-				t.Fatalf("after the stall: %+v", c.core.Status())
+				t.Fatalf("unexpected role or term after the stall: %+v", c.core.Status())
 			}
 			if !test.stepsDown {
 				return

@@ -88,7 +88,7 @@ func (a *startingGroup) requestPosition(by uint64) []transport.Kind {
 	return a.sent
 }
 
-// propose delivers the proposal of some peers.
+// propose delivers a proposal of the initial voters from each of the given peers.
 func (a *startingGroup) propose(voters []uint64, from ...uint64) {
 	a.t.Helper()
 	var payload []byte
@@ -107,15 +107,17 @@ func TestStartOfGroupWithEmptyLog(t *testing.T) {
 		want   outcome
 		voters []uint64 // nil if the log stays empty
 	}{
-		"all propose the same voters":          {func(a *startingGroup) { a.propose(own, 2, 3) }, hasStarted, own},
-		"one has not started the group":        {func(a *startingGroup) { a.propose(own, 2); a.propose(nil, 3) }, hasStarted, own},
-		"one proposes other voters":            {func(a *startingGroup) { a.propose(own, 2); a.propose(other, 3) }, waiting, nil},
-		"one is silent":                        {func(a *startingGroup) { a.propose(own, 2, 9) }, waiting, nil},
-		"one runs an earlier release":          {func(a *startingGroup) { a.propose(own, 2); a.receivePosition(PeerPosition{}, 2, 3) }, waiting, nil},
-		"one has bootstrapped":                 {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(own...)}, 2) }, hasStarted, own},
+		"all propose the same voters":      {func(a *startingGroup) { a.propose(own, 2, 3) }, hasStarted, own},
+		"a peer has not started the group": {func(a *startingGroup) { a.propose(own, 2); a.propose(nil, 3) }, hasStarted, own},
+		"a peer proposes other voters":     {func(a *startingGroup) { a.propose(own, 2); a.propose(other, 3) }, waiting, nil},
+		"a peer is silent":                 {func(a *startingGroup) { a.propose(own, 2, 9) }, waiting, nil},
+		"a peer runs an earlier release": {func(a *startingGroup) { a.propose(own, 2); a.receivePosition(PeerPosition{}, 2, 3) },
+			waiting, nil},
+		"a peer has bootstrapped": {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(own...)}, 2) },
+			hasStarted, own},
 		"bootstrapped with other voters":       {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(other...)}, 2) }, hasStarted, other},
 		"bootstrapped without this replica":    {func(a *startingGroup) { a.receivePosition(PeerPosition{1, 1, voters(2, 3)}, 2) }, hasStarted, nil},
-		"one has had an election":              {func(a *startingGroup) { a.receivePosition(elected, 3) }, hasStarted, nil},
+		"a peer has seen an election":          {func(a *startingGroup) { a.receivePosition(elected, 3) }, hasStarted, nil},
 		"the election came after the proposal": {func(a *startingGroup) { a.propose(own, 2, 3); a.receivePosition(elected, 2) }, hasStarted, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,7 +141,8 @@ func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
 	}
 }
 
-// If it reported a position, a member that runs an earlier release and has lost its log would bootstrap a second cluster.
+// A replica that may have lost data must not report its log position. Otherwise a peer that runs an earlier release and has lost
+// its log would bootstrap a second cluster.
 func TestReplicaWithLostDataReportsNoPosition(t *testing.T) {
 	retired := newStartingGroup(t, 1, 2, 3)
 	_ = retired.group.Node.Retire(1, errLost)

@@ -46,7 +46,7 @@ func (s *silenceTest) expectAfter(ticks int, isCutOff bool) {
 func TestCutOffWithinAnElectionTimeoutDespiteAHigherLimit(t *testing.T) {
 	s := newSilenceTest(t)
 	s.expectAfter(6, true)
-	s.receiveHeartbeats() // raises the limit to 12 ticks
+	s.receiveHeartbeats() // raises the silence timeout to 12 ticks
 	s.expectAfter(s.Node.ElectionTicks-1, false)
 	s.expectAfter(1, true)
 }
@@ -54,7 +54,7 @@ func TestCutOffWithinAnElectionTimeoutDespiteAHigherLimit(t *testing.T) {
 func TestCutOffEndsOnlyWithAHeartbeat(t *testing.T) {
 	s := newSilenceTest(t)
 	s.expectAfter(3, true)
-	s.now += 4 * s.Node.Tick // a late tick raises the limit above the silence
+	s.now += 4 * s.Node.Tick // a late tick raises the silence timeout above the time since the last heartbeat
 	s.expectAfter(1, true)
 	s.receiveHeartbeats()
 	s.expectAfter(1, false)

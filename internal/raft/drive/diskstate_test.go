@@ -39,7 +39,7 @@ func setStateAheadOfLog(d *Driver) {
 // Entries are logged before they are applied, so a state that is ahead of the log proves that the log has lost its tail. Filling
 // a hole would not repair that.
 func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
-	for name, corruptIndex := range map[string]uint64{"the log looks intact": 0, "it has a hole too": 4} {
+	for name, corruptIndex := range map[string]uint64{"the log looks intact": 0, "the log has a hole": 4} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newCorrupted(t, corruptIndex)
 			setStateAheadOfLog(d)
@@ -58,7 +58,7 @@ func TestNewReplicaStartsFromPreviousState(t *testing.T) {
 		t.Fatalf("Start() = %t, %v, Retirement() = %v; want false, nil, nil", deferred, err, d.Node.Retirement())
 	}
 	if mark := d.RaftLog().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
-		t.Errorf("the log starts after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.takeEvents())
+		t.Errorf("Mark().Index = %d, Applied() = %d; want 9, 9 (events: %v)", mark.Index, d.Applier.Applied(), f.takeEvents())
 	}
 }
 

@@ -94,7 +94,7 @@ func TestSlowDisksDoNotDelayTheNextElection(t *testing.T) {
 	}
 }
 
-// Clients wait for a normal election, and for the first election after startup, which starts later.
+// A leader is overdue after one election timeout without a leader, but no sooner than two election timeouts after startup.
 func TestLeaderIsOverdue(t *testing.T) {
 	for _, c := range []struct {
 		leader        uint64
@@ -114,7 +114,7 @@ func TestLeaderIsOverdue(t *testing.T) {
 		d.Leader.Store(c.leader)
 		d.LeaderSince.Store(1000 - c.lost)
 		if got := d.LeaderIsOverdue(); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
+			t.Errorf("%+v: LeaderIsOverdue() = %t", c, got)
 		}
 	}
 }

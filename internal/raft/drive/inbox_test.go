@@ -108,7 +108,7 @@ func TestRedundantAcknowledgementsDoNotWakeLoop(t *testing.T) {
 				t.Errorf("due = %v, want %v", due, test.wantWake)
 			}
 			if in := inbox.Take(); in.size() != len(test.messages) {
-				t.Errorf("the inbox holds %d messages", in.size())
+				t.Errorf("inbox size = %d, want all messages queued", in.size())
 			}
 		})
 	}

@@ -20,7 +20,7 @@ func TestMemoryFullIsEncodedAsDiskFull(t *testing.T) {
 	}
 }
 
-// Release 0.4 sends and reads only the highest bit.
+// Heartbeats encode memory pressure in the high bits of the disk level byte. Of those, release 0.4 sends and reads only the highest.
 func TestPressureSharesAByteWithTheDiskLevel(t *testing.T) {
 	const diskLevel = 4
 	for pressure, bits := range []uint8{0, 0x80, 0xa0, 0xc0} {

@@ -50,7 +50,7 @@ func TestPermits(t *testing.T) {
 		p.release(2)
 		request(t, p, 2, 0, 147, 1, false)
 	})
-	t.Run("the oldest snapshot first", func(t *testing.T) {
+	t.Run("the member with the oldest snapshot has priority", func(t *testing.T) {
 		p := newTable()
 		request(t, p, 2, 70, 105, 1, false)
 		request(t, p, 3, 50, 110, 1, true)
@@ -60,7 +60,7 @@ func TestPermits(t *testing.T) {
 		request(t, p, 2, 70, 112, 0, false)
 		request(t, p, 3, 90, 113, 1, false)
 	})
-	t.Run("the leader after its followers", func(t *testing.T) {
+	t.Run("the leader waits for its followers' snapshots", func(t *testing.T) {
 		p := newTable()
 		if !p.leaderMustWait(1, 0, 109, timeout) {
 			t.Error("a new leader does not wait for existing holders to report")
@@ -107,7 +107,7 @@ func TestPermits(t *testing.T) {
 		request(t, p, 4, 0, 112, 2, false)
 		request(t, p, 4, 0, 121, 2, true)
 	})
-	t.Run("a new term", func(t *testing.T) {
+	t.Run("a new term discards existing permits", func(t *testing.T) {
 		p := newTable()
 		request(t, p, 2, 0, 110, 1, true)
 		if p.forLeadership(100).held(111) != 1 || p.forLeadership(200).held(201) != 0 {

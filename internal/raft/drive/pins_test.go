@@ -84,7 +84,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		d.Snapshots.compactUpTo.Store(step.oldest)
 		d.Snapshots.compact()
 		if first := d.RaftLog().FirstIndex(); first != step.first {
-			t.Errorf("%+v: the log starts at %d", step, first)
+			t.Errorf("%+v: FirstIndex() = %d, want step.first", step, first)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestInterruptedTransferResumesItsSnapshot(t *testing.T) {
 		{"interrupted", pins{2: broken}, members, nil, 40},
 		{"in progress", pins{2: sending}, members, nil, 0},
 		{"completed", pins{2: sent}, members, nil, 0},
-		{"the older of two", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
+		{"two interrupted transfers", pins{2: broken, 3: {state: pinSendFailed, snapshot: snapshot(30), index: 30}}, members, nil, 30},
 		{"a member has joined since", pins{2: broken}, joined, nil, 0},
 		{"the file is corrupt", pins{2: broken}, members, func(d *Driver) { d.Snapshots.MarkCorrupt(40) }, 0},
 		{"the following entries are compacted", pins{2: broken}, members, func(d *Driver) { d.Snapshots.compactLog(50) }, 0},
@@ -158,7 +158,7 @@ func (c *testMember) leadWithEmptyFollower() {
 		Reject: new(true), RejectHint: new(uint64(0))})
 }
 
-// A peer rejects each snapshot immediately, as it would with a full disk.
+// The leader backs off if a peer rejects each snapshot immediately, as a peer with a full disk does.
 func TestFailedTransfersBackOff(t *testing.T) {
 	c := newTestMember(t)
 	s := &sender{fake: c.fake}
@@ -175,7 +175,7 @@ func TestFailedTransfersBackOff(t *testing.T) {
 		c.tick(1)
 	}
 	if ended < 5 || ended > 12 {
-		t.Errorf("the snapshot was sent %d times in 6 election timeouts", ended)
+		t.Errorf("the snapshot was sent %d times in 6 election timeouts, want 5 to 12", ended)
 	}
 }
 

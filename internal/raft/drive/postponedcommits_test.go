@@ -64,13 +64,14 @@ func TestPostponedCommitBoundsMemoryAndRetainsTheLog(t *testing.T) {
 		t.Fatalf("the group has stopped: %s", *why)
 	}
 	if !a.IsPaused() || !a.RejectsCommands() || s.pending != pauseCommands || s.attempts != 1 {
-		t.Errorf("paused %v, rejecting %v, %d uncommitted after %d attempts", a.IsPaused(), a.RejectsCommands(), s.pending, s.attempts)
+		t.Errorf("IsPaused() = %v, RejectsCommands() = %v, pending = %d, attempts = %d; want true, true, pauseCommands, 1",
+			a.IsPaused(), a.RejectsCommands(), s.pending, s.attempts)
 	}
 	if first := d.RaftLog().FirstIndex(); first != 11 || a.PersistedIndex() != 10 {
-		t.Errorf("the log starts at %d, and the last commit is %d; want 11 and 10", first, a.PersistedIndex())
+		t.Errorf("FirstIndex() = %d, PersistedIndex() = %d; want 11 and 10", first, a.PersistedIndex())
 	}
 	if !d.hasSnapshotWork() {
-		t.Error("the group may quiesce, and would then not retry")
+		t.Error("hasSnapshotWork() = false, want true so that the commit is retried")
 	}
 
 	s.isFull = false
@@ -83,7 +84,8 @@ func TestPostponedCommitBoundsMemoryAndRetainsTheLog(t *testing.T) {
 		a.Do(task)
 	}
 	if a.IsPaused() || a.RejectsCommands() || a.PersistedIndex() != 30 {
-		t.Errorf("with space: paused %v, rejecting %v, last commit %d", a.IsPaused(), a.RejectsCommands(), a.PersistedIndex())
+		t.Errorf("after freeing space: IsPaused() = %v, RejectsCommands() = %v, PersistedIndex() = %d; want false, false, 30",
+			a.IsPaused(), a.RejectsCommands(), a.PersistedIndex())
 	}
 }
 
@@ -100,11 +102,11 @@ func TestSupersededEntriesDoNotAdvanceTheClock(t *testing.T) {
 
 	d.Applier.Do(Task{})
 	if ahead := time.Duration(d.ReplicatedTime(now) - clock); ahead != 0 || d.Applier.IsPaused() {
-		t.Errorf("the replicated time is %v ahead; paused: %v", ahead, d.Applier.IsPaused())
+		t.Errorf("the replicated time is %v ahead, IsPaused() = %v; want 0, false", ahead, d.Applier.IsPaused())
 	}
 }
 
-// A commit can take longer than a group needs to quiesce.
+// A group may quiesce during a slow commit. If the commit is postponed, it must wake the group so that it is retried.
 func TestPostponedCommitWakesTheGroup(t *testing.T) {
 	d, s := newFullStage(t, true)
 	s.index++
@@ -123,7 +125,7 @@ func TestBacklogAdmitsSystemCommandsThatCanBeApplied(t *testing.T) {
 	}
 	applyRange(d, 2, 3)
 	if !rejects(false) || rejects(true) {
-		t.Errorf("at rejectCommands: command rejected: %v, system command rejected: %v", rejects(false), rejects(true))
+		t.Errorf("at rejectCommands: command rejected: %v, system command rejected: %v; want true, false", rejects(false), rejects(true))
 	}
 	applyRange(d, 4, 5)
 	if !rejects(true) {
@@ -150,10 +152,10 @@ func TestBacklogOfOtherCommandsAdmitsDeletes(t *testing.T) {
 	}
 	applyRange(d, 2, 3)
 	if !rejects("put") || rejects("delete") {
-		t.Errorf("at rejectCommands: put rejected: %v, delete rejected: %v", rejects("put"), rejects("delete"))
+		t.Errorf("at rejectCommands: put rejected: %v, delete rejected: %v; want true, false", rejects("put"), rejects("delete"))
 	}
 	applyRange(d, 4, 4)
 	if !rejects("delete") || d.Applier.IsPaused() {
-		t.Errorf("at rejectExempt: delete rejected: %v, paused: %v", rejects("delete"), d.Applier.IsPaused())
+		t.Errorf("at rejectExempt: delete rejected: %v, paused: %v; want true, false", rejects("delete"), d.Applier.IsPaused())
 	}
 }

@@ -2,7 +2,7 @@ package drive
 
 import "testing"
 
-func TestLeaderAppliesTheShortageOfItsQuorum(t *testing.T) {
+func TestLeaderRejectsCommandsWhenQuorumLacksSpace(t *testing.T) {
 	c := newTestMember(t)
 	c.lead()
 	c.Node.Disk.MayFree = func(command []byte) bool { return string(command) != "put" }

@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
+// A replica that is rebuilding a corrupt state can campaign even if it has not applied a committed membership change.
 // Raft delivers at most 16 MiB of unacknowledged entries, so the membership change here does not even reach the apply stage.
 func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	c := newTestMember(t)
@@ -74,7 +75,8 @@ func TestReplacementSnapshotIsAcceptedWhileLogIsStalled(t *testing.T) {
 	c.work()
 	c.tick(60 * c.Node.ElectionTicks)
 	if c.Commit.Load() != 2 || c.RaftLog().LastIndex() != 1 || !c.LeaderIsOverdue() {
-		t.Fatalf("commit %d, last index %d, leader %d", c.Commit.Load(), c.RaftLog().LastIndex(), c.Leader.Load())
+		t.Fatalf("setup: commit = %d, last index = %d, leader = %d; want 2, 1 and an overdue leader",
+			c.Commit.Load(), c.RaftLog().LastIndex(), c.Leader.Load())
 	}
 	if err := c.Rebuilder.ReceiveReplacement(1, func() error { return nil }); err != nil {
 		t.Errorf("a snapshot with everything that was applied is rejected: %v", err)

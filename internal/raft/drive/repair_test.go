@@ -59,7 +59,7 @@ func (a *termRecorder) Send(_, _ uint64, _ transport.Kind, payload []byte) error
 
 // While membership and term change concurrently, the term sent to a repairing peer is never older than the membership. Earlier
 // releases rely on this.
-func TestTermIsNotOlderThanTheMembers(t *testing.T) {
+func TestReportedTermIsNotOlderThanMembership(t *testing.T) {
 	f, d := newFake(t, 1)
 	recorder := &termRecorder{fake: f}
 	d.Node.Network = recorder
@@ -164,9 +164,9 @@ func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 	}{
 		"one peer is enough":              {nil, 2, hasStarted},
 		"the second peer has the entries": {[]uint64{2}, 3, hasStarted},
-		"a minority lacks them":           {[]uint64{2}, 0, waiting},
+		"a minority lacks the entries":    {[]uint64{2}, 0, waiting},
 		"non-members do not count":        {[]uint64{2, 8, 9}, 0, waiting},
-		"a quorum lacks them":             {[]uint64{2, 3}, 0, isRetired},
+		"a quorum lacks the entries":      {[]uint64{2, 3}, 0, isRetired},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newCorrupted(t, 4)
@@ -197,6 +197,6 @@ func TestLongerLogDoesNotImplyNewerMembership(t *testing.T) {
 	a.receivePosition(PeerPosition{Term: 5, Last: 100, Members: voters(1, 2, 3, 7)}, 2)
 	a.receivePosition(PeerPosition{Term: 6, Last: 90, Members: voters(1, 2, 3, 4, 5)}, 3)
 	if w := a.repair.Awaited(); !slices.Equal(w.Missing, []uint64{4, 5}) {
-		t.Errorf("the group waits for %v, want 4 and 5", w.Missing)
+		t.Errorf("Awaited().Missing = %v, want [4 5]", w.Missing)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// newDisk is a new replica of member 1.
+// newDisk is the replica ID of member 1 after its disk was replaced.
 var newDisk = replicaid.New(1, 2<<16)
 
 var errLost = errors.New("the log has lost its tail")
@@ -68,7 +68,7 @@ func TestLogLossRetiresReplica(t *testing.T) {
 	}{
 		"intact":                  {},
 		"a hole":                  {corruptIndex: 4},
-		"the last entry":          {corruptIndex: 8, wantRetired: true},
+		"corrupt last entry":      {corruptIndex: 8, wantRetired: true},
 		"another group is fenced": {before: func(l *wal.Log) error { return l.Fence(2) }, wantRetired: true},
 		"a hole and a fence":      {corruptIndex: 4, before: func(l *wal.Log) error { return l.Fence(1) }, wantRetired: true},
 		"an earlier release has rejoined": {wantRetired: true, before: func(l *wal.Log) error {

@@ -6,7 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A group's command waits until the entry of another group is applied. If that entry does not commit, it waits only for a Flush.
+// Leaders on a busy event loop propose in rounds. A command stays queued until the other group's entry in the current round is
+// applied, or until the next Flush if that entry does not commit.
 func TestBusyLeadersProposeInRounds(t *testing.T) {
 	for name, endRound := range map[string]func(*testMember){
 		"flush": func(c *testMember) { c.loop.Flush() },

@@ -15,11 +15,11 @@ func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 		levels     [3]Shortage // shortage levels of the leader and nodes 2 and 3
 		transferee uint64      // the expected transfer target, or 0 for none
 	}{
-		"all reject large commands": {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
-		"the others reject more":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
-		"one rejects nothing":       {[3]Shortage{OnlySmall, OnlySmall, Tight}, 3},
-		"one rejects less":          {[3]Shortage{NoCommands, NoCommands, OnlySmall}, 3},
-		"one rejects least":         {[3]Shortage{NoCommands, OnlySmall, NoShortage}, 3},
+		"all reject large commands":         {levels: [3]Shortage{OnlySmall, OnlySmall, OnlySmall}},
+		"both followers have less space":    {levels: [3]Shortage{OnlySmall, NoCommands, NoCommands}},
+		"one follower accepts all commands": {[3]Shortage{OnlySmall, OnlySmall, Tight}, 3},
+		"one follower has more space":       {[3]Shortage{NoCommands, NoCommands, OnlySmall}, 3},
+		"both followers have more space":    {[3]Shortage{NoCommands, OnlySmall, NoShortage}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)
@@ -45,7 +45,8 @@ func TestLeaderTransfersOnlyToMemberWithMoreSpace(t *testing.T) {
 	}
 }
 
-// A peer can catch up from a snapshot while small commands are still accepted. A peer whose transfers keep failing pins no log.
+// While the disk has space for small commands, the log is retained for a peer that is catching up from a snapshot. It is not
+// retained for a peer whose transfers keep failing.
 func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 	for _, test := range []struct {
 		level Shortage
@@ -64,7 +65,7 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		d.setPin(2, pin{state: test.state, index: 40})
 		d.Snapshots.compactUpTo.Store(80)
 		if d.Snapshots.compact(); d.RaftLog().FirstIndex() != test.first {
-			t.Errorf("%+v: the log starts at %d", test, d.RaftLog().FirstIndex())
+			t.Errorf("%+v: FirstIndex() = %d, want test.first", test, d.RaftLog().FirstIndex())
 		}
 	}
 }
@@ -93,7 +94,7 @@ func TestShortageRetainsLogForFollowersWithOnDiskState(t *testing.T) {
 		}
 		d.Applier.stateCommits.index.Store(100)
 		if d.Applier.reclaimSpace(100); d.RaftLog().FirstIndex() != test.first {
-			t.Errorf("%+v: the log starts at %d", test, d.RaftLog().FirstIndex())
+			t.Errorf("%+v: FirstIndex() = %d, want test.first", test, d.RaftLog().FirstIndex())
 		}
 	}
 }
@@ -104,7 +105,7 @@ func TestUnsentSnapshotRetainsNoLogOnAFullDisk(t *testing.T) {
 		d.Node.Disk.SetShortage(level)
 		d.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 40}})
 		if d.Applier.trimTo(80); d.RaftLog().FirstIndex() != want {
-			t.Errorf("at level %d the log starts at %d, want %d", level, d.RaftLog().FirstIndex(), want)
+			t.Errorf("shortage level %d: FirstIndex() = %d, want %d", level, d.RaftLog().FirstIndex(), want)
 		}
 	}
 }
@@ -120,15 +121,15 @@ func TestFullDiskAcceptsCommandsThatFreeSpace(t *testing.T) {
 		}
 	}
 	large := append([]byte("result"), make([]byte, SmallCommandBytes)...)
-	expect("an append", &Call{Payload: []byte("append")}, false)
-	expect("a large result", &Call{Payload: large}, true)
-	expect("a large result beyond the limit", &Call{Payload: large}, false)
-	expect("a small result", &Call{Payload: []byte("result")}, true)
+	expect("command that frees no space", &Call{Payload: []byte("append")}, false)
+	expect("large command that may free space", &Call{Payload: large}, true)
+	expect("second large command, over the byte limit", &Call{Payload: large}, false)
+	expect("small command that may free space", &Call{Payload: []byte("result")}, true)
 
 	d.Exhausted.Store(true)
-	expect("a result without a reserve", &Call{Payload: []byte("result")}, false)
-	expect("a follower's tick", &Call{Payload: []byte("tick"), batch: new(receivedBatch)}, false)
-	expect("the leader's tick", &Call{Payload: []byte("tick")}, true)
+	expect("small command after the disk reserve is exhausted", &Call{Payload: []byte("result")}, false)
+	expect("essential command from a follower", &Call{Payload: []byte("tick"), batch: new(receivedBatch)}, false)
+	expect("essential command from the leader", &Call{Payload: []byte("tick")}, true)
 	d.full.Store(true)
-	expect("a tick with a full WAL", &Call{Payload: []byte("tick")}, false)
+	expect("essential command with a full WAL", &Call{Payload: []byte("tick")}, false)
 }

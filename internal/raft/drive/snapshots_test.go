@@ -80,7 +80,7 @@ func (c countingMachine) Snapshot(w io.Writer) error {
 	return c.panickingMachine.Snapshot(w)
 }
 
-// A peer needs a snapshot, but every attempt panics. Raft repeats the request with each heartbeat.
+// A peer needs a snapshot, but every attempt panics. Raft repeats the request with each heartbeat, so attempts must back off.
 func TestFailedSnapshotsBackOff(t *testing.T) {
 	f, d := newFake(t, 1, 2, 3)
 	c, attempts := &testMember{f, d, &memSnapshots{}}, 0
@@ -226,7 +226,7 @@ func TestLogIsRetainedFromOlderSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := d.RaftLog().Mark().Index; got != test.wantMark {
-			t.Errorf("with a snapshot at %d the log starts after %d, want %d", test.snapshot, got, test.wantMark)
+			t.Errorf("snapshot at %d: Mark().Index = %d, want %d", test.snapshot, got, test.wantMark)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestCommitsTruncateTheLog(t *testing.T) {
 			mark, committed := d.RaftLog().Mark().Index, d.Applier.PersistedIndex()
 			kept := s.index - mark
 			if mark > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
-				t.Fatalf("members %v: at index %d, committed up to %d, the log starts after %d", members, s.index, committed, mark)
+				t.Fatalf("members %v, applied %d, persisted %d: Mark().Index = %d is out of range", members, s.index, committed, mark)
 			}
 		}
 		if s.commits != 99 && s.commits != 100 {
@@ -94,7 +94,7 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 	s.index, s.pending = 50, 10
 	d.Node.Disk.full.Store(true)
 	if err := a.maintainDiskState(&Task{commit: true}); err != nil || s.commits != 0 {
-		t.Errorf("%d commits on a full disk, %v", s.commits, err)
+		t.Errorf("full disk: commits = %d, error = %v; want 0, nil", s.commits, err)
 	}
 	if got := read(); got != "applied" || s.commits != 0 {
 		t.Errorf("read on a full disk = %s after %d commits, want applied after 0", got, s.commits)
@@ -157,7 +157,7 @@ func TestSnapshotIsRetainedForTheNextPeer(t *testing.T) {
 		t.Error("raft is offered a snapshot whose file was removed")
 	}
 	if first := d.RaftLog().FirstIndex(); first != 41 {
-		t.Errorf("the log starts at index %d, want 41", first)
+		t.Errorf("FirstIndex() = %d, want 41", first)
 	}
 }
 
@@ -261,6 +261,6 @@ func TestLargeCommitsAreStaggered(t *testing.T) {
 	}
 	slices.Sort(lastCommits)
 	if min(lastCommits[1]-lastCommits[0], lastCommits[2]-lastCommits[1]) < ticksPerSecond/4 {
-		t.Errorf("the members commit at ticks %v", lastCommits)
+		t.Errorf("last commits at ticks %v, want them at least 250 ticks apart", lastCommits)
 	}
 }

@@ -22,7 +22,7 @@ func TestFullTablesUseOnlyPermittedFormats(t *testing.T) {
 	}{
 		{rollout.Support{Common: rollout.Format05}, 3, rollout.Format05},
 		{rollout.Support{Common: rollout.Format06, IsHeld: true}, 3, rollout.Format05},
-		{rollout.Support{Common: rollout.Format06}, 1, rollout.Format05}, // only renews the plan
+		{rollout.Support{Common: rollout.Format06}, 1, rollout.Format05}, // only recomputes the eviction plan
 		{rollout.Support{Common: rollout.Format05}, 3, rollout.Format05}, // a downgrade after planning
 		{rollout.Support{Common: rollout.Format06}, 3, rollout.Format06},
 	} {

@@ -70,7 +70,7 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 		"all are slow":                 {syncs: [3]int{13, 13, 13}},
 		"all are very slow":            {syncs: [3]int{70, 70, 70}},
 		"all hang":                     {syncs: [3]int{hung, hung, hung}},
-		"the others are hardly better": {syncs: [3]int{13, 9, 9}},
+		"the others are barely faster": {syncs: [3]int{13, 9, 9}},
 		"no quorum is faster":          {syncs: [3]int{13, fast, 13}},
 		"the third member is down":     {syncs: [3]int{13, fast, down}},
 		"the others are only slow":     {[3]int{hung, 13, 13}, 2, 24},
@@ -138,11 +138,11 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 		lags, avoids, declines bool // behavior of node 3
 		transferee             uint64
 	}{
-		"a full disk":            {reason: full, transferee: 3},
-		"a snapshot":             {reason: snapshot, transferee: 3},
-		"the other one lags":     {reason: full, lags: true, transferee: 2},
-		"the other one declines": {reason: full, declines: true, transferee: 2},
-		"both avoid leading":     {reason: full, avoids: true, transferee: 2},
+		"a full disk":        {reason: full, transferee: 3},
+		"a snapshot":         {reason: snapshot, transferee: 3},
+		"node 3 lags":        {reason: full, lags: true, transferee: 2},
+		"node 3 declines":    {reason: full, declines: true, transferee: 2},
+		"both avoid leading": {reason: full, avoids: true, transferee: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestMember(t)

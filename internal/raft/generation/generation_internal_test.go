@@ -46,7 +46,7 @@ func TestSplitIdentity(t *testing.T) {
 func TestWriteAndRead(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data", "1")
 	if g, err := Read(dir); g != "" || err != nil {
-		t.Errorf("no directory: %q, %v", g, err)
+		t.Errorf("Read of a missing directory = %q, %v, want an empty ID and nil", g, err)
 	}
 	for range 2 {
 		g := New("")
@@ -93,7 +93,7 @@ func TestWriteIsCrashAtomic(t *testing.T) {
 		for image := range replay.CrashImages(crashfs.ImagePolicy{}) {
 			g, err := read(image.FS, "data")
 			if err != nil || g != before && g != after {
-				t.Fatalf("after %d operations, %v: %q, %v", replay.Position(), image, g, err)
+				t.Fatalf("crash after %d operations, image %v: read = %q, %v, want the old or new ID", replay.Position(), image, g, err)
 			}
 			images++
 			seen[g] = true
@@ -103,7 +103,7 @@ func TestWriteIsCrashAtomic(t *testing.T) {
 		}
 	}
 	if images == 0 || len(seen) != 2 {
-		t.Errorf("%d images, generations %v", images, seen)
+		t.Errorf("%d crash images have the generations %v, want both the old and the new one", images, seen)
 	}
 }
 

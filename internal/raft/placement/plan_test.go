@@ -65,22 +65,22 @@ func TestPlan(t *testing.T) {
 		name, nodes, shards, want string
 		editFirst                 func(*ShardState)
 	}{
-		{"difference of one", "a a a a", "123", "", nil},
+		{"replica counts differ by one", "a a a a", "123", "", nil},
 		{"one replica at a time", "a a a a", "123 123 123 123", "2:+4", nil},
-		{"swap spares the leader", "a a a a", "123+4 123", "2:+4-2", nil},
+		{"swap does not remove the leader", "a a a a", "123+4 123", "2:+4-2", nil},
 		{"swap keeps zone spread", "a b c a", "123+4 123", "2:+4-1", nil},
 		{"full disk", "a a a aF", "123 123", "", nil},
-		{"zones before counts", "a a b c", "123", "2:+4", nil},
-		{"silence pauses zones", "a a bS c", "123", "paused[3]", nil},
+		{"zone spread has priority over replica counts", "a a b c", "123", "2:+4", nil},
+		{"silent node pauses zone spreading", "a a bS c", "123", "paused[3]", nil},
 		{"pause keeps the learner", "a a aS a", "123+4 123", "paused[3]", nil},
 		{"replacement is not paused", "a a aD a aS", "123", "2:+4 paused[5]", nil},
-		{"leader reaches the node", "a a aD a", "123", "paused[3]", func(s *ShardState) { s.Unreached = nil }},
+		{"dead node is reachable from the leader", "a a aD a", "123", "paused[3]", func(s *ShardState) { s.Unreached = nil }},
 		{"zone outage", "a b cD a", "123", "stuck[2]", nil},
 		{"zone decommissioned", "a b cL a", "123", "2:+4", nil},
 		{"waits for the better zone", "a b cL a c", "123 123", "2:+5", nil},
 		{"removed member", "a a aR a", "123+4", "2:+4-3", nil},
 		{"lost disk", "a aL aN", "123", "2:+3", nil},
-		{"dead before decommissioning", "a aL aD a", "123+4", "2:+4-3", nil},
+		{"dead voter is replaced before a decommissioning one", "a aL aD a", "123+4", "2:+4-3", nil},
 		{"learner on a leaving node", "a a a aL", "123+4 123", "2:-4", nil},
 		{"learner on a removed node", "a a a aR", "123+4 123", "2:-4", nil},
 		{"obsolete learner", "a a a aN", "123+4", "2:-4", nil},
@@ -89,11 +89,11 @@ func TestPlan(t *testing.T) {
 		{"silent learner blocks repair", "a a aD aS a", "123+4", "2:-4 paused[4]", nil},
 		{"learner occupies the target", "a b c c cD", "123+4 123 123 125", "2:-4", nil},
 		{"stalled learner", "a a aD a a", "123+4", "2:-4", func(s *ShardState) { s.Stalled = true }},
-		{"other targets first", "a a aD a a", "123", "2:+5", func(s *ShardState) { s.Failed = []uint64{4} }},
-		{"oldest failure first", "a a aD a a", "123", "2:+5", func(s *ShardState) { s.Failed = []uint64{5, 4} }},
+		{"failed target is avoided", "a a aD a a", "123", "2:+5", func(s *ShardState) { s.Failed = []uint64{4} }},
+		{"least recently failed target is retried", "a a aD a a", "123", "2:+5", func(s *ShardState) { s.Failed = []uint64{5, 4} }},
 		{"step in flight", "a a aD a a", "123", "2:+5", func(s *ShardState) { s.Move = Move{3, 5} }},
 		{"no quorum", "a a aD a", "123+4 123", "3:+4", func(s *ShardState) { s.Unavailable = true }},
-		{"joint", "a a aD a", "123", "", func(s *ShardState) { s.Outgoing = []uint64{1, 3, 4} }},
+		{"joint configuration", "a a aD a", "123", "", func(s *ShardState) { s.Outgoing = []uint64{1, 3, 4} }},
 	} {
 		c := parseCluster(test.nodes, test.shards)
 		if test.editFirst != nil {
@@ -106,14 +106,14 @@ func TestPlan(t *testing.T) {
 }
 
 // In each case, the first shard has no quorum and lists the previous replicas of the nodes with new disks.
-func TestPlanWhileDisksMayReturn(t *testing.T) {
+func TestPlanWithUnavailableShardAndReplacedDisks(t *testing.T) {
 	for _, test := range []struct{ name, nodes, shards, want string }{
 		{"no balancing", "aN aN a a a", "312 345 345 345", ""},
 		{"no zone spreading", "aN bN c c c", "312 345", ""},
-		{"replaces its own predecessor", "aN bN c d d", "312 341 342", "3:+1 4:+2"},
-		{"replaces no other voter", "aN aN a a aD", "312 345", "stuck[3]"},
-		{"other nodes still receive", "aN aN a a aD a", "312 345", "3:+6"},
-		{"other new disks still receive", "aN aN a a a aN", "312 345 345", "3:+6"},
+		{"new disk replaces its node's old replica", "aN bN c d d", "312 341 342", "3:+1 4:+2"},
+		{"new disk replaces no other voter", "aN aN a a aD", "312 345", "stuck[3]"},
+		{"other nodes still receive replicas", "aN aN a a aD a", "312 345", "3:+6"},
+		{"other new disks still receive replicas", "aN aN a a a aN", "312 345 345", "3:+6"},
 	} {
 		c := parseCluster(test.nodes, test.shards)
 		c.Shards[0].Unavailable = true
@@ -239,7 +239,7 @@ func TestPlanConverges(t *testing.T) {
 			for _, s := range c.Shards {
 				hasObsolete := slices.ContainsFunc(s.Voters, func(id uint64) bool { return p.node(id).member.ID != id })
 				if hasObsolete || len(s.Learners) > 0 || zonesOf(c, s.Voters) != want {
-					t.Errorf("nodes%s: ended with %+v", nodes, s.Shard)
+					t.Errorf("nodes%s: final shard = %+v, want no obsolete voters, no learners and full zone spread", nodes, s.Shard)
 				}
 			}
 		})
@@ -269,7 +269,7 @@ func TestInitialNeedsNoMoves(t *testing.T) {
 				c.Shards = append(c.Shards, ShardState{Shard: Shard{Group: uint64(i + 2), Voters: voters}})
 			}
 			if got := formatDecision(Plan(c)); got != "" {
-				t.Errorf("%s, %d replicas: got %s", nodes, replicas, got)
+				t.Errorf("%s, %d replicas: plan = %s, want no steps", nodes, replicas, got)
 			}
 		}
 	}

@@ -27,7 +27,8 @@ func (c *cluster) sent(data string) (to []uint64, done bool) {
 	return to, c.done[p] != 0
 }
 
-// newBusyCluster returns a cluster in which many groups write. Node 1 leads, and one of the others is its responder.
+// newBusyCluster returns a cluster in which many groups write. Node 1 leads, and sends each entry immediately only to
+// the responder, the follower that acknowledged first. Entries for the other follower are batched.
 func newBusyCluster(t *testing.T) (c *cluster, responder, other uint64) {
 	t.Helper()
 	c = newCluster(t)

@@ -34,7 +34,7 @@ func TestDiskRollbackDoesNotCommitOverwrittenEntries(t *testing.T) {
 	c.settle()
 	c.tick()
 	if got := c.applied[3]; !slices.Equal(got, []string{"committed"}) {
-		t.Fatalf("node 3 has applied %q", got)
+		t.Fatalf("setup: node 3 applied %q, want only the committed command", got)
 	}
 	c.stores[3] = copied
 	c.restart(3)

@@ -11,7 +11,8 @@ import (
 )
 
 // Node 4 was demoted, and has one more entry than the other live nodes. The remaining voters have not seen the change commit, so
-// they use the previous configuration, in which they need node 4's vote.
+// they use the previous configuration, in which they need node 4's vote. Its rejection carries its commit index as a hint,
+// which lets them apply the change and elect a leader.
 func TestVoteRejectionCarriesCommitHint(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
@@ -28,7 +29,7 @@ func TestVoteRejectionCarriesCommitHint(t *testing.T) {
 	for id := uint64(2); id <= 4; id++ {
 		s := c.cores[id].Status()
 		if informed := s.Commit >= demotion; informed != (id == 4) || (s.LastIndex > demotion) != (id == 4) {
-			t.Fatalf("node %d has %+v, the change is at %d", id, s, demotion)
+			t.Fatalf("setup: node %d has unexpected status %+v for a change at index %d", id, s, demotion)
 		}
 	}
 	c.hold, c.cut[1] = nil, true
@@ -59,7 +60,7 @@ func TestVoteRejectionCarriesCommitHintAfterRestart(t *testing.T) {
 	c.cores[1].Propose(proposals(&command{data: "a"}))
 	c.settle()
 	if s := c.cores[4].Status(); s.Commit != demotion || s.LastIndex <= demotion {
-		t.Fatalf("node 4 has %+v, the change is at %d", s, demotion)
+		t.Fatalf("setup: node 4 has unexpected status %+v for a change at index %d", s, demotion)
 	}
 	c.configure = func(config *replica.Config) { config.Applied, config.Version = demotion, demotion }
 	c.restart(4)
@@ -234,7 +235,8 @@ func (c *cluster) electNode1() {
 
 func (c *cluster) leads(id uint64) bool { return c.cores[id].Status().Role == raft.StateLeader }
 
-// Two voters become one. The leader sends a command to the other member before it commits the change.
+// Two voters become one. The leader sends a command to the other member before it commits the change, and then loses
+// the command and its commit index in a crash. The former voter's commit hint must allow it to be elected again.
 func TestCommitHintFromFormerVoter(t *testing.T) {
 	for name, what := range map[string]string{"removed": "r2", "learner": "l2"} {
 		t.Run(name, func(t *testing.T) {
@@ -252,6 +254,7 @@ func TestCommitHintFromFormerVoter(t *testing.T) {
 }
 
 // Two voters become one. The departing voter leads and commits its own removal, and has accepted commands that the other one lacks.
+// Its commit hint must allow the remaining voter to be elected.
 func TestCommitHintFromRemovedLeader(t *testing.T) {
 	c, removal := newPair(t, "r2")
 	c.leadUntilRemoved(removal, proposals(&command{data: "a"}))
@@ -282,7 +285,7 @@ func (c *cluster) changeBeforeCommand(what string, index uint64, held func(*pb.M
 }
 
 // One of three voters is replaced. Only the replaced voter has seen the change commit, and it has one more entry than the
-// surviving voters.
+// surviving voters. Its commit hint must allow them to elect a leader.
 func TestCommitHintFromReplacedMember(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
@@ -297,7 +300,7 @@ func TestCommitHintFromReplacedMember(t *testing.T) {
 	for id := uint64(2); id <= 4; id++ {
 		s := c.cores[id].Status()
 		if informed := s.Commit >= switched; informed != (id == 3) || (s.LastIndex > switched) != (id == 3) {
-			t.Fatalf("node %d has %+v, the change ends at %d", id, s, switched)
+			t.Fatalf("setup: node %d has unexpected status %+v for a change that ends at index %d", id, s, switched)
 		}
 	}
 	c.hold, c.cut[1] = nil, true
@@ -315,9 +318,9 @@ func TestCommitHintFromReplacedMember(t *testing.T) {
 }
 
 // Two voters become three. The leader dies when one of the others has seen the change commit and the other one
-// has the longer log.
+// has the longer log. The commit hint in a vote request must allow them to elect a leader.
 func TestCommitHintFromCandidate(t *testing.T) {
-	for name, informed := range map[string]uint64{"to the new voter": 2, "of the new voter": 4} {
+	for name, informed := range map[string]uint64{"to the new voter": 2, "from the new voter": 4} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.elect(1)
@@ -342,7 +345,7 @@ func TestCommitHintFromCandidate(t *testing.T) {
 			for _, id := range []uint64{2, 4} {
 				s := c.cores[id].Status()
 				if s.Commit >= promotion != (id == informed) || s.LastIndex > promotion == (id == informed) {
-					t.Fatalf("node %d has %+v, the change is at %d", id, s, promotion)
+					t.Fatalf("setup: node %d has unexpected status %+v for a change at index %d", id, s, promotion)
 				}
 			}
 			c.hold, c.cut[1] = nil, true

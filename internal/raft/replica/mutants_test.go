@@ -51,7 +51,7 @@ var mutants = []struct {
 	// These are safety bugs in the layers between the core and a client.
 	{"an empty replica with a reusable ID votes", "../drive/TestEmptyReplicaVotesOnlyWithAUniqueID",
 		[]mutanttest.Edit{{"../drive/confirmvoters.go", " || n.Member > replicaid.RandomMemberMax", ""}}},
-	{"key eviction depends on response sizes", "../apply/TestReplicasAgreeAcrossTheChangeOfRule",
+	{"key eviction depends on response sizes", "../apply/TestReplicasAgreeAcrossEvictionPolicyChange",
 		[]mutanttest.Edit{{"../apply/keytables.go", "cmp.Compare(b.old.count, a.old.count)", "cmp.Compare(b.old.bytes, a.old.bytes)"}}},
 	{"a rejected retry hides an unknown outcome", "../../../server/internal/request/backend/TestRejectedRetryKeepsAnUnknownOutcome",
 		[]mutanttest.Edit{{"../../../server/internal/request/backend/retry.go", "case uncertain != nil:", "case uncertain != nil && false:"}}},

@@ -17,7 +17,7 @@ func TestCommitIndexOfAChangeIsDurable(t *testing.T) {
 		_, err := c.change(1, what, 0)
 		must(t, err)
 		if last := c.cores[1].Status().Version; c.durable[1] < last {
-			t.Fatalf("%s: commit %d is durable, the change is entry %d", what, c.durable[1], last)
+			t.Fatalf("%s: durable commit index = %d, want at least %d", what, c.durable[1], last)
 		}
 	}
 	if c.durable[2] == 0 {
@@ -107,7 +107,7 @@ func TestRemovalIsDurableBeforeItIsApplied(t *testing.T) {
 }
 
 // Node 4 was notified of its removal, but has not seen it commit. Neither have the remaining members, whose logs are shorter.
-// Only the leader had, and it is down.
+// Only the leader saw the commit, and it is down. The remaining members must still elect a leader.
 func TestElectionWhenRemovedReplicaHasLongestLog(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
@@ -122,7 +122,7 @@ func TestElectionWhenRemovedReplicaHasLongestLog(t *testing.T) {
 	for id := uint64(1); id <= 4; id++ {
 		s := c.cores[id].Status()
 		if s.Commit >= removal != (id == 1) || s.LastIndex > removal != (id == 1 || id == 4) {
-			t.Fatalf("node %d has %+v, the change is at %d", id, s, removal)
+			t.Fatalf("setup: node %d has unexpected status %+v for a change at index %d", id, s, removal)
 		}
 	}
 	c.hold, c.cut[1] = nil, true

@@ -38,7 +38,8 @@ func electWithSlowApply(t *testing.T) (c *cluster, catchUp func()) {
 	}
 }
 
-// Commands behind the system command wait too, which preserves their order. They resume without a tick.
+// A new leader holds a system command until its state machine has caught up. Later commands wait too, which preserves their order.
+// All of them resume without a tick.
 func TestNewLeaderRewritesSystemCommandAfterCatchingUp(t *testing.T) {
 	c, catchUp := electWithSlowApply(t)
 	system := &systemCommand{command{data: "?"}}
@@ -47,7 +48,7 @@ func TestNewLeaderRewritesSystemCommandAfterCatchingUp(t *testing.T) {
 	c.cores[1].Tick()
 	c.settle()
 	if got := c.applied[2]; !slices.Equal(got, []string{"a"}) || system.took {
-		t.Fatalf("before the leader has caught up, %q is applied, and the system command is claimed: %v", got, system.took)
+		t.Fatalf("before the leader has caught up: applied = %q, system command claimed = %v; want [a], false", got, system.took)
 	}
 	catchUp()
 	if got, want := c.applied[2], []string{"a", fmt.Sprint(c.done[system]), "b"}; !slices.Equal(got, want) {

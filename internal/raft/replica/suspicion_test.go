@@ -97,8 +97,8 @@ func TestEarlyElectionWithAReplicaThatCannotCampaign(t *testing.T) {
 			c.wantLeader(3, 2)
 			continue
 		}
-		c.wantLeader(2, 0) // no term is wasted
-		c.cores[3].Tick()  // it has recovered
+		c.wantLeader(2, 0) // the term does not advance
+		c.cores[3].Tick()  // replica 3 has recovered
 		c.settle()
 		c.wantLeader(3, 3)
 	}

@@ -34,7 +34,7 @@ func TestFlushWatched(t *testing.T) {
 			c.carryAll()
 			commit := leader.Status().Commit
 			if isSent := watched.Status().Commit == commit; isSent != test.isSent {
-				t.Errorf("the follower has commit index %d, and the leader %d", watched.Status().Commit, commit)
+				t.Errorf("follower commit = %d, leader commit = %d; want them equal exactly if isSent", watched.Status().Commit, commit)
 			}
 			if other.Status().Commit == commit {
 				t.Error("the commit index was also sent to the follower without watchers")
