@@ -13,7 +13,7 @@ func TestSlot(t *testing.T) {
 	}
 }
 
-// Splitting relies on this property.
+// Splitting requires that each new shard takes all its slots from a single old shard.
 func TestMultiplyingTheCountSubdividesEachShard(t *testing.T) {
 	for count := 1; count <= CountMax; count++ {
 		for factor := 2; factor*count <= CountMax; factor++ {

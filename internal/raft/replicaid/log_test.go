@@ -20,7 +20,7 @@ func TestLoggerPrintsMemberIDs(t *testing.T) {
 			out.Reset()
 			l.Info("line", c.key, c.value)
 			if want := fmt.Sprintf("msg=line %s%s=%v\n", prefix, c.key, c.want); !strings.HasSuffix(out.String(), want) {
-				t.Errorf("the line is %q, want it to end with %q", out.String(), want)
+				t.Errorf("log line = %q, want suffix %q", out.String(), want)
 			}
 		}
 	}

@@ -16,6 +16,6 @@ func TestFollowerWithALongerRoundTripDoesNotDelayATransfer(t *testing.T) {
 		return Sample{Sync: ms}
 	}}.run()
 	if want := []string{"106:1>2"}; !slices.Equal(moves, want) {
-		t.Errorf("got the transfers %v, want %v", moves, want)
+		t.Errorf("transfers = %v, want %v", moves, want)
 	}
 }

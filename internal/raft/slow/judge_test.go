@@ -88,7 +88,7 @@ func (s scenario) run() (moves []string, slowMembers []string, everSlow bool) {
 	return moves, slowMembers, everSlow
 }
 
-// when returns the sample bad whenever the predicate holds, starting at second 21.
+// when returns a sampler that yields bad if the predicate holds, starting at second 21, and healthy otherwise.
 func when(bad Sample, is func(sampleInput) bool) func(sampleInput) Sample {
 	return func(m sampleInput) Sample {
 		if m.second > 20 && is(m) {
@@ -118,7 +118,7 @@ func TestSlowLeaderTransfers(t *testing.T) {
 		"a slightly slower disk":  {sample: each(Sample{Sync: 15 * ms}, healthy, healthy), neverSlow: true},
 		"three times as slow":     {sample: each(Sample{Sync: 300 * ms}, Sample{Sync: 100 * ms}, Sample{Sync: 100 * ms}), neverSlow: true},
 		"no quorum is faster":     {sample: each(badDisk, badDisk, healthy), neverSlow: true},
-		"slow in another way":     {sample: each(Sample{Sync: 100 * ms}, starved, starved), neverSlow: true},
+		"the peers are starved":   {sample: each(Sample{Sync: 100 * ms}, starved, starved), neverSlow: true},
 		"a peer does not report":  {sample: each(badDisk, noReport, healthy), neverSlow: true},
 		"a peer's disk is full":   {sample: each(badDisk, healthy, healthy), full: 2, slowMembers: "1stays"},
 		"a pause of five seconds": {sample: when(badDisk, func(m sampleInput) bool { return m.leads && m.second%60 < 5 }), neverSlow: true},
@@ -136,12 +136,13 @@ func TestSlowLeaderTransfers(t *testing.T) {
 			return each(badDisk, healthy, healthy)(m)
 		}},
 		"the disk recovers": {sample: when(badDisk, func(m sampleInput) bool { return m.id == 1 && m.second < 100 }), want: "26:1>2"},
-		"one disk after the other": {want: "26:1>2 205:2>1", slowMembers: "2",
+		"two disks are slow in turn": {want: "26:1>2 205:2>1", slowMembers: "2",
 			sample: when(badDisk, func(m sampleInput) bool { return m.id == 1 && m.second < 100 || m.id == 2 && m.second >= 200 })},
 
 		"load follows the leadership": {seconds: 10_000, sample: when(starved, leads), want: "26:1>2", slowMembers: "2stays"},
-		"the same with five members":  {members: 5, seconds: 10_000, sample: when(starved, leads), want: "26:1>2 32:2>3", slowMembers: "3stays"},
-		"the same with a preferred leader": {seconds: 10_000, preferred: 1, sample: when(starved, leads),
+		"load follows the leadership, five members": {members: 5, seconds: 10_000, sample: when(starved, leads),
+			want: "26:1>2 32:2>3", slowMembers: "3stays"},
+		"load follows the leadership, preferred leader": {seconds: 10_000, preferred: 1, sample: when(starved, leads),
 			want: "26:1>2", slowMembers: "2stays"},
 		"intermittent load": {seconds: 10_000, want: "26:1>2 305:2>1 605:1>2",
 			sample: when(starved, func(m sampleInput) bool { return m.leads && m.second%300 < 60 })},
@@ -188,7 +189,7 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-func TestReportOfAnotherRelease(t *testing.T) {
+func TestParseReportWithExtraOrMissingFields(t *testing.T) {
 	want := Report{Delays: Delays{Sync: 400 * ms, Late: ms}, Avoids: true}
 	b := want.Append(nil)
 	if got, _ := ParseReport(append(b, "a later field"...)); got == nil || *got != want {

@@ -19,7 +19,7 @@ func TestSilenceLimitAdapts(t *testing.T) {
 	want := func(when string, got, want time.Duration) {
 		t.Helper()
 		if got != want {
-			t.Errorf("%s: the limit is %v, want %v", when, got, want)
+			t.Errorf("%s: limit = %v, want %v", when, got, want)
 		}
 	}
 	want("with punctual heartbeats", limitAfter(time.Second), silenceMin)
@@ -27,7 +27,7 @@ func TestSilenceLimitAdapts(t *testing.T) {
 	want("after a failure", limitAfter(time.Second), silenceMin)
 	s.RecordGap(400*time.Millisecond, timeout)
 	want("after a late heartbeat", limitAfter(gapWindow), 800*time.Millisecond)
-	want("long after it", limitAfter(gapWindow), silenceMin)
+	want("after the late heartbeat has left the window", limitAfter(gapWindow), silenceMin)
 	now += 2 * timeout
 	want("after a pause of this node", s.Tick(now, interval, timeout), 4*timeout)
 	want("with a long election timeout", s.Tick(now+interval, interval, 8*timeout), 2*timeout)
@@ -56,7 +56,7 @@ func TestOnlyConfirmedEarlyTransfersExtendBackoff(t *testing.T) {
 	}
 	for range 3 {
 		if periods := avoidedFor(1); periods != avoidFirst {
-			t.Errorf("after one long fsync, the node avoids leading for %d periods", periods)
+			t.Errorf("after one long fsync, the node avoids leading for %d periods, want avoidFirst", periods)
 		}
 	}
 	j.RecordLongSync(1, groups, targets, true)
@@ -65,11 +65,11 @@ func TestOnlyConfirmedEarlyTransfersExtendBackoff(t *testing.T) {
 			j.RecordLongSync(1, groups, targets, false)
 		}
 		if !j.avoids() {
-			t.Fatalf("a node with a long fsync every 30 periods may lead again after %d", period)
+			t.Fatalf("avoids() = false in period %d, want true with a long fsync every 30 periods", period)
 		}
 	}
 	j = Judge{}
 	if first, second := avoidedFor(samplesUsed), avoidedFor(samplesUsed); first > 2*avoidFirst || second < 8*avoidFirst {
-		t.Errorf("a slow node avoids leading for %d and then %d periods", first, second)
+		t.Errorf("backoffs = %d, %d periods; want at most 2*avoidFirst, then at least 8*avoidFirst", first, second)
 	}
 }

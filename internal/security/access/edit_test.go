@@ -38,7 +38,7 @@ func TestEdit(t *testing.T) {
 		t.Errorf("got\n%s\nand %v, want\n%s", got, err, want)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+		t.Errorf("file mode = %v, %v; want 0600", info.Mode(), err)
 	}
 
 	f, err := Edit(path)
@@ -70,7 +70,7 @@ func TestEditDetectsConcurrentChange(t *testing.T) {
 			t.Errorf("Save = %v, want ErrChanged", err)
 		}
 		if now, err := Edit(path); err != nil || now.index(first) < 0 || now.index("z") >= 0 {
-			t.Errorf("the users are %+v, %v", now.Users(), err)
+			t.Errorf("users = %+v, %v; want only those of the successful saves", now.Users(), err)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func FuzzEdit(f *testing.F) {
 			return
 		}
 		if e, err := file.Find("new"); err != nil || !reflect.DeepEqual(e, wanted) || len(file.entries) < len(entries) {
-			t.Errorf("%v, %v in\n%s", e, err, file.text)
+			t.Errorf("Find = %v, %v; want the new user and no lost entries in\n%s", e, err, file.text)
 		}
 	})
 }

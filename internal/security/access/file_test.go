@@ -16,7 +16,7 @@ func TestParseErrors(t *testing.T) {
 	}{
 		{"empty", "", []string{"u:1: user: missing; want " + wantUsers}},
 		{"invalid TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: syntax error; want valid TOML"}},
-		{"twice", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
+		{"duplicate key", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
 			"u:4: syntax error (duplicate key); want valid TOML"}},
 		{"not an array", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
 		{"unknown keys", "hunter = \"hunter2\"\n[[user]]\nname = \"a\"\nrole = \"read\"\npasword = \"hunter2\"\n" +
@@ -51,7 +51,7 @@ func TestParseErrors(t *testing.T) {
 			t.Errorf("%s: want %d problems, got\n%v", c.name, len(c.want), err)
 		}
 		if strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: shows a secret:\n%v", c.name, err)
+			t.Errorf("%s: the error contains a secret:\n%v", c.name, err)
 		}
 	}
 }

@@ -106,11 +106,11 @@ func TestEnvironmentSecretQuoting(t *testing.T) {
 			_, isKnown := u.Known("a", presented)
 			_, err := u.Token(presented)
 			if want := slices.Contains(right, presented); isKnown != want || (err == nil) != (want && hasToken) {
-				t.Errorf("%q for %q: as a password %v, as a token %v", presented, test.value, isKnown, err)
+				t.Errorf("presented %q for secret %q: unexpected result: Known = %v, Token error = %v", presented, test.value, isKnown, err)
 			}
 		}
 		if logged := log.String(); !strings.Contains(logged, test.warning) || strings.Contains(logged, s) {
-			t.Errorf("%q: the log has %q", test.value, logged)
+			t.Errorf("secret %q: log = %q, want the expected warning and no secret", test.value, logged)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestReload(t *testing.T) {
 	u.Refresh()
 	expect("possibly a partial write", Write)
 	u.Refresh()
-	expect("another role", Read)
+	expect("role changed", Read)
 
 	for what, text := range map[string]string{"empty": "", "broken": web + "hunter2",
 		"unknown key": web + "pasword = \"hunter2\"\n",
@@ -189,9 +189,9 @@ func TestReload(t *testing.T) {
 	expect("no file", Read)
 
 	u.change(web + ops)
-	expect("as before", Write)
+	expect("original file restored", Write)
 	u.change(entry("web", Write, "new") + ops)
-	expect("another password", None)
+	expect("password changed", None)
 	client = u.login("web", "new")
 	u.change(ops)
 	expect("user removed", None)

@@ -36,7 +36,7 @@ func TestParseRootsSkipsDisabledCAs(t *testing.T) {
 			want.AddCert(b.cert)
 		}
 		if roots, err := ParseRoots([]byte(test.file)); err != nil || !want.Equal(roots) {
-			t.Errorf("%s: want both trusted = %v; error %v", test.name, test.trustsBoth, err)
+			t.Errorf("%s: ParseRoots returned the wrong pool (want both CAs: %v), error %v", test.name, test.trustsBoth, err)
 		}
 	}
 }

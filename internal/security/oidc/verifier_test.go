@@ -96,7 +96,7 @@ func TestAudienceIsRequired(t *testing.T) {
 	for claim, members := range map[string]string{"": `"client_id":"bank","azp":"bank"`, "client_id": `"aud":"bank"`} {
 		v := New(&config.OIDC{Issuer: testIssuer, Audience: "bank", AudienceClaim: claim}, nil, slog.Default())
 		if got := logIn(t, v, testIssuer, members); !strings.HasPrefix(got, "expected audience") {
-			t.Errorf("%s: %s", members, got)
+			t.Errorf("claims %s: got %s, want an audience error", members, got)
 		}
 	}
 }
@@ -153,11 +153,11 @@ func TestSettingsAreTrimmed(t *testing.T) {
 		Roles: map[string][]string{"staff ": {" write"}, "guests": {"read"}, "guests ": {"admin"}}}, nil, slog.New(slog.NewTextHandler(&log, nil)))
 	got := logIn(t, v, testIssuer, `"azp":"bank","sub":"ann","groups":["staff","guests"]`)
 	if got != "oidc:ann[read write]" || strings.Count(log.String(), "WARN") != 8 {
-		t.Errorf("got %q, and the log:\n%s", got, &log)
+		t.Errorf("identity = %q, want oidc:ann[read write] and 8 warnings; log:\n%s", got, &log)
 	}
 }
 
-func TestPaddedRefreshWarns(t *testing.T) {
+func TestWhitespaceInRefreshIntervalWarns(t *testing.T) {
 	const file = `cluster.id = "c"
 node = { id = 1, data = "d" }
 member = [{ id = 1, peer = "127.0.0.1:1", client = "127.0.0.1:2", admin = "127.0.0.1:3" }]
@@ -169,7 +169,7 @@ access.oidc = { issuer = %q, audience = "bank", user_claim = "sub", roles_claim 
 		var log strings.Builder
 		v := New(c.Access.OIDC, nil, slog.New(slog.NewTextHandler(&log, nil)))
 		if v.config.Refresh != time.Minute || strings.Contains(log.String(), "access.oidc.refresh") != wantWarning {
-			t.Errorf("%q: got %v, and the log:\n%s", refresh, v.config.Refresh, &log)
+			t.Errorf("%q: Refresh = %v, want 1m and a warning only for whitespace; log:\n%s", refresh, v.config.Refresh, &log)
 		}
 	}
 }

@@ -65,11 +65,11 @@ func TestStatesOfAllGroupsCanBeMapped(t *testing.T) {
 		mapped.Add(1)
 	}
 	if total > 100<<40 {
-		t.Errorf("%d states take %d TiB", groups, total>>40)
+		t.Errorf("mappings of %d states = %d TiB, want at most 100", groups, total>>40)
 	}
 }
 
-// bbolt returns ErrInvalid for a failed read too.
+// bbolt returns ErrInvalid both for corrupt meta pages and for a failed read. Only the former may be reported as ErrCorrupt.
 func TestFailedReadIsNotCorruption(t *testing.T) {
 	dir := t.TempDir()
 	db, err := Open(dir, MapsFile, nil)
@@ -79,7 +79,7 @@ func TestFailedReadIsNotCorruption(t *testing.T) {
 	path := db.Path()
 	defer Close(db)
 	if err := openError(path, bbolterrors.ErrInvalid); errors.Is(err, statemachine.ErrCorrupt) {
-		t.Errorf("an intact file: %v", err)
+		t.Errorf("intact file: got %v, want an error other than ErrCorrupt", err)
 	}
 	writeOnly, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -87,13 +87,13 @@ func TestFailedReadIsNotCorruption(t *testing.T) {
 	}
 	defer writeOnly.Close()
 	if err := openError(path, checkMeta(writeOnly)); errors.Is(err, statemachine.ErrCorrupt) {
-		t.Errorf("an unreadable file: %v", err)
+		t.Errorf("unreadable file: got %v, want an error other than ErrCorrupt", err)
 	}
 	if _, err := writeOnly.Write(make([]byte, 2*PageBytes)); err != nil {
 		t.Fatal(err)
 	}
 	if err := openError(path, bbolterrors.ErrInvalid); !errors.Is(err, statemachine.ErrCorrupt) {
-		t.Errorf("a file without meta pages: %v", err)
+		t.Errorf("file without meta pages: got %v, want ErrCorrupt", err)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestNextCommitIncludesAFailedBackgroundCommit(t *testing.T) {
 	check(t, m.write(func(s *texts) { s.B.Delete(1); s.B.Set(2, "later") }))
 	want := written(t, m.Snapshot)
 	if must(m.FinishCommit()) || m.UncommittedBytes() < size-2000 {
-		t.Fatalf("the commit is durable, or only %d of %d bytes are uncommitted", m.UncommittedBytes(), size)
+		t.Fatalf("UncommittedBytes() = %d, want about %d and FinishCommit() = false", m.UncommittedBytes(), size)
 	}
 	check(t, errors.Join(m.Commit([]sm.Record{record("b", "2")}), m.Close()))
 	if got := fmt.Sprintf("%s", must(m.Open(m.dir))); got != "[{a 1} {b 2}]" || !bytes.Equal(written(t, m.Snapshot), want) {
@@ -43,10 +43,10 @@ func TestBackgroundCommitRemapsDuringReads(t *testing.T) {
 	for range 1000 {
 		check(t, m.read(read))
 	}
-	write() // would wait forever for a read transaction
+	write() // blocks forever if a read transaction is still open
 	check(t, m.read(read))
 	if !must(m.FinishCommit()) || m.UncommittedBytes() != 0 {
-		t.Errorf("the commit is not durable, or has left %d bytes", m.UncommittedBytes())
+		t.Errorf("UncommittedBytes() = %d, want 0 and FinishCommit() = true", m.UncommittedBytes())
 	}
 }
 
@@ -67,6 +67,6 @@ func TestBackgroundCommitFindsCorruption(t *testing.T) {
 	write()
 	readErr := m.read(func(*texts) {})
 	if isDurable, err := m.FinishCommit(); isDurable || !errors.Is(err, sm.ErrCorrupt) || !errors.Is(readErr, sm.ErrCorrupt) {
-		t.Errorf("durable: %v, commit: %v, read: %v", isDurable, err, readErr)
+		t.Errorf("FinishCommit() = %v, %v, read error = %v; want false and ErrCorrupt from both", isDurable, err, readErr)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	sm "github.com/connectraft/connect/statemachine"
 )
 
-// compact calls afterStep after each step, including the last one.
+// compact runs a compaction to completion. It calls afterStep after each step, including the last one.
 func (m hosted) compact(afterStep func()) error {
 	c := must(m.StartCompaction())
 	defer c.Cancel()
@@ -51,7 +51,7 @@ func TestCompactionUnderWritesAndCrashes(t *testing.T) {
 		check(t, os.CopyFS(crashed, os.DirFS(m.dir)))
 		restarted := openScripted[texts](t, crashed, diskstate.Options{})
 		if !bytes.Equal(written(t, restarted.Freeze()), want) || len(must(os.ReadDir(crashed))) != 1 {
-			t.Fatal("a crash has changed the state, or left the copy")
+			t.Fatal("a crash has changed the state, or left the compaction's temporary file")
 		}
 	}))
 	check(t, m.Commit(nil))
@@ -68,13 +68,13 @@ func TestCompactionFindsSparsePages(t *testing.T) {
 	check(t, m.Commit(nil))
 	const data = keys / 3 * size
 	if u := must(m.Usage()); u.Live < data*3/4 || u.Live > data*3/2 {
-		t.Errorf("got %+v for %d bytes of data", u, data)
+		t.Errorf("Usage() = %+v, want Live near %d", u, data)
 	}
 	check(t, m.compact(func() {}))
 	check(t, m.write(func(s *texts) { fill(&s.B, 100, size) }))
 	check(t, m.Commit(nil))
 	if got := must(os.Stat(m.path)).Size(); got > 2*data {
-		t.Errorf("the file has %d bytes for %d bytes of data", got, data)
+		t.Errorf("file size = %d, want at most twice the %d bytes of data", got, data)
 	}
 }
 
@@ -116,11 +116,11 @@ func TestCompactionIsNotInstalledDuringReadCommit(t *testing.T) {
 	must(c.Step())
 	check(t, m.ReadCommit(func(*diskstate.Commit) error {
 		if must(m.Install(c)) {
-			t.Error("the file was replaced under its reader")
+			t.Error("Install = true during ReadCommit, want false")
 		}
 		return nil
 	}))
 	if !must(m.Install(c)) {
-		t.Error("the copy was not installed afterwards")
+		t.Error("Install = false after ReadCommit, want true")
 	}
 }

@@ -41,7 +41,7 @@ func wantCorrupt(t *testing.T, name string, err error) {
 	}
 }
 
-func TestCorruptKeyIsNotAMiss(t *testing.T) {
+func TestReadOfCorruptKeyReturnsErrCorrupt(t *testing.T) {
 	key := []byte(backing.SortKey(500))
 	for name, read := range map[string]func(*texts){
 		"lookup":   func(s *texts) { s.A.Get(500) },
@@ -55,7 +55,7 @@ func TestCorruptKeyIsNotAMiss(t *testing.T) {
 	}
 }
 
-func TestMissingBucketIsNotAnEmptyMap(t *testing.T) {
+func TestMissingBucketFailsOpen(t *testing.T) {
 	dir := corruptedFile(t, func(file []byte) { copy(file, bytes.ReplaceAll(file, []byte("map\x00"), []byte("maq\x00"))) })
 	wantCorrupt(t, "open", openError[texts](dir, diskstate.Options{}))
 }

@@ -66,7 +66,7 @@ func TestWriteEvictsTheElementsThatItHasRead(t *testing.T) {
 					before := liveHeap()
 					read(s)
 					if grown := liveHeap() - before; grown > 5<<20 {
-						t.Errorf("%d elements of %d bytes: the heap grew by %d MiB", count, size, grown>>20)
+						t.Errorf("%d elements of %d bytes: heap growth = %d MiB, want at most 5", count, size, grown>>20)
 					}
 				}))
 			})
@@ -105,7 +105,7 @@ func modifyLater(s *documents, seed uint64) (seen int) {
 	return seen
 }
 
-func TestEvictionKeepsChangesInPlace(t *testing.T) {
+func TestEvictionPreservesInPlaceChanges(t *testing.T) {
 	limitMemory(t)
 	fill := func(s *documents) {
 		for i := range 100 {
@@ -187,7 +187,7 @@ func TestReadInATransactionKeepsNoElements(t *testing.T) {
 	var sums []int
 	sum := sm.Read("sum", func(s *counters, _ bool) (bool, error) {
 		if first := s.All.At(2); first == s.All.At(2) {
-			t.Error("the read has kept an element")
+			t.Error("two lookups in a read returned the same pointer, want no caching")
 		}
 		sums = append(sums, *s.All.At(1)+*s.All.At(2))
 		return true, nil

@@ -4,7 +4,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// DenyGrowth makes a background commit that has not been written fail if it extends the file.
+// DenyGrowth makes a pending background commit fail if it needs to extend the file.
 func (m *Machine) DenyGrowth() { m.store.Load().db.MaxSize = 1 }
 
 // ShrinkMapping maps only the present file, so that bbolt must remap it when it grows.

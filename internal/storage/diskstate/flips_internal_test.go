@@ -159,7 +159,7 @@ func (m *modeled) wantSnapshot() (want []byte) {
 	return want
 }
 
-// checkSnapshot returns the error of a snapshot, which must otherwise equal want.
+// checkSnapshot takes a snapshot and returns its error. The snapshot must either equal want or fail with ErrCorrupt.
 func (m *modeled) checkSnapshot(t *testing.T, fault string, want []byte) error {
 	got := bytes.NewBuffer(make([]byte, 0, len(want)))
 	v, err := m.begin(false)
@@ -173,7 +173,7 @@ func (m *modeled) checkSnapshot(t *testing.T, fault string, want []byte) error {
 	return err
 }
 
-// isCorrupt fails the test for any other error, because the node would not repair the state.
+// isCorrupt reports whether err is ErrCorrupt. Any other error fails the test, because the node would not repair the state.
 func isCorrupt(t *testing.T, fault string, err error) bool {
 	if err != nil && !errors.Is(err, statemachine.ErrCorrupt) {
 		t.Fatalf("%s: %v", fault, err)
@@ -190,7 +190,7 @@ func (m *modeled) commitToCopy(t *testing.T, fault, dir string, random *rand.Ran
 		return
 	}
 	defer func() { noError(t, s.close()) }()
-	if s.tx.ID() < m.tx.ID() { // the previous commit, with its applied index, as after a crash
+	if s.tx.ID() < m.tx.ID() { // bbolt fell back to the previous commit and its applied index, as after a crash
 		return
 	}
 	c := &modeled{store: s}

@@ -53,7 +53,7 @@ func TestSnapshotUnderWrites(t *testing.T) {
 				t.Error("the snapshot differs from the frozen state")
 			}
 			if free := m.ReusableBytes(); event == "none" && free > before/2 {
-				t.Errorf("a state of %d KiB has %d KiB of unused pages after the snapshot", before>>10, free>>10)
+				t.Errorf("a state of %d KiB has %d KiB of unused pages after the snapshot, want at most half", before>>10, free>>10)
 			}
 			if files := must(os.ReadDir(m.dir)); len(files) != 1 {
 				t.Errorf("files = %v, want only the state file", files)

@@ -173,7 +173,7 @@ func TestIndexesMatchAFullScan(t *testing.T) {
 				apply(typed.SuspendingTick())
 			case 160:
 				if builds := memory.(typed.Machine).IndexBuilds(); len(builds) != 1 || builds[0].Duplicates == 0 {
-					t.Fatalf("seed %d: got the builds %+v, want one with duplicates", seed, builds)
+					t.Fatalf("seed %d: IndexBuilds() = %+v, want one with duplicates", seed, builds)
 				}
 				apply(must(removeDuplicates.With(true)).Command)
 			case 200:

@@ -134,7 +134,7 @@ func (e *descending) UnmarshalText(b []byte) error {
 	return nil
 }
 
-func TestChangedTypeIsReadLikeASnapshot(t *testing.T) {
+func TestOpenWithChangedTypeMatchesRestore(t *testing.T) {
 	type before struct {
 		Widened sm.Map[uint8, struct{ A int }]
 		ToGo    sm.Map[int, int]
@@ -187,7 +187,7 @@ func TestRollbackSkipsOnlyAnUnsetMap(t *testing.T) {
 	err := openError[older](dir, o)
 	wantError(t, err, "run the version that wrote it")
 	if errors.Is(err, sm.ErrCorrupt) {
-		t.Error("the node would discard an intact state")
+		t.Error("Open returned ErrCorrupt, so the node would discard an intact state")
 	}
 }
 
@@ -270,14 +270,14 @@ func TestLargeFieldsOutsideMapsWarnOnce(t *testing.T) {
 	check(t, m.write(func(s *texts) { s.Title = strings.Repeat("x", 1<<20) }))
 	check(t, errors.Join(m.Commit(nil), m.Commit(nil)))
 	if strings.Count(log.String(), "outside Maps") != 1 {
-		t.Errorf("log: %q", log.String())
+		t.Errorf("log = %q, want one warning about fields outside Maps", log.String())
 	}
 }
 
 func TestNoDigest(t *testing.T) {
 	m := openScripted[texts](t, t.TempDir(), diskstate.Options{})
 	if d := typed.As[interface{ Digest() value.Digest }](m.Unwrap()).Digest(); len(d.Sums) > 0 {
-		t.Errorf("got %v, which would differ from the digest in memory", d)
+		t.Errorf("Digest() = %v, want no checksums, because they would differ from those of an in-memory replica", d)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
 			}
 		}))
 		if n := apply.New(source.Machine).Uncommitted(); n < 2000 {
-			t.Fatalf("8 MiB of changes count as %d commands, which triggers no commit", n)
+			t.Fatalf("Uncommitted() = %d after 8 MiB of changes, want at least 2000 to trigger a commit", n)
 		}
 		check(t, source.Commit(nil))
 	}
@@ -330,11 +330,11 @@ func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
 	check(t, errors.Join(target.Restore(sampler), r.Close()))
 	check(t, target.read(func(s *texts) {
 		if s.A.Len() != commands*entries {
-			t.Errorf("restored %d entries", s.A.Len())
+			t.Errorf("restored %d entries, want 32768", s.A.Len())
 		}
 	}))
 	if grown := sampler.peak - before; grown > 32<<20 {
-		t.Errorf("the heap grew by %d MiB", grown>>20)
+		t.Errorf("heap growth = %d MiB, want at most 32", grown>>20)
 	}
 
 	check(t, target.Close())
@@ -371,7 +371,7 @@ func TestDeleteFuncDoesNotRetainElements(t *testing.T) {
 	}))
 }
 
-func TestDeleteFuncKeepsChangesInPlace(t *testing.T) {
+func TestDeleteFuncPreservesInPlaceChanges(t *testing.T) {
 	m := filled(t, 8, []int{0})
 	check(t, m.write(func(s *single[[]int]) {
 		for key, elem := range s.M.All() {
@@ -402,7 +402,7 @@ func TestQueuesDoNotRescanTombstones(t *testing.T) {
 			}
 		})
 		if allocations > 200 {
-			t.Errorf("%v allocations to remove three elements", allocations)
+			t.Errorf("%v allocations to remove three elements, want at most 200", allocations)
 		}
 	}))
 }
@@ -438,7 +438,7 @@ func TestUndecodableElementIsAnIncompatibleBinary(t *testing.T) {
 	dir := t.TempDir()
 	update(t, dir, func(s *single[string]) { s.M.Set(1, "a") })
 	if err := openError[single[int]](dir, diskstate.Options{}); errcode.Of(err) != errcode.IncompatibleBinary {
-		t.Errorf("code %q for %v", errcode.Of(err), err)
+		t.Errorf("code = %q for %v, want IncompatibleBinary", errcode.Of(err), err)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestRelease06Files(t *testing.T) {
 				records, err := m.Open(dir)
 				check(t, err)
 				if len(records) != 1 || string(records[0].Value) != model.Title {
-					t.Errorf("%s: got the records %q, want %q", stage, records, model.Title)
+					t.Errorf("%s: records = %q, want %q", stage, records, model.Title)
 				}
 				if !bytes.Equal(written(t, m.Snapshot), written(t, memory.Snapshot)) {
 					t.Errorf("%s: the state differs from the %s commit", stage, model.Title)
@@ -92,7 +92,7 @@ func TestRelease06Files(t *testing.T) {
 	}
 }
 
-// The marker records a lost write, which a file without digests does not show.
+// Open must honor a corruption marker of release 0.6. In a file without digests, the marker is the only evidence of a lost write.
 func TestRelease06CorruptionMarker(t *testing.T) {
 	dir := unpackRelease06(t, "format-2")
 	check(t, os.WriteFile(filepath.Join(dir, "doubted"), must(os.ReadFile(release06+"doubted")), 0o600))

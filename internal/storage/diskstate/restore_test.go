@@ -32,7 +32,7 @@ func TestRestoreCopiesEntriesUnchanged(t *testing.T) {
 		check(t, target.Restore(r))
 		check(t, target.Commit(nil))
 		if !bytes.HasSuffix(written(t, target.Freeze()), snapshot[len(snapshot)/2:]) { // the first entries pass through memory
-			t.Error("the restored entries have another encoding")
+			t.Error("the restored entries were re-encoded, want them copied unchanged")
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestRestoreChecksCopiedEntries(t *testing.T) {
 	wantError(t, target.Restore(iotest.OneByteReader(bytes.NewReader(snapshot))), "cannot decode the snapshot")
 }
 
-// A Go map's entries may be in any order. They need several transactions here.
+// Restore must accept the unsorted entries of a Go map, even if they span several transactions.
 func TestRestoreOfUnorderedKeys(t *testing.T) {
 	const count = 20_000
 	type unordered struct{ M map[int]int }

@@ -23,7 +23,7 @@ func wantSameSample(t *testing.T, disk *diskstate.Machine, memory sm.Machine) {
 	}
 }
 
-// testLargeSample changes each tenth of a Map in turn.
+// testLargeSample changes each tenth of a Map in turn, and checks that the sample changes each time.
 func testLargeSample[K cmp.Ordered](t *testing.T, keyOf func(int) K) {
 	const count, step = 3000, 300
 	type state struct{ M sm.Map[K, int] }
@@ -63,7 +63,7 @@ func TestSampleOfLargeElementsIsBounded(t *testing.T) {
 	sample := m.Sample()
 	runtime.ReadMemStats(&after)
 	if allocated := after.TotalAlloc - before.TotalAlloc; len(sample.Sums) == 0 || allocated > 8<<20 {
-		t.Errorf("%+v allocated %d MiB", sample, allocated>>20)
+		t.Errorf("Sample() = %+v and allocated %d MiB, want checksums and at most 8 MiB", sample, allocated>>20)
 	}
 }
 

@@ -88,6 +88,6 @@ func TestScrubReadsCachedPagesFromTheDevice(t *testing.T) {
 	check(t, m.finishScrub())
 	check(t, syscall.Getrusage(syscall.RUSAGE_SELF, &after))
 	if got := (after.Inblock - before.Inblock) * 512; got < 200*900 {
-		t.Errorf("the scrub has read %d bytes from the device", got)
+		t.Errorf("Scrub read %d bytes from the device, want at least 180000", got)
 	}
 }

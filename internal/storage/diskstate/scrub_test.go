@@ -32,7 +32,8 @@ func openRelease05(t *testing.T, isHeld bool) hosted {
 	return m
 }
 
-// wantFormat checks the byte that release 0.5 requires to be 1, and what the host has recorded.
+// wantFormat checks the file's format version, which must be 1 for release 0.5 to open it. Digests must be stored, and reported to the
+// host, only in later formats.
 func (m hosted) wantFormat(t *testing.T, want byte) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "copy")
@@ -46,7 +47,7 @@ func (m hosted) wantFormat(t *testing.T, want byte) {
 	}))
 }
 
-// usedBytes omits most of the file's preallocated end.
+// usedBytes returns the first MiB of the file, which omits most of the preallocated space.
 func (m hosted) usedBytes(t *testing.T) []byte {
 	file := must(os.Open(m.path))
 	defer func() { check(t, file.Close()) }()
@@ -58,13 +59,13 @@ func (m hosted) finishScrub() error {
 	return err
 }
 
-// scrubUnderWrites completes a pass, with a commit after each small step.
+// scrubUnderWrites completes a scrub pass, with a commit after each small step.
 func (m hosted) scrubUnderWrites(t *testing.T, random *rand.Rand) {
 	t.Helper()
 	for {
 		size, isComplete, err := m.Scrub(4000)
 		if check(t, err); size > 5000 {
-			t.Fatalf("a step has read %d bytes", size)
+			t.Fatalf("Scrub(4000) read %d bytes, want at most 5000", size)
 		}
 		if isComplete {
 			return

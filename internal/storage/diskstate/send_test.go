@@ -17,7 +17,7 @@ import (
 	sm "github.com/connectraft/connect/statemachine"
 )
 
-// send returns the sent file. It calls each function during the transfer, lets the sender react, and reads a further part.
+// send runs SendFile and returns the bytes sent. It calls the hooks during the transfer, and waits and reads 300 KiB after each.
 func (m hosted) send(hooks ...func()) ([]byte, error) {
 	var sent bytes.Buffer
 	err := m.SendFile(context.Background(), func(_ []sm.Record, _ int64, file io.Reader) error {
@@ -54,7 +54,7 @@ func TestSendFileDuringCommits(t *testing.T) {
 		}
 		dir := must(m.receive(t, must(m.send(rewrite, rewrite))))
 		if sizes[1] > sizes[0] {
-			t.Errorf("the file has kept growing: %d", sizes)
+			t.Errorf("file sizes = %d, want no growth after the first rewrite", sizes)
 		}
 
 		// The first commit may tear either meta page.

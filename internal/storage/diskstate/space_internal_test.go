@@ -13,7 +13,7 @@ func TestFailedFsyncIsNotRetried(t *testing.T) {
 		&fs.PathError{Op: "write", Err: syscall.EIO},
 	} {
 		if isRetryable(err) {
-			t.Errorf("%v is retried", err)
+			t.Errorf("isRetryable(%v) = true, want false", err)
 		}
 	}
 }

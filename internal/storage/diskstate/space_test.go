@@ -38,7 +38,7 @@ func (h *host) AwaitSpace(cause error) error { return h.await(cause) }
 
 func ample() int64 { return math.MaxInt64 }
 
-// hosted is a state with committed values in A.
+// hosted is a scripted machine with a fake host and committed values in the Map A.
 type hosted struct {
 	scripted[texts]
 	*host
@@ -95,7 +95,7 @@ func TestScatteredDeletesFitOnAFullDisk(t *testing.T) {
 		m.isHeld = false
 		check(t, m.Commit(nil))
 		if m.LacksSpace() || m.UncommittedBytes() != 0 || m.free() < 64<<10 {
-			t.Errorf("size %d: %d bytes remain in memory, and %d are free", size, m.UncommittedBytes(), m.free())
+			t.Errorf("size %d: %d bytes uncommitted, %d free; want 0, at least 64 KiB and no journal", size, m.UncommittedBytes(), m.free())
 		}
 		m.reopen(t)
 		if m.LacksSpace() || !bytes.Equal(written(t, m.Snapshot), want) {
@@ -110,7 +110,7 @@ func TestFreedPagesAreReused(t *testing.T) {
 	check(t, m.write(func(s *texts) { s.A.DeleteFunc(func(key int, _ string) bool { return key%4 > 0 }) }))
 	check(t, m.Commit(nil))
 	if got := m.ReusableBytes(); got < 400<<10 {
-		t.Errorf("%d bytes are reusable", got)
+		t.Errorf("ReusableBytes() = %d, want at least 400 KiB", got)
 	}
 	check(t, m.write(func(s *texts) { fill(&s.B, 250, 900) }))
 	check(t, m.Commit(nil))
@@ -170,7 +170,7 @@ func TestCommitsInStepsAreAtomic(t *testing.T) {
 	}
 }
 
-// Scans create gaps, which outlive the tombstones of a partly applied journal.
+// Scans cache ranges of deleted keys (gaps). These must stay correct after a partly applied journal has removed their tombstones.
 func TestScansMatchAModelWhileSpaceIsShort(t *testing.T) {
 	const keys = 120
 	for seed := range fulltest.Count[uint64](2, 20) {
@@ -223,7 +223,7 @@ func TestDeletesNeedBoundedMemory(t *testing.T) {
 	m.free = func() int64 {
 		before := stats.TotalAlloc
 		if runtime.ReadMemStats(&stats); stats.TotalAlloc-before > 16<<20 {
-			t.Errorf("one transaction allocated %d MiB", (stats.TotalAlloc-before)>>20)
+			t.Errorf("one transaction allocated %d MiB, want at most 16", (stats.TotalAlloc-before)>>20)
 		}
 		return ample()
 	}
@@ -248,7 +248,7 @@ func TestRestoreWaitsForSpace(t *testing.T) {
 	}
 }
 
-// The host reports ample space, as it does under a quota.
+// A commit fails with ENOSPC although the host reports ample space, as under a quota. A later, smaller commit must succeed.
 func TestFailedWriteIsRetried(t *testing.T) {
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=2m", "connect-test", dir).CombinedOutput(); err != nil {

@@ -77,7 +77,7 @@ func TestLargeDeleteIsAtomic(t *testing.T) {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
 		check(t, m.write(deleteMost))
 		if size := m.UncommittedBytes(); size > 4<<20 {
-			t.Errorf("%d MiB of changes are in memory", size>>20)
+			t.Errorf("UncommittedBytes() = %d MiB, want at most 4 MiB", size>>20)
 		}
 	}
 	want := func(what string, snapshot func(io.Writer) error, sum uint32) {
@@ -113,7 +113,7 @@ func TestLargeDeleteIsAtomic(t *testing.T) {
 	check(t, m.Commit(nil))
 	reopen()
 	if size, _, err := m.Scrub(1 << 30); size != 0 || err != nil {
-		t.Errorf("unused buckets hold %d bytes; error %v", size, err)
+		t.Errorf("unused buckets hold %d bytes, want 0; error %v", size, err)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
 	check(t, m.write(deleteMost))
 	if size := m.UncommittedBytes(); size > 4<<20 {
-		t.Errorf("%d MiB of changes are in memory", size>>20)
+		t.Errorf("UncommittedBytes() = %d MiB, want at most 4 MiB", size>>20)
 	}
 	check(t, m.Commit(nil))
 	check(t, m.Close())
@@ -153,15 +153,15 @@ func TestLargeDeleteFitsOnAFullDisk(t *testing.T) {
 	}
 	check(t, m.Commit(nil))
 	if m.LacksSpace() || m.ReusableBytes() < size()/3 {
-		t.Errorf("%d of %d bytes are reusable", m.ReusableBytes(), size())
+		t.Errorf("%d of %d bytes are reusable, want at least a third and LacksSpace() = false", m.ReusableBytes(), size())
 	}
 }
 
-// Release 0.5 would mistake a mark for corruption.
+// No delete marks may be written during an upgrade hold, because release 0.5 would mistake them for corruption.
 func TestLargeDeleteLeavesNoMarkDuringAHold(t *testing.T) {
 	m := openLongKeys(t, t.TempDir(), &host{free: ample, isHeld: true})
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(tombstoneLimit))
-	if marksHalf(t, m) {
+	if deleteHalfSpills(t, m) {
 		t.Error("the tombstones were written to the file")
 	}
 }
@@ -175,8 +175,8 @@ func TestMarksOfAnUncommittedDeleteAreDiscarded(t *testing.T) {
 	check(t, m.write(deleteMost))
 	check(t, m.Close())
 	must(m.Open(dir))
-	if !marksHalf(t, m) {
-		t.Fatal("the tombstones are in memory")
+	if !deleteHalfSpills(t, m) {
+		t.Fatal("the tombstones stayed in memory, want them spilled to the file")
 	}
 	check(t, m.Commit(nil))
 	check(t, m.write(func(s *longKeys) {
@@ -193,8 +193,8 @@ func TestMarksOfAnUncommittedDeleteAreDiscarded(t *testing.T) {
 	}))
 }
 
-// marksHalf deletes half of the keys, whose tombstones are estimated at 47 MiB, and reports whether they were moved to the file.
-func marksHalf(t *testing.T, m scripted[longKeys]) bool {
+// deleteHalfSpills deletes half of the keys, whose tombstones are estimated at 47 MiB, and reports whether they were moved to the file.
+func deleteHalfSpills(t *testing.T, m scripted[longKeys]) bool {
 	runtime.GC() // updates the size of the live heap
 	check(t, m.write(func(s *longKeys) {
 		for i := range longKeyCount / 2 {
@@ -211,18 +211,18 @@ func TestGroupsShareTheBudgetForTombstones(t *testing.T) {
 		groups[i] = openLongKeys(t, t.TempDir(), &host{free: ample})
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 150<<20))
-	if marksHalf(t, groups[0]) {
+	if deleteHalfSpills(t, groups[0]) {
 		t.Error("a delete that fits in memory was written to the file")
 	}
-	if !marksHalf(t, groups[1]) {
-		t.Error("the tombstones of two groups exceed the budget")
+	if !deleteHalfSpills(t, groups[1]) {
+		t.Error("the second group's tombstones were not spilled, although the shared budget is exceeded")
 	}
 	check(t, groups[0].Commit(nil))
-	if marksHalf(t, groups[2]) {
+	if deleteHalfSpills(t, groups[2]) {
 		t.Error("a commit has not released its part of the budget")
 	}
 	check(t, groups[2].Close())
-	if marksHalf(t, groups[3]) {
+	if deleteHalfSpills(t, groups[3]) {
 		t.Error("Close has not released its part of the budget")
 	}
 }
@@ -233,8 +233,8 @@ func TestLargeDeleteIsWrittenEarlierIfMemoryIsShort(t *testing.T) {
 	ballast := make([]byte, 128<<20)
 	defer runtime.KeepAlive(ballast)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(liveHeap()) + 40<<20))
-	if !marksHalf(t, m) {
-		t.Error("the tombstones exceed the free memory")
+	if !deleteHalfSpills(t, m) {
+		t.Error("the tombstones were not spilled, although they exceed the free memory")
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 func TestReader(t *testing.T) {
 	r := codec.NewReader([]byte{7, 1, 0, 0, 0, 0, 0, 0, 0, 0x81, 1, 2, 'a', 'b', 1, 'c'})
 	if a, b, c, d := r.U8(), r.U64(), r.Uvarint(), r.String(); a != 7 || b != 1 || c != 129 || d != "ab" {
-		t.Errorf("read %d, %d, %d and %q", a, b, c, d)
+		t.Errorf("read %d, %d, %d, %q; want 7, 1, 129, ab", a, b, c, d)
 	}
 	if short := codec.NewReader([]byte{1, 2, 3, 4, 5, 6}); short.U16() != 0x0201 || short.U32() != 0x06050403 || !short.Done() {
 		t.Error("U16 and U32 did not decode little-endian values")

@@ -21,7 +21,7 @@ func TestDerivedContextExpires(t *testing.T) {
 		_, expired := deadline.Channels(ctx)
 		<-expired
 		if took := time.Since(start); took != 17*time.Second || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			t.Errorf("the context ended after %v with %v", took, ctx.Err())
+			t.Errorf("the context ended after %v with %v, want 17s and DeadlineExceeded", took, ctx.Err())
 		}
 		<-ctx.Done()
 	})
@@ -37,7 +37,7 @@ func TestDerivedContextInheritsValuesAndCause(t *testing.T) {
 	cancel(cause)
 	<-canceled
 	if !errors.Is(context.Cause(ctx), cause) || ctx.Value(key{}) != 7 {
-		t.Errorf("the cause is %v, and the value is %v", context.Cause(ctx), ctx.Value(key{}))
+		t.Errorf("Cause = %v, Value = %v; want the parent's cause and 7", context.Cause(ctx), ctx.Value(key{}))
 	}
 	<-ctx.Done()
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// TestTLSChecksTheName connects to a server whose certificate is for 127.0.0.1 and example.com.
-func TestTLSChecksTheName(t *testing.T) {
+// TestTLSVerifiesServerName connects to a server whose certificate is for 127.0.0.1 and example.com.
+func TestTLSVerifiesServerName(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		s := &httptest.Server{Listener: nettest.Listen(t), Config: &http.Server{ErrorLog: log.New(io.Discard, "", 0)}}
 		s.StartTLS()

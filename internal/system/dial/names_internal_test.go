@@ -32,10 +32,10 @@ func TestNames(t *testing.T) {
 			pause    time.Duration
 		}{
 			{"the first attempt times out", slowResolver{"a", slow}, "", 0},
-			{"the second joins its lookup", slowResolver{"unused", slow}, "a", 0},
+			{"the second attempt joins the pending lookup", slowResolver{"unused", slow}, "a", 0},
 			{"a slow lookup yields the previous result", slowResolver{"b", slow}, "a", slow},
-			{"it still updates that result", slowResolver{"c", slow}, "b", slow},
-			{"a fast lookup is fresh", slowResolver{"d", time.Millisecond}, "d", 2 * resultLifetime},
+			{"a slow lookup still updates the cache", slowResolver{"c", slow}, "b", slow},
+			{"a fast lookup yields the new result", slowResolver{"d", time.Millisecond}, "d", 2 * resultLifetime},
 			{"results expire", slowResolver{"e", slow}, "", slow},
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)

@@ -13,7 +13,7 @@ func TestCodeSurvivesWrapping(t *testing.T) {
 		t.Errorf("got %q with code %q", err, Of(err))
 	}
 	if got := Of(errors.New("WRONGPASS")); got != Other {
-		t.Errorf("an error without a code has code %q", got)
+		t.Errorf("Of(error without a code) = %q, want Other", got)
 	}
 }
 

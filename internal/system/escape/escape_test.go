@@ -24,7 +24,7 @@ func TestWriter(t *testing.T) {
 	}
 }
 
-func TestJSONKeepsItsValues(t *testing.T) {
+func TestEscapedJSONRoundTrips(t *testing.T) {
 	const text = "\x00\x1b\r\n\x7f\\\u009b\u202e\u2028\U000e0041é"
 	var out strings.Builder
 	if err := json.NewEncoder(escape.Writer{Raw: &out}).Encode(text); err != nil {
@@ -32,7 +32,7 @@ func TestJSONKeepsItsValues(t *testing.T) {
 	}
 	var got string
 	if err := json.Unmarshal([]byte(out.String()), &got); err != nil || got != text {
-		t.Errorf("%s is read as %q, %v", out.String(), got, err)
+		t.Errorf("Unmarshal(%s) = %q, %v; want the original text", out.String(), got, err)
 	}
 	if strings.ContainsFunc(strings.TrimSpace(out.String()), func(r rune) bool { return !unicode.IsPrint(r) }) {
 		t.Errorf("%q has unprintable characters", out.String())

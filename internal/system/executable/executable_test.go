@@ -13,7 +13,7 @@ func TestBuildIDIsReadFromHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id := identify(bytes.NewReader(self[:headerBytes])); id == 0 || id != ID() {
-		t.Errorf("the header has the ID %x, and the binary %x", id, ID())
+		t.Errorf("identify(header) = %x, want the binary's nonzero ID %x", id, ID())
 	}
 }
 

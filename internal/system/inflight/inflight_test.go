@@ -6,14 +6,15 @@ import (
 	"github.com/connectraft/connect/internal/system/inflight"
 )
 
-// A caller that repeats a dropped read would otherwise wait for its own later response.
+// A response that is not awaited yet must not fill the budget. Otherwise a caller that retries an earlier, dropped read would be
+// blocked by its own later response.
 func TestReadThatIsNotAwaitedCannotFillTheBudget(t *testing.T) {
 	const limit = 1 << 20
 	reads := inflight.New(limit).Of(true)
 	if reads.TryAdd(limit, false) {
-		t.Error("a response that is not awaited has filled the budget")
+		t.Error("TryAdd(limit, false) = true, want false")
 	}
 	if !reads.TryAdd(2*limit, true) {
-		t.Error("an awaited response does not fit an empty budget")
+		t.Error("TryAdd(2*limit, true) = false on an empty budget, want true")
 	}
 }

@@ -41,7 +41,7 @@ func TestConfiguredLimitOverridesRuntimeLimit(t *testing.T) {
 	}
 }
 
-func TestDecisions(t *testing.T) {
+func TestMonitorFullAndGCThresholds(t *testing.T) {
 	const percent = 100 << 20
 	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
 	for _, step := range []struct {
@@ -50,20 +50,20 @@ func TestDecisions(t *testing.T) {
 		live, total    int64
 		full, collects bool
 	}{
-		{name: "ample", live: 30, total: 60},
-		{name: "garbage or growth", live: 30, total: 75, collects: true},
+		{name: "low usage", live: 30, total: 60},
+		{name: "high total usage triggers a GC", live: 30, total: 75, collects: true},
 		{name: "a burst", live: 30, total: 95, full: true, collects: true},
-		{name: "it was garbage", live: 30, total: 30},
+		{name: "the GC frees the burst", live: 30, total: 30},
 		{name: "little was allocated since the collection", live: 69, total: 72},
 		{name: "growth", live: 71, total: 71, full: true},
 		{name: "too little is freed", live: 67, total: 67, full: true},
 		{name: "enough is freed", live: 64, total: 64},
 		{name: "growth again", live: 72, total: 72, full: true},
-		{name: "released", release: true, live: 79, total: 79},
-		{name: "the release is used up", live: 81, total: 81, full: true},
-		{name: "a second release adds nothing", release: true, live: 81, total: 81, full: true},
-		{name: "freed after the release", live: 60, total: 60},
-		{name: "the release has ended", live: 71, total: 71, full: true},
+		{name: "Release raises the threshold", release: true, live: 79, total: 79},
+		{name: "the raised threshold is exceeded", live: 81, total: 81, full: true},
+		{name: "a second Release has no effect", release: true, live: 81, total: 81, full: true},
+		{name: "memory is freed after Release", live: 60, total: 60},
+		{name: "the normal threshold applies again", live: 71, total: 71, full: true},
 	} {
 		m.measure = func() usage { return usage{step.live * percent, step.total * percent} }
 		if step.release {
@@ -89,16 +89,16 @@ func TestReservations(t *testing.T) {
 		total, finished, bytes int64
 		want                   bool
 	}{
-		{"it fits", 30, 0, 30, true},
-		{"the last may exceed the limit", 30, 0, 100, true},
-		{"the next waits", 30, 0, 1, false},
-		{"a large one waits for a collection", 75, 130, 10, false},
-		{"a small one does not", 75, 0, 1, true},
+		{"a reservation within the limit", 30, 0, 30, true},
+		{"the reservation that crosses the limit", 30, 0, 100, true},
+		{"a reservation beyond the limit", 30, 0, 1, false},
+		{"a large reservation while a GC is needed", 75, 130, 10, false},
+		{"a small reservation while a GC is needed", 75, 0, 1, true},
 	} {
 		m.measure = func() usage { return usage{30 * percent, step.total * percent} }
 		m.Unreserve(step.finished * percent)
 		if got := m.Reserve(step.bytes*percent, m.reserved); got != step.want {
-			t.Errorf("%s: got %v", step.name, got)
+			t.Errorf("%s: unexpected Reserve = %v", step.name, got)
 		}
 	}
 }
@@ -127,13 +127,13 @@ func TestPressureRisesOnlyWhileTheHeapKeepsGrowing(t *testing.T) {
 		{name: "little growth", live: 86, want: WritesRejected},
 		{name: "a burst of timers skips no level", live: 93, want: TimersSuspended},
 		{name: "no growth", live: 93, want: TimersSuspended},
-		{name: "results grow the state", live: 99, want: EffectsPaused},
+		{name: "effect results grow the state", live: 99, want: EffectsPaused},
 		{name: "data is deleted", live: 90, want: TimersSuspended},
 		{name: "the operator resumes timers", release: true, live: 90, want: WritesRejected},
-		{name: "they grow the state", live: 96, want: TimersSuspended},
+		{name: "timers grow the state", live: 96, want: TimersSuspended},
 		{name: "too little is freed", live: 94, want: TimersSuspended},
 		{name: "the outboxes drain", live: 70, want: WritesRejected},
-		{name: "they are empty", live: 60, want: NoPressure},
+		{name: "the outboxes are empty", live: 60, want: NoPressure},
 		{name: "full again", live: 71, want: WritesRejected},
 		{name: "the earlier levels are forgotten", live: 77, want: TimersSuspended},
 	} {

@@ -56,7 +56,7 @@ z = false
 		}
 	}
 	if got := Positions(text)["m[1].v"].Source; got != "3979-05-27 07:32:00" {
-		t.Errorf("source is %q", got)
+		t.Errorf("Source = %q, want 3979-05-27 07:32:00", got)
 	}
 }
 
@@ -68,7 +68,7 @@ func FuzzPositions(f *testing.F) {
 		positions := Positions(text)
 		for path, position := range positions {
 			if position.Line < 1 || position.Line > strings.Count(text, "\n")+1 {
-				t.Errorf("%s in line %d", path, position.Line)
+				t.Errorf("%s: line %d is out of range", path, position.Line)
 			}
 		}
 		var tree map[string]any

@@ -158,7 +158,7 @@ func TestSeveralAddresses(t *testing.T) {
 					if before == 0 {
 						before = value
 					}
-					return value > before+1 // the dead node may have forwarded one
+					return value > before+1 // the dead node may have forwarded one increment
 				})
 				t.Logf("%s %s: %v", m.name, when, time.Since(started).Round(time.Millisecond))
 			}
@@ -207,7 +207,8 @@ func TestLostReply(t *testing.T) {
 	})
 }
 
-// startRelay forwards connections. While losesReply is set, it closes the one that gets the next reply of 1, and clears losesReply.
+// startRelay forwards connections. While losesReply is set, it drops the next ":1" reply, closes that connection, and
+// clears losesReply.
 func startRelay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
 	losesReply = new(atomic.Bool)
 	replies := func(_ context.Context, client io.Writer, node io.Reader) {

@@ -71,7 +71,7 @@ func (r *run) read(kind string, c statemachine.Caller) {
 	r.history.finish(op, result, err)
 }
 
-// watch requires the first value to be linearizable, and the later ones not to decrease.
+// watch watches a counter. The first value must be linearizable, and later values must not decrease.
 func (r *run) watch(ctx context.Context, c *client.Client, key string) {
 	op := r.history.startRead("watch", key)
 	for result, err := range get.Watch(ctx, c, key) {

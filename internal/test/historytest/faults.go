@@ -108,8 +108,8 @@ func (f fault) stallConnections() {
 	time.Sleep(f.duration)
 }
 
-// cutClientPath also sends a write that is large enough to keep the silent connection open, so that it is hedged. The first copy
-// arrives after the fault.
+// cutClientPath drops all packets between clients and the leader. It also sends a write that is large enough to keep the silent
+// connection open, so that the client hedges the write. The first copy arrives after the fault.
 func (f fault) cutClientPath() {
 	c, key := f.newClient(), randomKey()
 	f.call(c, key, 0, requestTimeout)

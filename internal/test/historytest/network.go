@@ -36,7 +36,7 @@ type flow struct{ from, to, connection int }
 func (f flow) reverse() flow          { return flow{f.to, f.from, f.connection} }
 func (f flow) involves(host int) bool { return f.from == host || f.to == host }
 
-// packet has no data if it opens or closes a connection.
+// packet is a chunk of a flow. It has no data if it opens or closes a connection.
 type packet struct {
 	flow
 	data   []byte

@@ -41,10 +41,10 @@ func TestDataArrivesAfterLatencyAndBeforeEOF(t *testing.T) {
 		near.Close()
 		got, err := io.ReadAll(far)
 		if string(got) != "hello" || err != nil || time.Since(sent) != memnet.Latency {
-			t.Errorf("read %q, %v after %v", got, err, time.Since(sent))
+			t.Errorf("ReadAll = %q, %v after %v; want hello, nil after Latency", got, err, time.Since(sent))
 		}
 		if _, err := far.Write(got); !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("write to a closed connection: %v", err)
+			t.Errorf("write to a closed connection: got %v, want EPIPE", err)
 		}
 	})
 }
@@ -55,7 +55,7 @@ func TestWriteToFullBufferBlocksUntilDeadline(t *testing.T) {
 		near.SetDeadline(time.Now().Add(time.Second))
 		n, err := near.Write(make([]byte, 2*memnet.BufferBytes))
 		if n != memnet.BufferBytes || !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("wrote %d bytes: %v", n, err)
+			t.Errorf("Write = %d, %v; want BufferBytes, ErrDeadlineExceeded", n, err)
 		}
 	})
 }
@@ -65,7 +65,7 @@ func TestCloseUnblocksRead(t *testing.T) {
 		near, _ := connect(t)
 		time.AfterFunc(time.Second, func() { near.Close() })
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("read: %v", err)
+			t.Errorf("Read = %v, want ErrClosed", err)
 		}
 	})
 }
@@ -80,11 +80,11 @@ func TestAddressIsExclusiveUntilListenerCloses(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := network.Listen(address); !errors.Is(err, syscall.EADDRINUSE) {
-				t.Errorf("second listener: %v", err)
+				t.Errorf("second Listen = %v, want EADDRINUSE", err)
 			}
 			l.Close()
 			if _, err := network.Dial(t.Context(), address); !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("dial without a listener: %v", err)
+				t.Errorf("Dial without a listener = %v, want ECONNREFUSED", err)
 			}
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// Member 6 is down, and shard 2 is moving to member 4.
+// The status page shows the placement of shards while member 6 is down and shard 2 is moving to member 4.
 func TestPlacementOfShards(t *testing.T) {
 	m, common := admin.Membership{Group: 1, Version: 1}, admin.Sharding{Replicas: 3}
 	for i, zone := range []string{"east", "north", "west", "east", "north", "west"} {

@@ -9,8 +9,8 @@ import (
 	"net"
 )
 
-// hold cannot keep a TCP port bound, because the rules for sharing one differ between systems. It chooses a port below the ephemeral
-// range of macOS and Windows, and binds the UDP port with the same number as a lock against other tests.
+// hold reserves a port. It cannot keep the TCP port bound, because the rules for sharing ports differ between systems. It chooses a port
+// below the ephemeral range of macOS and Windows, and binds the UDP port with the same number as a lock against other tests.
 func hold() (address string, release func() error, err error) {
 	const firstPort, ports, attempts = 20_000, 12_000, 100
 	for range attempts {

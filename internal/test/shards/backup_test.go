@@ -79,7 +79,7 @@ func (c *cluster) incrementAll(want int) {
 	}
 }
 
-// takeBackup saves a backup from the first node, and returns the request for the log after it.
+// takeBackup saves a backup from the first node, and returns the request for the next incremental backup.
 func (c *cluster) takeBackup(wanted admin.Backup) (file string, next admin.Backup, err error) {
 	body, _ := json.Marshal(wanted)
 	response, err := c.httpClient.Post("http://"+c.Members[0].Admin+"/v1/backup", "application/json", bytes.NewReader(body))
@@ -155,7 +155,6 @@ func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counte
 
 func TestSplitRestoreAndRecoverWithMapsOnDisk(t *testing.T) {
 	fulltest.Only(t)
-	fulltest.Only(t)
 	splitRestoreAndRecover(t, counterService(), "disk")
 }
 
@@ -179,6 +178,7 @@ func splitRestoreAndRecover(t *testing.T, service server.Service, storage string
 	})
 }
 
+// A recovered cluster must not inherit evicted replicas or the old catalog.
 // Group 1 has no snapshot, so its log still has the commands that describe the old members.
 func TestRecoverAfterEviction(t *testing.T) {
 	proctest.Long(t)
@@ -209,7 +209,7 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 		noError(t, err)
 		_, idle, err := c.takeBackup(next)
 		if err != nil || len(idle.Have) > 0 {
-			t.Fatalf("an idle cluster sent %v, %v", idle.Have, err)
+			t.Fatalf("incremental backup of an idle cluster = %v, %v; want no groups", idle.Have, err)
 		}
 		c.incrementAll(2)
 		c.Kill(1) // group 4 is on the members 2, 3 and 4, so the relay must switch to member 3
@@ -225,7 +225,7 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 	})
 }
 
-// The log of a newly moved replica starts after the position of a continuous backup.
+// An incremental backup must succeed even though the log of a newly moved replica starts after the previous backup's last index.
 func TestIncrementalBackupContinuesAfterMove(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// The nodes' own token has only the role read, so a relay must use the operator's.
+// backupUsers gives the nodes' token only the read role, so a node that relays a backup request must use the operator's token.
 const backupUsers = `
 [[user]]
 name = "ops"

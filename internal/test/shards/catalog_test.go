@@ -174,7 +174,7 @@ func TestShardedClusterRejectsUnsupportedRequests(t *testing.T) {
 	})
 }
 
-// Node 0 evicts a shard and loses its disk. Later the old disk returns, with its tombstone and its obsolete replicas.
+// Node 0 evicts a shard and loses its disk. Later the old disk is reattached, with its tombstone and its obsolete replicas.
 func TestRejoinAfterEviction(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestRejoinAfterEviction(t *testing.T) {
 		joined := c.Servers[c.join(0)].Node()
 		c.await("an eviction", func() bool { return len(c.Servers[0].Node().Groups()) == 4 && len(joined.Groups()) == 4 })
 		if zones := private.Of(joined).ShardCatalog(); zones.Zone(2) != "zone-2" || zones.Zone(4) != "zone-4" {
-			t.Errorf("catalog: %+v", zones)
+			t.Errorf("catalog = %+v, want zone-2 and zone-4 for members 2 and 4", zones)
 		}
 		incrementWhenReady(t, c.Servers[0], "key", 1)
 

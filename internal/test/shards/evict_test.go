@@ -159,7 +159,7 @@ func TestEvictionOfOnDiskState(t *testing.T) {
 		evictAndReturn(c, add, func(i int) {
 			c.Kill(i)
 			if _, err := replay.Run(replay.Options{Dir: c.Dirs[i], Group: 2}); err == nil || !strings.Contains(err.Error(), "was evicted") {
-				t.Errorf("replay of an evicted shard: %v", err)
+				t.Errorf("replay of an evicted shard: got %v, want an eviction error", err)
 			}
 			c.Restart(i)
 		})

@@ -67,7 +67,7 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 					election, delay := e.Time.Sub(killed), resumed.Sub(e.Time)
 					t.Logf("elected after %v, resumed %v later", election, delay)
 					if election >= config.Default().Raft.Tick || delay > resumeTime {
-						t.Errorf("want an election within a tick, and at most %v after it", resumeTime)
+						t.Errorf("want an election within a tick, and the operation to complete within %v of the election", resumeTime)
 					}
 					return
 				}

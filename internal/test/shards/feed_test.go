@@ -121,7 +121,7 @@ func TestFeedSurvivesLeaderKillsAndMoves(t *testing.T) {
 	})
 }
 
-// The shard's leader counts a proxy as one watcher, so the proxy must slow the leader down if it has many.
+// The shard's leader counts a proxy as one watcher, so a proxy with many watchers must throttle the leader's notifications.
 func TestProxyLimitsTheRateOfNotifications(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startTopics(t, 4, "memory")

@@ -64,15 +64,15 @@ func (c forwarding) incrementOverHTTP(i int, key string, header ...string) (int,
 	return strconv.Atoi(strings.TrimSpace(string(body)))
 }
 
-// first returns the first result of a new watch.
-func (c forwarding) first(read *statemachine.Command[*counters, string, int], i int, key string) (int, error) {
+// firstWatchResult returns the first result of a new watch.
+func (c forwarding) firstWatchResult(read *statemachine.Command[*counters, string, int], i int, key string) (int, error) {
 	for n, err := range read.Watch(c.t.Context(), c.Servers[i], key) {
 		return n, err
 	}
 	panic("a watch ended without an error")
 }
 
-// watch returns the latest value of a key. The test fails if the watch reports an error, or goes back in time.
+// watch tracks the latest value of a key in the background. The test fails if the watch reports an error or the value decreases.
 func (c forwarding) watch(ctx context.Context, via statemachine.Streamer, key string) *atomic.Int64 {
 	latest := new(atomic.Int64)
 	go func() {
@@ -112,14 +112,14 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		ctx, outsider, leader := t.Context(), c.Servers[c.outsider], int(c.dispatcher().Leader()-1)
 		for range 2 {
 			if n, err := c.incrementOverHTTP(c.outsider, "k", "Idempotency-Key", "once"); n != 1 {
-				t.Fatalf("write with an idempotency key: %d, %v", n, err)
+				t.Fatalf("write with an idempotency key = %d, %v; want 1", n, err)
 			}
 		}
 		query, _ := get.With("k")
 		for _, level := range []node.ReadLevel{node.Linearizable, node.Lease, node.Stale(0), node.Stale(time.Second), node.AtLeast(2)} {
 			result, err := c.dispatcher().Read(ctx, query.Command, level)
 			if n, _ := get.DecodeResponse(result.Answer); n != 1 {
-				t.Errorf("read at %v: %d, %v", level, n, err)
+				t.Errorf("read at %v = %d, %v; want 1", level, n, err)
 			}
 		}
 		short, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
@@ -131,8 +131,9 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 			t.Error(err)
 		}
 		_, readErr := panickingRead.Call(ctx, outsider, "k")
-		if _, err := c.first(panickingRead, c.outsider, "k"); !errors.Is(err, node.ErrQueryPanic) || !errors.Is(readErr, node.ErrQueryPanic) {
-			t.Errorf("panicking read: %v; watched: %v", readErr, err)
+		if _, err := c.firstWatchResult(panickingRead, c.outsider, "k"); !errors.Is(err, node.ErrQueryPanic) ||
+			!errors.Is(readErr, node.ErrQueryPanic) {
+			t.Errorf("read error = %v, watch error = %v; want ErrQueryPanic for both", readErr, err)
 		}
 
 		// Four watchers on the outsider share the last subscription that the leader has capacity for.
@@ -142,8 +143,8 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 			local, proxied := c.watch(watching, c.Servers[leader], "k"), c.watch(watching, outsider, "k")
 			c.await("the first results", func() bool { return local.Load() == 1 && proxied.Load() == 1 })
 		}
-		if _, err := c.first(get, c.outsider, "other"); !errors.Is(err, statemachine.ErrWatchLimit) {
-			t.Errorf("watch beyond the leader's limit: %v", err)
+		if _, err := c.firstWatchResult(get, c.outsider, "other"); !errors.Is(err, statemachine.ErrWatchLimit) {
+			t.Errorf("watch beyond the leader's limit: got %v, want ErrWatchLimit", err)
 		}
 		stopWatching()
 
@@ -154,7 +155,7 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		c.await("quiescence", func() bool { return c.Servers[leader].Node().Group(shard.FirstGroup).Status().Resting })
 		c.Kill(leader)
 		if n, err := increment.Call(ctx, outsider, "other"); n != 1 && node.OutcomeOf(err) != node.Unknown {
-			t.Fatalf("write after killing a quiesced leader: %d, %v", n, err)
+			t.Fatalf("write after killing a quiesced leader = %d, %v; want 1 or an unknown outcome", n, err)
 		}
 		command, _ := increment.With("k")
 		if _, err := session.Propose(ctx, command.Command); err != nil {
@@ -167,7 +168,7 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 				break
 			}
 			if err != nil || u.Answer != 2 || leader < 0 {
-				t.Fatalf("got %+v, %v", u, err)
+				t.Fatalf("update = %+v, %v; want 2 with a quorum, and ErrUnconfirmed without one", u, err)
 			}
 			if !u.IsChanged {
 				c.Kill(slices.IndexFunc(c.Servers, func(s *server.Server) bool {
@@ -196,7 +197,7 @@ func TestMovesCauseNoClientError(t *testing.T) {
 					started := time.Now()
 					written, writeErr := operation(key)
 					read, readErr := get.Call(ctx, c.Servers[i], key)
-					watched, watchErr := c.first(get, i, key)
+					watched, watchErr := c.firstWatchResult(get, i, key)
 					if took := time.Since(started); written != want || read != want || watched != want || took > 500*time.Millisecond {
 						t.Errorf("%s: wrote %d, read %d, watched %d in %v, want %d: %v", key, written, read, watched, took, want,
 							errors.Join(writeErr, readErr, watchErr))

@@ -51,7 +51,7 @@ func TestFatalReadStopsOneReplica(t *testing.T) {
 				case "local read", "forwarded read":
 					_, err = fatalRead.Call(t.Context(), c.Servers[via], "k")
 				default:
-					_, err = c.first(fatalRead, via, "k")
+					_, err = c.firstWatchResult(fatalRead, via, "k")
 				}
 				if err == nil || !strings.Contains(err.Error(), "on purpose") {
 					t.Fatalf("got %v, want the error of the fatal read", err)
@@ -81,7 +81,7 @@ func TestLargeForwardedReads(t *testing.T) {
 		readers.Wait()
 		_, err := largeRead.Call(t.Context(), c.Servers[c.outsider], 64<<20)
 		if node.OutcomeOf(err) != node.NotApplied || node.AdviceOf(err).Ask != node.RetryNowhere {
-			t.Errorf("response larger than a frame: %v", err)
+			t.Errorf("response larger than a frame: got %v, want NotApplied and RetryNowhere", err)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestUnreadResponsesOnLeaderDoNotBlockForwardedReads(t *testing.T) {
 		defer unread.Body.Close()
 		started := time.Now()
 		if _, err := largeRead.Call(t.Context(), c.Servers[c.outsider], 1<<20); err != nil || time.Since(started) > time.Second {
-			t.Errorf("got %v after %v", err, time.Since(started))
+			t.Errorf("forwarded read = %v after %v, want success within 1s", err, time.Since(started))
 		}
 	})
 }
@@ -119,7 +119,7 @@ func TestOversizedAllShardsReadFailsFast(t *testing.T) {
 		body, _ := io.ReadAll(response.Body)
 		took := time.Since(started)
 		if response.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), "Connect-Group") || took > time.Second {
-			t.Errorf("got %s after %v: %.200s", response.Status, took, body)
+			t.Errorf("got %s after %v: %.200s; want a 400 that mentions Connect-Group within 1s", response.Status, took, body)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestRenewedSubscriptionIsNotAConfirmation(t *testing.T) {
 				}
 			}
 			time.Sleep(600 * time.Millisecond)
-			renewal.Go(func() { _, _ = c.first(get, c.outsider, "k") })
+			renewal.Go(func() { _, _ = c.firstWatchResult(get, c.outsider, "k") })
 		}
 	})
 }

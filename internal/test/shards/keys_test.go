@@ -65,20 +65,20 @@ func shardSizes(ctx context.Context, caller statemachine.Caller) (string, error)
 func TestKeysRouteOnEveryPort(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, server.Typed(newCounters, increment, get, size, keysPair, keysByUser), 4, 2)
-		keysInGo(t, c)
-		keysOverHTTP(t, c)
-		keysOverRESP(t, c)
+		checkGoRouting(t, c)
+		checkHTTPRouting(t, c)
+		checkRESPRouting(t, c)
 
 		// The leader checks a command that bypasses the routing of the ports.
 		misrouted, _ := increment.With("a")
 		follower := c.Servers[private.Of(c.Servers[0].Node()).ClientGroup(2).Leader()%4]
 		if _, err := private.Of(follower.Node()).ClientGroup(2).Propose(t.Context(), misrouted.Command); !errors.Is(err, shard.ErrNotOwner) {
-			t.Errorf("misrouted command: %v", err)
+			t.Errorf("misrouted command: got %v, want ErrNotOwner", err)
 		}
 	})
 }
 
-func keysInGo(t *testing.T, c *cluster) {
+func checkGoRouting(t *testing.T, c *cluster) {
 	ctx, remote := t.Context(), c.Client(nettest.Dialer(t))
 	session, err := c.Client(nettest.Dialer(t)).OpenSession(ctx)
 	if err != nil {
@@ -114,11 +114,11 @@ func keysInGo(t *testing.T, c *cluster) {
 	wantResult(t, "[1 2]")(shardSizes(ctx, remote.Group(1).At(client.Lease)))
 	wantResult(t, nil)(nil, session.Close(ctx))
 	if _, err := increment.Call(ctx, session, "a"); !errors.Is(err, client.ErrSessionExpired) {
-		t.Errorf("closed session: %v", err)
+		t.Errorf("closed session: got %v, want ErrSessionExpired", err)
 	}
 }
 
-func keysOverHTTP(t *testing.T, c *cluster) {
+func checkHTTPRouting(t *testing.T, c *cluster) {
 	const layout = `[{"form":"string"}]`
 	const types = `"args":` + layout + `,"response":` + layout
 	const program = `{"types":{"state":` + layout + `,"commands":{"get":{"key":"field 2",` + types + `},"new":{` + types + `}}}}`
@@ -154,7 +154,7 @@ func keysOverHTTP(t *testing.T, c *cluster) {
 	}
 }
 
-func keysOverRESP(t *testing.T, c *cluster) {
+func checkRESPRouting(t *testing.T, c *cluster) {
 	conn, err := nettest.Dial(t, c.Members[3].Client)
 	if err != nil {
 		t.Fatal(err)
@@ -217,8 +217,8 @@ func (c keysConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// One client outlives several clusters, as it would if they were split, and then restored from the first backup.
-func TestKeysClientLearnsShardCount(t *testing.T) {
+// One client connects to successive clusters with different shard counts, as after two splits and a restore of the unsharded backup.
+func TestClientDiscoversShardCount(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		ctx, dialer := t.Context(), &keysDialer{Dialer: nettest.Dialer(t)}
 		remote, _ := client.Open(client.Options{Addresses: []string{"cluster:1"}, Dialer: dialer})

@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// longestPause returns the longest write or read through any node while change runs.
+// longestPause returns the highest latency of a write followed by a read, through any node, while change runs.
 func (c forwarding) longestPause(change func()) time.Duration {
 	var mu sync.Mutex
 	var longest time.Duration

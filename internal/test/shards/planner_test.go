@@ -67,7 +67,7 @@ func TestGrowthSpreadsReplicasAndLeaders(t *testing.T) {
 			return slices.Equal(leaders, []int{1, 1, 1, 1, 1, 1})
 		})
 		if took := time.Since(moved); took > 20*time.Second {
-			t.Errorf("spreading the leaders took %v of virtual time", took)
+			t.Errorf("spreading the leaders took %v of virtual time, want at most 20s", took)
 		}
 		c.incrementEachShard(2)
 	})
@@ -86,7 +86,7 @@ func TestDeadNodeIsReplacedOnlyWithinItsZone(t *testing.T) {
 		killed := time.Now()
 		c.await("the replacement", func() bool { return c.hasVoterCounts(1, 1, 2, 2, 0) })
 		if took := time.Since(killed); took < 10*time.Second {
-			t.Errorf("the node was replaced after only %v", took)
+			t.Errorf("the node was replaced after %v, want at least 10s", took)
 		}
 
 		c.Kill(3)
@@ -120,8 +120,9 @@ func TestLostDiskIsReplacedWithoutSpareNode(t *testing.T) {
 	})
 }
 
-// Nodes 3 and 4 start without their disks for long enough to rejoin group 1, and every shard that has a quorum without them.
-func TestTwoDisksReturnAfterTheRejoin(t *testing.T) {
+// Nodes 3 and 4 restart on empty disks, and rejoin group 1 and every shard that has a quorum without them. All shards must recover
+// when the original disks are reattached.
+func TestTwoDisksReattachedAfterRejoin(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -148,7 +149,7 @@ func TestTwoDisksReturnAfterTheRejoin(t *testing.T) {
 		c.await("a voter on a new disk", func() bool { return countShards(1) > 0 })
 		time.Sleep(20 * time.Second) // virtual time, for all moves
 		if count := countShards(2); count > 0 {
-			t.Fatalf("%d shards depend on the new disks", count)
+			t.Fatalf("%d shards have two voters on the new disks, want 0", count)
 		}
 
 		restartOn(disks...)

@@ -55,7 +55,7 @@ func TestTimersEffectsAndVersionsMoveWithTheirShard(t *testing.T) {
 		c := start(t, service(2), 4, count)
 		for _, group := range shard.Groups(count) {
 			if version, err := schedule.Call(t.Context(), c.Servers[0], c.keyOf(group)); version != 2 {
-				t.Fatalf("the first write to group %d ran in version %d: %v", group, version, err)
+				t.Fatalf("the first write to group %d ran in version %d, want 2: %v", group, version, err)
 			}
 		}
 		c.service = service(3)
@@ -116,13 +116,13 @@ func TestFinalizeWaitsForEveryShard(t *testing.T) {
 		}
 		for _, group := range shard.Groups(c.count) { // node 0 stores only three of them
 			if got, err := version.Call(t.Context(), c.Servers[0], c.keyOf(group)); got != 3 {
-				t.Errorf("group %d runs version %d: %v", group, got, err)
+				t.Errorf("group %d runs version %d, want 3: %v", group, got, err)
 			}
 		}
 	})
 }
 
-// Group 1 has a leader before the shards exist.
+// Group 1 has a leader before the shards exist. A write from a WhileLeader callback must succeed nevertheless.
 func TestLeaderWorkWaitsForTheShards(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		result := make(chan error, 3)

@@ -37,7 +37,7 @@ func TestStoppingAllNodesCausesNoElectionStorm(t *testing.T) {
 						leaders[e.Group]++
 					}
 				}
-				// A transfer may start before the announcements arrive, and a node may have finished its drain.
+				// A transfer may start before the shutdown announcements arrive, and a node may have finished its drain.
 				for group, count := range leaders {
 					if count > 3 {
 						t.Errorf("group %d had %d leader changes, want at most 3", group, count)

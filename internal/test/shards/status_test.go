@@ -116,7 +116,7 @@ func TestStatusOfShards(t *testing.T) {
 		})
 		view := c.awaitOverview(0, "the bootstrap", isHealthyAndSettled)
 		if got := fmt.Sprint(view.Placement.Warnings); !strings.Contains(got, `zone "east" has 4 of the 4 voters`) {
-			t.Errorf("warnings: %s", got)
+			t.Errorf("warnings = %s, want a warning that all voters are in one zone", got)
 		}
 		added := c.join(0)
 		if err := c.Servers[added].Node().Group(1).Ready(); err != nil {
@@ -146,7 +146,7 @@ func TestStatusOfShards(t *testing.T) {
 		})
 		isAdvised := slices.ContainsFunc(view.Advice, func(a overview.Advice) bool { return a.Situation == overview.NoQuorum })
 		if view.Serving || !isAdvised || !strings.HasSuffix(view.Verdict, "of 6 shards are unavailable") {
-			t.Errorf("verdict %q, advice %v", view.Verdict, view.Advice)
+			t.Errorf("verdict = %q, advice = %v; want unavailable shards and NoQuorum", view.Verdict, view.Advice)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
