@@ -173,7 +173,7 @@ real_processes() {
 	prove "orders and killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=$((10 * times))
 	prove "watchers on killed nodes" ./server/internal/request/watch -run 'TestWatchersSurviveKills$' -follow.rounds=$((4 * times))
 	prove "watchers on moving shards" ./internal/test/shards -run 'TestWatchSeeds$' -processes -shards.seeds=$((18 * times))
-	prove "scripts, blocking commands and killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' \
+	prove "scripts, blocking commands and killed leaders" ./internal/test/torture -run 'TestStructuresSurviveLeaderKills$' \
 		-torture.kills=$((10 * times))
 }
 

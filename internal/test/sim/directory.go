@@ -113,7 +113,7 @@ func (h *host) createLog(d *directory, cluster string, updates ...wal.Update) {
 		err = errors.Join(log.Append(updates, true), log.Close())
 	}
 	if err != nil {
-		h.w.violated("recovery", "a new log is not created: %v", err)
+		h.w.violated("recovery", "creating a log: %v", err)
 	}
 }
 
@@ -152,7 +152,7 @@ func (d dataDirectory) OpenLog(o wal.Options) (log *wal.Log, err error) {
 
 func (d dataDirectory) OpenPlaceholder(owner wal.Identity) (*wal.Log, error) {
 	if !d.h.isDegraded() && !d.h.misread {
-		d.w.violated("durability", "node %d has lost its log without a cause", d.h.id)
+		d.w.violated("durability", "node %d lost its log without an injected fault", d.h.id)
 	}
 	d.h.note("log lost")
 	d.h.markDegraded()
@@ -196,7 +196,7 @@ func (d dataDirectory) RetireSnapshots() error {
 func (d dataDirectory) Generation() (generation.ID, error) { return "", nil }
 func (d dataDirectory) SetGeneration(generation.ID) error  { return nil }
 
-// Origin is set in every other legacy directory, because only one of the earlier releases stores it.
+// Origin returns a value only for legacy directories with an odd host ID, because only one of the earlier releases stores an origin.
 func (d dataDirectory) Origin(uint64) string {
 	if d.h.isLegacy && d.h.id%2 == 1 {
 		return "origin"

@@ -32,7 +32,7 @@ func (w *world) isDurable() bool {
 type durableMachine struct {
 	*machine
 	g *group
-	// write stores the unfinished background commit once. It is nil if there is none. A crash before its first call loses the commit.
+	// write persists the pending background commit, and is nil if there is none. It is idempotent. A crash before it runs loses the commit.
 	write func()
 }
 

@@ -13,7 +13,7 @@ func (w *world) injectJointFault(f fault, r *rand.Rand) {
 	o := w.oracle.groups[r.IntN(len(w.oracle.groups))]
 	view := o.now()
 	steps := w.decide(o, view.state, r)
-	for tries := 0; len(steps) < 2 && tries < 20; tries++ { // a change of one member takes a single entry
+	for tries := 0; len(steps) < 2 && tries < 20; tries++ { // a single-member change does not use joint consensus
 		steps = w.decide(o, view.state, r)
 	}
 	if len(steps) < 2 || !w.ask(o, steps, view.index, r) {

@@ -109,7 +109,8 @@ func (w *world) runRivalPlanner(o *groupOracle, target uint64, lasts time.Durati
 	w.after(tick, func() { w.runRivalPlanner(o, target, lasts-tick, r) })
 }
 
-// possibleSwaps returns the voters that a shard may be about to get. A leader may have polled them without logging the swap yet.
+// possibleSwaps returns the configurations that would result from the shard's planned swaps. A leader may have started a swap
+// without having appended it to its log yet.
 func (o *groupOracle) possibleSwaps() (list []*pb.ConfState) {
 	for _, step := range o.steps {
 		voters := slices.Clone(o.now().state.GetVoters())

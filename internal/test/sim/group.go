@@ -39,7 +39,7 @@ type group struct {
 
 	// State for the invariant checks.
 	term, commit uint64          // as of the last check
-	inForce      []*pb.ConfState // configurations since then
+	inForce      []*pb.ConfState // configurations that were active since the last check
 	members      uint64          // the index at which the members were last checked
 	handed       *logView        // the log as the core has emitted it
 	readBefore   uint64          // index of the last read round, for a mutant

@@ -50,7 +50,7 @@ func (p *process) checkMayStore() {
 	stored, _, err := wal.ReadMetadata(wal.InspectOptions{FS: h.disk.Crash(p.w.rng.disk.Uint64()), Dir: walDir})
 	isDurable := p.w.plan.config.upgraded || strings.Contains(string(stored), `"uuid":"`+h.uuid)
 	if h.uuid == "" || !isDurable {
-		p.w.violated("isolation", "node %d stores Raft state under the UUID %q, and a crash leaves %q (%v)", h.id, h.uuid, stored, err)
+		p.w.violated("isolation", "node %d stores Raft state before its UUID %q is durable: metadata = %q (%v)", h.id, h.uuid, stored, err)
 	}
 }
 

@@ -77,7 +77,7 @@ func (h *host) compacted(group, index uint64) {
 	}
 }
 
-// repaired records that a hole is filled, and checks the whole log.
+// repaired records that a group's corrupt log was repaired, and checks all its entries against the oracle.
 func (h *host) repaired(group uint64, log *wal.Group) {
 	v := viewOf(h, log)
 	h.w.oracle.group(group).checkMatching(v, 0, h.id)

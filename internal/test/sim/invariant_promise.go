@@ -9,10 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// The promise that leases depend on (internal/raft/replica, lease.go): a member that has heard from a
-// leader votes for no other candidate for an election timeout of its own clock, across restarts too,
-// unless that leader has forced the election. After a hint that the leader has died, only the
-// heartbeats that requested the promise count.
+// Leases depend on a promise (internal/raft/replica, lease.go): after a message from a leader, a member does not vote for another
+// candidate for one election timeout of its own clock, even across a restart. Leadership transfers are exempt. After a hint that
+// the leader is down, the timeout runs from the last heartbeat that explicitly requested the promise.
 
 // promises tracks a host's obligation not to vote against a group's leader.
 type promises struct {

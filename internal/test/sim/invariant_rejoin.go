@@ -188,7 +188,8 @@ func (o *groupOracle) noteRejoinStep(c *change, next *pb.ConfState) {
 	}
 }
 
-// incomplete describes a member for which a group does not list exactly the running replica. It returns "" if there is none.
+// incomplete checks that each member of each group has exactly one replica, which is running and has a log. It describes the first
+// exception, or returns "".
 func (w *world) incomplete() string {
 	for _, o := range w.oracle.groups {
 		s := o.now().state

@@ -100,7 +100,7 @@ type stopPoint struct {
 	commit  uint64 // the replica's highest commit index
 }
 
-// noteStop records a stopPoint. A replica that still has its tombstone has not run since the previous one.
+// noteStop records a stopPoint, unless the replica still has a tombstone and so has not run since its previous stop.
 func (g *group) noteStop() {
 	if at := &g.p.h.stoppedAt[g.id]; !g.p.node.HasTombstone(g.id) {
 		at.version, at.commit = g.w.oracle.group(g.id).now().index, max(at.commit, g.drive.Commit.Load())
@@ -147,7 +147,7 @@ func (h *host) checkHardState(group uint64, next wal.State) {
 	}
 }
 
-// shardLiveness replaces liveness in a sharded cluster. In some runs one node stays down until it is replaced, and then returns.
+// shardLiveness runs the liveness phase of a sharded cluster. In some runs one node stays down until it is replaced, and then returns.
 func (w *world) shardLiveness() {
 	w.healed = true
 	w.trace.say("liveness")

@@ -91,8 +91,8 @@ func (p *process) membershipRound() {
 	p.after(p.w.plan.config.electionTime()/2, p.membershipRound)
 }
 
-// registerIncarnations makes the leader of the lowest group register the incarnations of the members that run it. In some runs this
-// never happens.
+// registerIncarnations makes the leader of the lowest group register the incarnations of the members that run it. Some runs
+// disable registration.
 func (p *process) registerIncarnations() {
 	lowest := p.peerFilter.Lowest
 	if !p.w.plan.config.registers || lowest == 0 || !p.group(lowest).leads() || p.isRegistering {

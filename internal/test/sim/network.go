@@ -350,7 +350,7 @@ func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, b
 			return
 		}
 		if until := target.h.pausedUntil; until > n.w.now {
-			n.w.at(until, arrive) // it may have crashed by then, and the sender must be notified
+			n.w.at(until, arrive) // the receiver may have crashed by then, and the sender must be notified
 			return
 		}
 		decoded, err := private.Static[transport.Transport]().DecodeMessages(payload, 64<<20)

@@ -126,7 +126,7 @@ func (o *groupOracle) tagOf(data []byte) *change {
 	return nil
 }
 
-// operate requests one to three changes. It also invites a node, so that a later change may add that one under its replica ID
+// operate requests one to three changes. It also invites a node, so that a later change may add the node under its replica ID
 // instead of its member ID (node/invite.go).
 func (w *world) operate(r *rand.Rand) {
 	if g, h := w.someGroup(1, r), choose(r, w.hosts...); g != nil && !w.oracle.group(1).used[h.id] {
@@ -170,7 +170,7 @@ func (w *world) decide(o *groupOracle, s *pb.ConfState, r *rand.Rand) (steps []*
 		id := from[r.IntN(len(from))]
 		others := drive.OtherReplicas(s, id)
 		if kind != pb.ConfChangeRemoveNode && len(others) > 0 {
-			return // that is left to rejoin.Rejoin
+			return // only rejoin.Rejoin adds or promotes a second replica of a member
 		}
 		for _, one := range append(others, id) { // a member leaves with all its replicas
 			steps = append(steps, single(kind, one))
@@ -215,7 +215,7 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// newChange makes a change that describes these members.
+// newChange creates a change with the given steps. Its context holds a unique tag and the given members.
 func (w *world) newChange(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64, members ...apply.Member) *change {
 	c := &change{w: w, id: uint64(len(w.changes) + 1), group: o, version: version, conf: &pb.ConfChangeV2{Changes: steps}}
 	c.conf.Context = apply.AppendMembers(nil, append([]apply.Member{{ID: tagBase + c.id}}, members...))
@@ -300,8 +300,8 @@ func (w *world) keepsQuorum(c *change) bool {
 	return true
 }
 
-// isUnresponsive reports whether a replica is gone or has no log yet. It then cannot respond to the poll that precedes a change until
-// it counts toward the quorum.
+// isUnresponsive reports whether a replica is gone or has no log yet. Such a replica does not respond to the poll that a leader
+// sends before a membership change.
 func (w *world) isUnresponsive(id, group uint64) bool {
 	h := w.host(id)
 	if h.hasLost(id) {

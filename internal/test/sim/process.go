@@ -32,7 +32,7 @@ type process struct {
 	identity *transport.Identity
 	id       uint64
 	dead     bool
-	// heardUntil is when the last frame that it has sent arrives.
+	// heardUntil is when the last frame sent by this process arrives.
 	heardUntil int64
 	opened     bool // its groups have been created
 	failed     error
@@ -61,7 +61,7 @@ type process struct {
 
 	// State for the invariant checks.
 	isInRejoin bool              // Rejoin.Step is running
-	retirement *drive.Retirement // the last one, which was noticed at retiredAt
+	retirement *drive.Retirement // the most recent retirement, observed at retiredAt
 	retiredAt  int64
 	heardAt    map[uint64]int64 // by other replica of the member: the last tick at which a leader reported a connection to it
 
@@ -117,8 +117,8 @@ func (p *process) rejoinConfig() rejoin.Config {
 	return o
 }
 
-// joinTimeouts returns how long a bootstrap waits for a joining host that is down. It does not wait, so that runs can start,
-// unless such a host may already be a member; then it waits forever. Package node guarantees nothing if those members stay
+// joinTimeouts returns how long a bootstrap waits for a joining host that is down. The result is 0, so that runs can start,
+// or effectively infinite if such a host may already be a member. Package node guarantees nothing if those members stay
 // down past its real timeout while the initial members lose all data.
 func (w *world) joinTimeouts() int {
 	for _, o := range w.oracle.groups {
@@ -151,7 +151,7 @@ func (p *process) perform(do func()) {
 	}
 }
 
-// receive is perform for the delivery of a frame.
+// receive delivers a frame. Like perform, it waits while the host is paused, and does nothing if the process is dead.
 func (p *process) receive(deliver func(*process)) {
 	switch {
 	case p.dead:
@@ -326,7 +326,7 @@ func (p *process) Fail(err error) {
 
 // Maintain runs work on the log writer between two writes.
 func (p *process) Maintain(work func()) {
-	if p.isInRejoin { // its only such work is to fence the log
+	if p.isInRejoin { // a rejoin calls Maintain only to fence the log
 		p.w.stats.reached.add(retiredBySuccessor, true)
 		p.checkRetirement("it was replaced")
 	}

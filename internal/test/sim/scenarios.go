@@ -50,7 +50,7 @@ var scenarios = []scenario{
 	// Faults at each step of a rejoin.
 	{20, []faultKind{faultLate, faultRejoin}, func(p *plan, r *rand.Rand) {
 		p.config.replicas = max(3, p.config.replicas)
-		if r.IntN(3) > 0 { // otherwise few rejoin before the faults end
+		if r.IntN(3) > 0 { // otherwise few rejoins finish before the faults end
 			p.config.tick, p.config.electionTicks = 50*time.Millisecond, 5
 			p.gap, p.lasts = max(p.gap, time.Second), min(p.lasts, time.Second)
 		}
@@ -65,8 +65,8 @@ var scenarios = []scenario{
 
 func (p *plan) manyVoters(r *rand.Rand) { p.config.replicas = 5 + r.IntN(3) }
 
-// addScenarios selects the scenarios of a run, and appends their faults to kinds. Each scenario appends the original length of
-// kinds, so its faults are as likely as all the original ones together.
+// addScenarios selects the scenarios of a run, and appends their faults to kinds. Each scenario appends as many faults as kinds
+// initially had, so its faults are as likely as all the original ones together.
 func (p *plan) addScenarios(r *rand.Rand, kinds []faultKind) []faultKind {
 	drawn := len(kinds)
 	for _, a := range scenarios {

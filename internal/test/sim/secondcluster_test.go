@@ -14,21 +14,21 @@ import (
 // secondCluster ends a run with bootstrapByMistake.
 func secondCluster(p *plan) { p.epilogue = (*world).bootstrapByMistake }
 
-// bootstrapByMistake restarts all nodes without their disks, so that they bootstrap a second cluster. That one is a world with its
-// own oracle. Then the disks return one by one, as connect status advises. The first cluster must serve as soon as it has a quorum,
-// and must have lost nothing.
+// bootstrapByMistake restarts all nodes without their disks, so that they bootstrap a second cluster. The second cluster is a separate
+// simulation with its own oracle. Then the original disks are reattached one at a time, as connect status advises. The first cluster
+// must serve as soon as it has a quorum, and must not have lost any data.
 func (w *world) bootstrapByMistake() {
 	members := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.isInAnyGroup() })
-	switchOff(w.hosts...)
+	powerOff(w.hosts...)
 	w.runUntil(w.now + int64(time.Hour)) // longer than any clock skew, because a cluster's age comes from a wall clock
 
 	second := &world{clock: w.clock, trace: w.trace, plan: w.plan, rng: w.rng, other: w}
 	second.plan.length, second.plan.config.upgraded, w.other = 3*time.Second, false, second
-	defer func() { switchOff(second.hosts...) }()
+	defer func() { powerOff(second.hosts...) }()
 	second.run()
 	for _, h := range second.hosts {
 		if !h.isInAnyGroup() {
-			switchOff(h) // it may be empty, and would then join a cluster whose oracle does not track it
+			powerOff(h) // it may be empty, and would then join a cluster whose oracle does not track it
 		}
 	}
 
@@ -36,7 +36,7 @@ func (w *world) bootstrapByMistake() {
 	hasServed := false
 	for _, i := range w.rng.check.Perm(len(members)) {
 		h := members[i]
-		switchOff(second.host(h.id))
+		powerOff(second.host(h.id))
 		returned = append(returned, h)
 		w.heal(returned)
 		w.failIfUnmet("conflict", w.wait(returned, func() string { return second.undetectedConflict(h) }))
@@ -49,12 +49,12 @@ func (w *world) bootstrapByMistake() {
 	if second.found != nil {
 		panic(second.found)
 	}
-	switchOff(second.hosts...)
+	powerOff(second.hosts...)
 	w.heal(w.hosts)
 	w.awaitConvergence()
 }
 
-func switchOff(hosts ...*host) {
+func powerOff(hosts ...*host) {
 	for _, h := range hosts {
 		h.crash(true)
 		h.permanent = true
@@ -65,21 +65,22 @@ func (h *host) isInAnyGroup() bool {
 	return slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool { return drive.IsMember(o.now().state, h.replicaID) })
 }
 
-// undetectedConflict describes a node that serves clients although a node of an older cluster lists its member, or returns "".
+// undetectedConflict checks that the nodes of this cluster have stopped serving if older, a host of the original cluster, lists them
+// as members. It describes the first node that still serves, or returns "".
 func (w *world) undetectedConflict(older *host) string {
 	if older.view(1).last() < firstIndex {
 		return ""
 	}
 	for _, id := range older.proc.Members() {
 		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.Group(1).ParticipationError() == nil {
-			return fmt.Sprintf("node %d serves a new cluster, and node %d has the data of the older one", p.h.id, older.id)
+			return fmt.Sprintf("node %d still serves the second cluster, although node %d has the original cluster's data", p.h.id, older.id)
 		}
 	}
 	return ""
 }
 
-// checkAdvice checks the advice of connect status while both clusters run. It must identify the cluster with this UUID as the
-// original, and give only the advice for two clusters, which preserves every directory.
+// checkAdvice checks the advice of connect status while both clusters run. The cluster with the given UUID must be listed
+// as the original. The only advice must be TwoClusters, without a command, so that following it deletes no data directory.
 func (w *world) checkAdvice(uuid string) {
 	var responses []overview.Response
 	isMixed := false
@@ -94,10 +95,10 @@ func (w *world) checkAdvice(uuid string) {
 	}
 	rows := overview.Rows(responses, 1)
 	if histories := overview.Histories(rows); len(histories) != 2 || histories[0].UUID != uuid {
-		w.violated("advice", "the first cluster is %s, and the status lists %+v", uuid, histories)
+		w.violated("advice", "histories = %+v, want two, the first with UUID %s", histories, uuid)
 	}
 	if advice := overview.Next(responses, rows, 1); len(advice) != 1 || advice[0].Situation != overview.TwoClusters || advice[0].Command != "" {
-		w.violated("advice", "there are two clusters, and the status advises %+v", advice)
+		w.violated("advice", "advice = %+v, want only TwoClusters, without a command", advice)
 	}
 }
 

@@ -77,7 +77,7 @@ func TestShardSeeds(t *testing.T) {
 	}
 }
 
-func TestSameShardSeedSameRun(t *testing.T) {
+func TestSameShardSeedIsDeterministic(t *testing.T) {
 	first, second := simulate(t, 1, drawShardPlan(1), noMutant, nil), simulate(t, 1, drawShardPlan(1), noMutant, nil)
 	if first.hash != second.hash {
 		t.Errorf("two runs of one seed have hashes %x and %x, want equal", first.hash, second.hash)

@@ -143,7 +143,7 @@ func TestSeeds(t *testing.T) {
 	t.Logf("reached: %v", total.reached)
 }
 
-// TestRejoinWhileMembersChange loses disks while the memberships of two groups drift apart, which few ordinary seeds do.
+// TestRejoinWhileMembersChange wipes disks while the memberships of two groups change independently. TestSeeds rarely covers this.
 func TestRejoinWhileMembersChange(t *testing.T) {
 	fulltest.Only(t)
 	runs := under(faultChange, faultChange, faultLate, faultRejoin, faultWipe).with(rejoining(3, 2), cluster(3, 1, 2), pace(400, 300))
@@ -156,7 +156,8 @@ func TestRejoinWhileMembersChange(t *testing.T) {
 	}
 }
 
-// TestSeedsThatFoundBugs repeats seeds that have failed. A change of the random draws can make them miss their situations.
+// TestSeedsThatFoundBugs reruns seeds that once exposed bugs. If the simulation's use of random numbers changes, a seed may no longer
+// reproduce the scenario listed here.
 func TestSeedsThatFoundBugs(t *testing.T) {
 	for seed, situation := range map[uint64]string{
 		101454: "a quorum needs the leader's snapshot, and a member that hangs holds the permit",
@@ -170,8 +171,8 @@ func TestSeedsThatFoundBugs(t *testing.T) {
 	}
 }
 
-// TestSameSeedSameRun runs a seed twice.
-func TestSameSeedSameRun(t *testing.T) {
+// TestSameSeedIsDeterministic checks that the same seed produces the same run, and another seed a different run.
+func TestSameSeedIsDeterministic(t *testing.T) {
 	fulltest.Only(t)
 	for seed := uint64(1); seed <= 5; seed++ {
 		p := drawPlan(seed, 10*time.Second)

@@ -10,7 +10,7 @@ import (
 )
 
 // situation is a coverage point: a combination of events that has caused consensus bugs in other systems, and that no single
-// fault produces. TestSeeds reports how often each one is reached, because the simulation proves nothing about the others.
+// fault produces. TestSeeds reports how often each one is reached, because the simulation cannot test one that it never reaches.
 type situation int
 
 const (

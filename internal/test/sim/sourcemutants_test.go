@@ -402,7 +402,7 @@ func TestSourceMutantsFit(t *testing.T) {
 	}
 }
 
-// TestSourceMutantsAreCaught requires a seed for each mutant that has a violation with it, and none without it.
+// TestSourceMutantsAreCaught checks that, for each mutant, some seed fails with the mutant and passes without it.
 func TestSourceMutantsAreCaught(t *testing.T) {
 	if !*flags.mutants {
 		t.Skip("runs with -sim.mutants")

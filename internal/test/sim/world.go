@@ -134,7 +134,7 @@ func simulate(t *testing.T, seed uint64, p plan, m mutant, out io.Writer) (r res
 	return r
 }
 
-// run creates a cluster, and takes it through both phases.
+// run creates a cluster, and runs the fault phase and then the liveness phase.
 func (w *world) run() {
 	c := &w.plan.config
 	w.oracle, w.logs = newOracle(w, c.groups), map[logName]*directory{}

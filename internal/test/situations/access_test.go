@@ -70,23 +70,24 @@ func accessRows() []row {
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
 			manualFix: func(d *drill) {
 				d.must(os.Remove(d.file("token")))
-				d.paste("connect user add ops --role admin --users " + overview.ShellQuote(d.file("users.toml")) +
+				d.mustRun("connect user add ops --role admin --users " + overview.ShellQuote(d.file("users.toml")) +
 					" --token-file " + overview.ShellQuote(d.file("token")))
 			}},
 	}
 }
 
-// replaceCA does the first steps of "Replace the CA" in docs/security.md. The nodes read the operator's files.
+// replaceCA does the first steps of "Replace the CA" in docs/security.md. The nodes share the operator's files,
+// so nothing has to be copied.
 func replaceCA(d *drill) {
 	old := read(d.t, d.file("ca.crt"))
 	d.must(os.Remove(d.file("ca.crt")))
-	d.paste("connect cert --renew --config " + overview.ShellQuote(d.file("cluster.toml")))
+	d.mustRun("connect cert --renew --config " + overview.ShellQuote(d.file("cluster.toml")))
 	d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("ca.crt"))+old), 0o600))
 }
 
 // halfReplaceCA gives member 3 a certificate of a new CA, which only that member trusts.
 func halfReplaceCA(d *drill) {
-	d.paste("connect cert --config " + overview.ShellQuote(d.file("cluster.toml")) + " --dir " + overview.ShellQuote(d.file("new")))
+	d.mustRun("connect cert --config " + overview.ShellQuote(d.file("cluster.toml")) + " --dir " + overview.ShellQuote(d.file("new")))
 	d.must(os.WriteFile(d.file("new/ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))+read(d.t, d.file("ca.crt"))), 0o600))
 	d.Kill(d.Nodes[2])
 	d.edit(d.Nodes[2], "ca.crt", "new/ca.crt")
@@ -106,7 +107,8 @@ func dropAddress(d *drill) {
 	d.connect("status --wait --timeout " + waittest.Max.String()) // the cluster is still healthy
 }
 
-// expireMajority lets the certificates of two members expire, and kills the third. connect recover must not treat the two as lost.
+// expireMajority lets the certificates of two members expire, and kills the third. It checks that connect recover reports
+// the expiry instead of offering a recovery.
 func expireMajority(d *drill) {
 	d.Kill(d.Nodes[0])
 	for _, n := range d.Nodes[1:] {
@@ -118,7 +120,7 @@ func expireMajority(d *drill) {
 	d.awaitAdvice(overview.CertificateExpired, "Member 3")
 	if code := d.try("connect recover " + overview.ShellQuote(d.Nodes[0].Dir) + d.flags); code != 1 || strings.Contains(d.shown, "--apply") ||
 		!strings.Contains(d.shown, "expired") {
-		d.t.Errorf("connect recover exited with code %d:\n%s", code, d.shown)
+		d.t.Errorf("connect recover: exit code = %d, want 1 with an expiry error and no --apply suggestion:\n%s", code, d.shown)
 	}
 }
 

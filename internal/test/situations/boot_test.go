@@ -18,5 +18,5 @@ func bootRows() []row {
 		d.StartAll()
 	}
 	return []row{{situation: overview.CannotStart, secure: true, cause: lockDirectory, advice: "fix the problem",
-		manualFix: func(d *drill) { d.must(lock.Close()); d.StartAll() }, command: waits}}
+		manualFix: func(d *drill) { d.must(lock.Close()); d.StartAll() }, command: statusWait}}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// bootstrapAlone reinstalls the third node with a file that names no other member, and lets it accept a write while the others are down.
+// bootstrapAlone reinstalls the third node as a single-node cluster, and lets it accept a write while the others are down.
 func bootstrapAlone(d *drill) {
 	kill(1, 2, 3)(d)
 	text, err := os.ReadFile(d.Config)
@@ -22,7 +22,7 @@ func bootstrapAlone(d *drill) {
 	d.StartAll()
 }
 
-// bootstrapUnmounted starts all nodes on empty directories, and then restarts the first on its real one.
+// bootstrapUnmounted starts all nodes on empty directories, and then restarts the first node on its original directory.
 func bootstrapUnmounted(d *drill) {
 	d.Await("the first node has all writes", func() bool { return strings.HasPrefix(d.send(d.Nodes[0], "incr"), ":") })
 	kill(1, 2, 3)(d)
@@ -37,7 +37,7 @@ func bootstrapUnmounted(d *drill) {
 	d.Await("the new cluster rejects its clients", func() bool { return d.Nodes[1].Report().Conflict != "" })
 	d.awaitAdvice(overview.TwoClusters, "(members 2 3) is newer")
 	if !strings.Contains(d.shown, " ago, members 2 3, last index ") {
-		d.t.Errorf("the clusters are not listed:\n%s", d.shown)
+		d.t.Errorf("connect status does not list the cluster of members 2 and 3:\n%s", d.shown)
 	}
 }
 

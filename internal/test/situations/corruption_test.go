@@ -14,7 +14,8 @@ func corruptionRows() []row {
 		command: "connect recover /", then: recoverAndAddMembers}}
 }
 
-// corruptAllMembers leaves the only intact snapshots on a member that cannot send them, because it may have lost the end of its log.
+// corruptAllMembers deletes the WAL superblocks of node 1, and destroys the snapshots of nodes 2 and 3. Node 1 then has the only intact
+// snapshots, but cannot send them, because it may have lost the end of its log.
 func corruptAllMembers(d *drill) {
 	d.await("all logs are truncated", func() bool {
 		d.write()

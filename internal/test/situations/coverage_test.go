@@ -51,8 +51,8 @@ func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 	}
 }
 
-// An alert covers single metrics, and packages below overview cover one node. Neither can determine whether a membership
-// change, restore or recovery would help, so neither may suggest one.
+// Only package overview may suggest a membership change, restore or recovery, because that needs a view of the entire cluster.
+// Alerts are based on single metrics, and the lower-level packages on the state of one node.
 func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 	t.Parallel()
 	changes := regexp.MustCompile(`(?m)^[^/\n]*"[^"\n]*(connect (member|recover|restore)|--attempt|or replace it).*`)
@@ -65,7 +65,7 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 		for _, file := range files {
 			source := strings.ReplaceAll(read(t, file), "the same connect restore command", "") // one node can detect that it was interrupted
 			if line := changes.FindString(source); line != "" && !strings.HasSuffix(file, "_test.go") {
-				t.Errorf("%s: %s", file, strings.TrimSpace(line))
+				t.Errorf("%s has advice that belongs in package overview: %s", file, strings.TrimSpace(line))
 			}
 		}
 	}

@@ -31,7 +31,7 @@ type drill struct {
 	beforePoll func()
 }
 
-// smallSegments is for rows without a configuration of their own. A node fills four segments with zeros when it starts.
+// smallSegments is the default row.config. It speeds up startup, at which a node fills four segments with zeros.
 const smallSegments = "[log]\nsegment = \"256KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n"
 
 // newDrill starts a cluster, and returns when it has acknowledged one write and registered the directories of its members.
@@ -49,7 +49,7 @@ func newDrill(t *testing.T, r *row) *drill {
 	d.must(os.Symlink(d.Config, d.file("cluster.toml")))
 	d.flags = " --config " + overview.ShellQuote(d.file("cluster.toml"))
 	if r.secure {
-		d.paste("connect cert" + d.flags)
+		d.mustRun("connect cert" + d.flags)
 		d.must(os.WriteFile(d.file("users.toml"), []byte(users), 0o600))
 		d.must(os.WriteFile(d.file("token"), []byte(secret), 0o600))
 		d.flags += " --token-file " + overview.ShellQuote(d.file("token"))
@@ -90,8 +90,8 @@ func (d *drill) try(line string) int {
 	return proctest.ExitCode(err)
 }
 
-// paste runs a shell command, and fails the test unless it succeeds.
-func (d *drill) paste(line string) {
+// mustRun runs a shell command, and fails the test unless it succeeds.
+func (d *drill) mustRun(line string) {
 	d.t.Helper()
 	code := d.try(line)
 	d.t.Logf("$ %s\n%s", line, d.shown)
@@ -103,7 +103,7 @@ func (d *drill) paste(line string) {
 // connect runs a connect subcommand against the cluster.
 func (d *drill) connect(args string) {
 	d.t.Helper()
-	d.paste("connect " + args + d.flags)
+	d.mustRun("connect " + args + d.flags)
 }
 
 // printed returns the line of the last output that has the given prefix.
@@ -155,7 +155,7 @@ func (d *drill) awaitHealthy() {
 	d.t.Helper()
 	d.await("the cluster is healthy", func() bool { return d.try("connect status"+d.flags) == 0 && !strings.Contains(d.shown, "\n  [") })
 	if count := d.write(); count < 2 {
-		d.t.Errorf("counter = %d: an acknowledged write was lost", count)
+		d.t.Errorf("counter = %d, want at least 2: an acknowledged write was lost", count)
 	}
 }
 
@@ -181,7 +181,7 @@ func (d *drill) send(n *proctest.Node, command string) string {
 	}
 	defer conn.Close()
 	if d.secure {
-		_, _ = conn.Do("auth ann "+secret, waittest.Timeout) // the next reply shows a failure
+		_, _ = conn.Do("auth ann "+secret, waittest.Timeout) // if this fails, so does the next command
 	}
 	reply, _ := conn.Do(command, waittest.Timeout)
 	return reply

@@ -24,8 +24,9 @@ func restartThird(d *drill) {
 
 func fileRows() []row {
 	return []row{
-		{situation: overview.LogDeleted, cause: deleteUnder("", 3), advice: "restart the member now", manualFix: restartThird, command: waits},
-		{situation: overview.LogDeleted, variant: "on two", advice: "when to restart the next", cause: deleteUnder("", 2, 3),
+		{situation: overview.LogDeleted, cause: deleteUnder("", 3), advice: "restart the member now", manualFix: restartThird,
+			command: statusWait},
+		{situation: overview.LogDeleted, variant: "on two nodes", advice: "when to restart the next", cause: deleteUnder("", 2, 3),
 			manualFix: func(d *drill) {
 				kill(2)(d)
 				d.StartAll()
@@ -33,14 +34,14 @@ func fileRows() []row {
 			then: func(d *drill) {
 				command := d.awaitAdvice(overview.LogDeleted, "To wait until all members are ready")
 				restartThird(d)
-				d.paste(command)
+				d.mustRun(command)
 			}},
 		{situation: overview.AllLogsDeleted, cause: deleteUnder("", 1, 2, 3), advice: "Do not stop", command: "connect backup",
 			then: func(d *drill) {
 				kill(1, 2, 3)(d)
 				deleteUnder("", 1, 2, 3)(d)
 				for _, n := range d.Nodes {
-					d.paste(fmt.Sprintf("connect restore rescue.backup --id %d --data %s%s", n.ID, overview.ShellQuote(n.Dir), d.flags))
+					d.mustRun(fmt.Sprintf("connect restore rescue.backup --id %d --data %s%s", n.ID, overview.ShellQuote(n.Dir), d.flags))
 				}
 				d.StartAll()
 			}},

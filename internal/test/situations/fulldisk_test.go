@@ -30,13 +30,13 @@ func fillDisk(size int) func(*drill) {
 		d.Ready()
 		d.must(os.Mkdir(fillerOf(n), 0o700))
 		files := 0
-		d.beforePoll = func() { // the node deletes its own files, which must not resolve the situation before it is reported
+		d.beforePoll = func() { // refill the disk before each poll, because the node frees space by deleting its own files
 			for end := files + 256; os.WriteFile(filepath.Join(fillerOf(n), fmt.Sprint(files)), make([]byte, size), 0o600) == nil; {
 				if files++; files > end {
 					d.t.Skip("this system ignores the limits of a tmpfs")
 				}
 			}
-			files++ // keep the part that was written
+			files++ // do not overwrite the partially written file
 			for _, to := range d.Nodes[:2] {
 				d.send(to, "pad "+strings.Repeat("x", 60<<10))
 			}

@@ -45,7 +45,7 @@ func generationRows() []row {
 			d.restore(1, 1, 2, 3)
 			d.StartAll()
 			d.AwaitVoters()
-			d.connect("snapshot 3") // so it has the others' incarnations at startup, and never accepts their leader's messages
+			d.connect("snapshot 3") // node 3 then loads its peers' old incarnations at startup, and rejects the new leader's messages
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
@@ -59,7 +59,7 @@ func generationRows() []row {
 				if d.try("connect status"+d.flags) != 1 {
 					d.t.Errorf("connect status did not exit with code 1:\n%s", d.shown)
 				}
-				if d.paste("connect backup verify split-3.backup"); !strings.Contains(d.shown, "from member 3") {
+				if d.mustRun("connect backup verify split-3.backup"); !strings.Contains(d.shown, "from member 3") {
 					d.t.Errorf("the backup is not from the recovered side:\n%s", d.shown)
 				}
 				emptyDisk(3)(d)
@@ -78,7 +78,7 @@ func rollBackMajority(d *drill) {
 	}
 	d.write()
 	d.write()
-	d.connect("snapshot 3") // so its commit index survives a restart
+	d.connect("snapshot 3") // so that node 3's commit index survives a restart
 	kill(1, 2)(d)
 	own, _ := d.Nodes[2].Status()
 	kill(3)(d)

@@ -8,11 +8,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// These files select tableService and its injected bugs; see has.
+// Suffixes of the marker files that select tableService and its injected bugs; see isEnabled.
 const (
 	usesTable  = ".uses-table"
 	editsKey   = ".edits-key"
-	addsUnique = ".adds-unique" // all rows have the same key in that index
+	addsUnique = ".adds-unique" // adds a unique index in which all rows have the same key
 )
 
 // tableService is a counter that adds a row for each increment.
@@ -25,7 +25,7 @@ func tableService() server.Service {
 	rows := func(s *state) *statemachine.Table[int, int] { return &s.Rows }
 	key := func(row int) statemachine.Key { return statemachine.NewKey(row) }
 	constant := func(int) statemachine.Key { return statemachine.NewKey(0) }
-	if has(editsKey) {
+	if isEnabled(editsKey) {
 		key = constant
 	}
 	declarations := []statemachine.On[*state]{
@@ -39,7 +39,7 @@ func tableService() server.Service {
 			return 0, nil
 		}),
 	}
-	if has(addsUnique) {
+	if isEnabled(addsUnique) {
 		declarations = append(declarations, statemachine.Index("constant", rows, constant).Unique().Since(2))
 	}
 	return server.Typed(func() *state { return new(state) }, declarations...)

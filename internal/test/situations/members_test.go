@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-const waits = "connect status --wait"
+const statusWait = "connect status --wait"
 
 func startAll(d *drill) { d.StartAll() }
 
@@ -26,11 +26,11 @@ func kill(ids ...int) func(*drill) {
 func memberRows() []row {
 	return []row{
 		{situation: overview.MemberDown, secure: true, cause: kill(3), advice: "start it with its data directory", manualFix: startAll,
-			command: waits},
+			command: statusWait},
 		{situation: overview.NoQuorum, cause: kill(2, 3), advice: "start the missing members", manualFix: startAll},
 		{situation: overview.NoResponse, cause: kill(1, 2, 3), advice: "start the missing members", manualFix: startAll},
-		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), advice: "reach each other", manualFix: restoreFiles, command: waits},
-		{situation: overview.Partitioned, cause: cutOff, advice: "check the network", manualFix: restoreFiles, command: waits},
+		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), advice: "reach each other", manualFix: restoreFiles, command: statusWait},
+		{situation: overview.Partitioned, cause: cutOff, advice: "check the network", manualFix: restoreFiles, command: statusWait},
 		{situation: overview.NotAdded, advice: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
 		{situation: overview.Removed, advice: "stop it", manualFix: func(d *drill) { d.Forget(d.Nodes[2]) },
@@ -41,13 +41,14 @@ func memberRows() []row {
 				d.awaitAdvice(overview.Removed, "")
 				restartThird(d)
 			},
-			then: func(d *drill) { d.paste(d.awaitAdvice(overview.NotAdded, "Node 3")) }},
+			then: func(d *drill) { d.mustRun(d.awaitAdvice(overview.NotAdded, "Node 3")) }},
 		{situation: overview.OtherCluster, advice: "check the cluster ID", manualFix: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
-		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, advice: "Check its addresses", manualFix: func(d *drill) {
-			d.flags = " --admin " + d.Nodes[0].Admin
-			restoreFiles(d)
-		}},
+		{situation: overview.TwoClusters, variant: "copied cluster file", cause: startWithCopiedConfig, advice: "Check its addresses",
+			manualFix: func(d *drill) {
+				d.flags = " --admin " + d.Nodes[0].Admin
+				restoreFiles(d)
+			}},
 	}
 }
 
@@ -59,7 +60,7 @@ func (d *drill) edit(n *proctest.Node, oldAndNew ...string) {
 	d.must(os.WriteFile(n.Config, []byte(strings.NewReplacer(oldAndNew...).Replace(string(text))), 0o600))
 }
 
-// restartEmpty starts a node with an edited file on another, empty directory.
+// restartEmpty starts a node with an edited cluster file and a new, empty directory.
 func (d *drill) restartEmpty(n *proctest.Node, oldAndNew ...string) {
 	d.Kill(n)
 	d.edit(n, oldAndNew...)
@@ -99,8 +100,9 @@ func cutOff(d *drill) {
 	d.Nodes[2].AwaitNotReady("no leader")
 }
 
-// copyFile starts an empty node 3 at other addresses, with a file that still names the first two members, and queries that node.
-func copyFile(d *drill) {
+// startWithCopiedConfig restarts node 3 with an empty directory and new addresses. Its copy of the cluster file still lists the
+// first two members. Later CLI commands connect to node 3.
+func startWithCopiedConfig(d *drill) {
 	n, a := d.Nodes[2], porttest.Addresses(d.t, 3)
 	d.restartEmpty(n, n.Peer, a[0], n.Client, a[1], n.Admin, a[2])
 	d.flags = " --admin " + a[2]

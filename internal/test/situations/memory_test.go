@@ -7,7 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// The counter declares no command that frees memory, so writes are accepted only after the suggested command runs.
+// memoryRows covers a member that reaches its memory limit. The counter service has no command that frees memory, so writes are
+// accepted again only after the suggested command runs.
 func memoryRows() []row {
 	return []row{{situation: overview.MemoryFull,
 		config: "[limits]\nmemory = \"1GiB\"\n",

@@ -18,13 +18,14 @@ func emptyDisk(ids ...int) func(*drill) {
 
 func newDiskRows() []row {
 	return []row{
-		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), advice: "will rejoin automatically", command: waits,
-			manualFix: func(d *drill) { // skips the hour; a short replace_after could expire before connect status runs
+		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), advice: "will rejoin automatically", command: statusWait,
+			manualFix: func(d *drill) { // shorten replace_after only now, so that it cannot expire before connect status runs
 				d.Kill(d.Nodes[2])
 				d.edit(d.Nodes[2], `"1h"`, `"1s"`)
 				d.StartAll()
 			}},
-		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), advice: "admit the new disk immediately",
+		{situation: overview.NewDisk, variant: "replaced manually", replaceAfter: "1h", cause: emptyDisk(3),
+			advice:  "admit the new disk immediately",
 			command: "connect member replace 3="},
 		{situation: overview.NewDiskWaiting, secure: true, replaceAfter: "never", cause: emptyDisk(3),
 			advice: "its previous disk is permanently lost", command: "connect member replace 3="},
@@ -41,12 +42,12 @@ func newDiskRows() []row {
 
 // recoverAndAddMembers follows the steps that a dry run of connect recover has printed.
 func recoverAndAddMembers(d *drill) {
-	d.paste(d.printed("connect recover --apply"))
+	d.mustRun(d.printed("connect recover --apply"))
 	d.StartAll()
 	for _, n := range d.Nodes {
 		d.Await("the node has started", func() bool { return n.Report().Self.ID != 0 })
 	}
-	d.paste(d.printed("connect member add"))
+	d.mustRun(d.printed("connect member add"))
 }
 
 // loseHighID adds a member whose id is too high for random replica IDs, and restarts it on an empty directory.
@@ -59,7 +60,7 @@ func loseHighID(d *drill) {
 	d.Start(n)
 }
 
-// loseTwoLogs leaves one survivor, the leader, which has every acknowledged write.
+// loseTwoLogs wipes both followers. The leader keeps its log, which has every acknowledged write.
 func loseTwoLogs(d *drill) {
 	survivor := d.AwaitLeader()
 	for _, n := range d.Nodes {
@@ -70,6 +71,6 @@ func loseTwoLogs(d *drill) {
 	d.StartAll()
 	d.awaitAdvice(overview.LogsLost, "")
 	if strings.Contains(d.shown, "--attempt") {
-		d.t.Errorf("a node reports its own advice:\n%s", d.shown)
+		d.t.Errorf("connect status suggests --attempt, want only the cluster-wide advice:\n%s", d.shown)
 	}
 }

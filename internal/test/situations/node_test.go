@@ -16,7 +16,7 @@ func TestReadyzReportsNextStep(t *testing.T) {
 	d := newDrill(t, &row{replaceAfter: "never"})
 	emptyDisk(3)(d)
 	d.shown = d.Nodes[2].AwaitNotReady("[new-disk-waits] Member 3 has lost its log")
-	d.paste(d.printed("connect member replace 3="))
+	d.mustRun(d.printed("connect member replace 3="))
 	d.awaitHealthy()
 	d.await("/readyz no longer reports the situation", func() bool {
 		code, body := d.Nodes[2].Get("/readyz")
@@ -34,7 +34,7 @@ func TestLogReportsNextStep(t *testing.T) {
 	d.await("the log has the next step", func() bool { return step.MatchString(read(t, d.Nodes[2].Log)) })
 	command, err := strconv.Unquote(step.FindStringSubmatch(read(t, d.Nodes[2].Log))[1])
 	d.must(err)
-	d.paste("CONNECT_TOKEN=" + secret + " " + command)
+	d.mustRun("CONNECT_TOKEN=" + secret + " " + command)
 	d.awaitHealthy()
 }
 

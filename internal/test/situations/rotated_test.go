@@ -32,7 +32,7 @@ func restoreSegments(d *drill) {
 	kill(1, 2, 3)(d)
 	for _, command := range []string{"connect wal verify", "connect recover --apply" + d.flags} {
 		if d.try(command+" "+overview.ShellQuote(d.Nodes[0].Dir)) != 1 || !strings.Contains(d.shown, "0000000000000001.wal.1") {
-			d.t.Errorf("%s:\n%s", command, d.shown)
+			d.t.Errorf("%s: want exit code 1 and the name of the rotated segment, got:\n%s", command, d.shown)
 		}
 	}
 	for _, path := range d.logFiles("*.wal.1") {
@@ -44,6 +44,6 @@ func restoreSegments(d *drill) {
 func rotatedRows() []row {
 	return []row{
 		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, advice: "restore their original names", manualFix: restoreSegments,
-			command: waits},
+			command: statusWait},
 	}
 }

@@ -18,7 +18,7 @@ import (
 // TestMain lets the test binary also run as a node.
 func TestMain(m *testing.M) {
 	proctest.RunMainIfChild(func() {
-		if has(usesTable) {
+		if isEnabled(usesTable) {
 			server.Main(tableService())
 			return
 		}
@@ -53,7 +53,7 @@ const (
 	hoards         = ".hoards"      // each write leaves 750 MiB of live heap, which is never touched
 )
 
-func has(bug string) bool {
+func isEnabled(bug string) bool {
 	_, err := os.Stat(os.Args[slices.Index(os.Args, "-data")+1] + bug)
 	return err == nil
 }
@@ -64,20 +64,20 @@ type counter struct {
 }
 
 func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
-	if has(panics) {
+	if isEnabled(panics) {
 		panic("a mistake")
 	}
-	for has(hangs) {
+	for isEnabled(hangs) {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if has(lags) {
+	if isEnabled(lags) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	c.hoard = nil
-	if has(hoards) {
+	if isEnabled(hoards) {
 		c.hoard = make([]byte, 750<<20)
 	}
-	if has(miscounts) {
+	if isEnabled(miscounts) {
 		c.n++
 	}
 	c.n++
@@ -88,18 +88,18 @@ func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
 
 func (c *counter) Restore(r io.Reader) error {
 	err := binary.Read(r, binary.BigEndian, &c.n)
-	if err == nil && !has(stopsEarly) {
+	if err == nil && !isEnabled(stopsEarly) {
 		_, err = io.Copy(io.Discard, r)
 	}
 	return err
 }
 
 func (c *counter) Snapshot(w io.Writer) error {
-	if has(failsSnapshots) {
+	if isEnabled(failsSnapshots) {
 		return errors.New("a mistake")
 	}
 	state := binary.BigEndian.AppendUint64(nil, uint64(c.n))
-	if has(bloats) {
+	if isEnabled(bloats) {
 		state = append(state, make([]byte, 7<<19)...)
 	}
 	_, err := w.Write(state)

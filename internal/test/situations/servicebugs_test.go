@@ -12,11 +12,11 @@ import (
 
 func serviceRows() []row {
 	return []row{
-		{situation: overview.ServiceStopped, variant: "on one", advice: "Restart the node", manualFix: fixBug(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "1 node", advice: "Restart the node", manualFix: fixBug(panics), cause: func(d *drill) {
 			d.enableBug(d.Nodes[2], panics)
 			d.write()
 		}},
-		{situation: overview.ServiceStopped, variant: "on all", advice: "fix the program", manualFix: fixBug(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "3 nodes", advice: "fix the program", manualFix: fixBug(panics), cause: func(d *drill) {
 			for _, n := range d.Nodes {
 				d.enableBug(n, panics)
 			}
@@ -33,7 +33,7 @@ func serviceRows() []row {
 				return stopped >= 2
 			})
 		}},
-		{situation: overview.NotReady, advice: "its status shows the reason", command: waits,
+		{situation: overview.NotReady, advice: "its status shows the reason", command: statusWait,
 			cause: func(d *drill) {
 				d.Kill(d.Nodes[2])
 				d.enableBug(d.Nodes[2], hangs)
@@ -41,7 +41,7 @@ func serviceRows() []row {
 				d.StartAll()
 			},
 			manualFix: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
-		{situation: overview.NotReady, variant: "all in one command", advice: "is the leader but is not serving", command: waits,
+		{situation: overview.NotReady, variant: "all nodes hang", advice: "is the leader but is not serving", command: statusWait,
 			cause: func(d *drill) {
 				for _, n := range d.Nodes {
 					d.enableBug(n, hangs)

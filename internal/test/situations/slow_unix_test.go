@@ -13,14 +13,14 @@ import (
 
 // slowRows throttles a follower, because a slow leader is reported only briefly before it transfers leadership.
 func slowRows() []row {
-	var lift func()
-	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { lift = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
-		advice: "CPU scheduling delay", manualFix: func(*drill) { lift() }}}
+	var unthrottle func()
+	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { unthrottle = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
+		advice: "CPU scheduling delay", manualFix: func(*drill) { unthrottle() }}}
 }
 
 // throttle limits a process to 10 % of the time, like a container's CPU quota. The periods are far longer than those of a
 // quota, so that the process is clearly slower than the others on a loaded machine too.
-func throttle(d *drill, pid int) (lift func()) {
+func throttle(d *drill, pid int) (unthrottle func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -31,10 +31,10 @@ func throttle(d *drill, pid int) (lift func()) {
 			time.Sleep(50 * time.Millisecond)
 		}
 	})
-	lift = func() {
+	unthrottle = func() {
 		cancel()
 		running.Wait()
 	}
-	d.t.Cleanup(lift)
-	return lift
+	d.t.Cleanup(unthrottle)
+	return unthrottle
 }

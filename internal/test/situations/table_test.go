@@ -52,13 +52,14 @@ func table() []row {
 	)
 }
 
-// TestNextStepHelps runs the first row of each situation.
-func TestNextStepHelps(t *testing.T) {
+// TestAdviceResolvesSituation causes each situation, follows the advice of connect status, and checks that the cluster becomes
+// healthy. It runs only the first row of each situation.
+func TestAdviceResolvesSituation(t *testing.T) {
 	first, _ := splitTable()
 	runRows(t, first[:fulltest.Count(3, len(first))])
 }
 
-func TestNextStepHelpsInVariants(t *testing.T) {
+func TestAdviceResolvesSituationVariants(t *testing.T) {
 	proctest.Long(t)
 	_, others := splitTable()
 	runRows(t, others)
@@ -96,7 +97,7 @@ func runRows(t *testing.T, rows []row) {
 				r.manualFix(d)
 			}
 			if command != "" {
-				d.paste(command)
+				d.mustRun(command)
 			}
 			if r.then != nil {
 				r.then(d)

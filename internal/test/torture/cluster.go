@@ -138,7 +138,7 @@ func (c *cluster) heal() error {
 	return errors.Join(err, c.startAll())
 }
 
-// checkBypass is network.checkBypass for this cluster.
+// checkBypass calls network.checkBypass with the cluster's peer addresses and member slots.
 func (c *cluster) checkBypass() error {
 	var peers []string
 	for _, p := range c.slots {
@@ -164,8 +164,8 @@ func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
 	return leader, term
 }
 
-// awaitLeader waits for a leader. A timeout only means that there is nothing to break yet; the later
-// wait for service reports the cause.
+// awaitLeader waits for a leader. A timeout is not a violation, and only skips the current fault. The later
+// availability check reports the cause.
 func (c *cluster) awaitLeader(ctx context.Context) (leader *process, term uint64, _ error) {
 	err := harness.Poll(ctx, 20*time.Second, func() error {
 		if leader, term = c.leader(ctx); leader == nil {

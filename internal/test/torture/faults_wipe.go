@@ -129,7 +129,7 @@ func (r *run) awaitRejoin(ctx context.Context, p *process, old uint64) error {
 	})
 }
 
-// markKey is a key that every member has.
+// markKey is written before each wipe, so a read that misses it was served from an empty state.
 const markKey = "before the wipe"
 
 // mark writes markKey through a node that is about to lose its disk.

@@ -7,6 +7,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// The checker must not need exponentially many steps for a long queue.
 // Each round has two pushes whose order is never observed. A final wrong length forces the checker to search all states.
 func TestLongQueueIsCheckedInFewSteps(t *testing.T) {
 	const rounds = 12
@@ -35,6 +36,6 @@ func TestLongQueueIsCheckedInFewSteps(t *testing.T) {
 		t.Error("a wrong length is accepted")
 	}
 	if steps >= 1<<rounds {
-		t.Errorf("the checker took %d steps", steps)
+		t.Errorf("the checker took %d steps, want fewer than 2^rounds", steps)
 	}
 }

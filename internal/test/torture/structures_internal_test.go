@@ -15,10 +15,10 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-var kills = flag.Int("torture.kills", 1, "how many leaders TestStructuresOutliveLeaders kills")
+var kills = flag.Int("torture.kills", 1, "how many leaders TestStructuresSurviveLeaderKills kills")
 
-// TestStructuresOutliveLeaders kills leaders while clients use scripts and blocking commands, and checks their histories.
-func TestStructuresOutliveLeaders(t *testing.T) {
+// TestStructuresSurviveLeaderKills kills leaders while clients use scripts and blocking commands, and checks their histories.
+func TestStructuresSurviveLeaderKills(t *testing.T) {
 	fulltest.Only(t)
 	f, dir := &findings{}, t.TempDir()
 	c, err := newCluster(dir, proctest.Build(t, "../../../example/kv"), 3, rand.New(rand.NewPCG(rand.Uint64(), 1)), f)
@@ -85,7 +85,7 @@ func TestStructureViolationsAreDetected(t *testing.T) {
 			k.history = append(k.history, o)
 			f := &findings{}
 			if checkHistories([]*key{k}, false, t.TempDir(), f); (f.verdict() == Violation) != (i == len(test.steps)-1) {
-				t.Errorf("%s: %v after %q", name, f.verdict(), step)
+				t.Errorf("%s: verdict = %v after %q, want a violation after the last step and none before", name, f.verdict(), step)
 			}
 		}
 	}

@@ -21,7 +21,7 @@ type inode struct {
 	file *os.File
 }
 
-// diskModel follows a real directory tree.
+// diskModel tracks the current and the durable content of a real directory tree.
 type diskModel struct {
 	root   *inode
 	inodes map[uint64]*inode
@@ -68,7 +68,7 @@ func (d *diskModel) close() {
 	}
 }
 
-// lookup returns nil if path no longer exists.
+// lookup returns the inode at path, or nil if path no longer exists.
 func (d *diskModel) lookup(path string) *inode {
 	file, err := os.Open(path)
 	if err != nil {
@@ -114,7 +114,7 @@ func (d *diskModel) fsync(path string) {
 	}
 }
 
-// image returns what kill -9 would leave. A later power failure can still lose the part that is not durable.
+// image returns a copy of the tree as it would be after kill -9. It includes data without an fsync, which a power failure can still lose.
 func (d *diskModel) image() *inode {
 	for queue := []*inode{d.root}; len(queue) > 0; queue = queue[1:] {
 		d.refresh(queue[0])

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// intercepted names the system calls at which a process waits for the test.
+// intercepted names the system calls that block until the test has handled them.
 var intercepted = map[uint32]string{
 	unix.SYS_FSYNC: "fsync", unix.SYS_FDATASYNC: "fsync", unix.SYS_RENAMEAT: "rename", unix.SYS_UNLINKAT: "unlink",
 	unix.SYS_PREAD64: "read", unix.SYS_GETDENTS64: "read", unix.SYS_STATFS: "statfs",
@@ -45,7 +45,7 @@ func descriptorPath(thread uint32, descriptor uint64) string {
 	return fmt.Sprintf("/proc/%d/fd/%d", thread, descriptor)
 }
 
-// path returns the file that the call refers to. Like the other methods, it tolerates that the process was killed.
+// path returns the file that the call refers to. Like the other methods, it ignores errors, because the process may be dead.
 func (c *systemCall) path() string {
 	opened, _ := os.Readlink(descriptorPath(c.thread, c.args[0])) // empty for AT_FDCWD
 	switch intercepted[c.number] {

@@ -166,7 +166,7 @@ func (c *cluster) observe(operation, file string) error {
 	return nil
 }
 
-// sample keeps each crash point of a kind with the same probability.
+// sample records the current crash point by reservoir sampling, so that all points of a kind are equally likely to be kept.
 func (c *cluster) sample(kind string) {
 	c.calls[kind]++
 	slot := rand.N(c.calls[kind])
@@ -180,7 +180,7 @@ func (c *cluster) sample(kind string) {
 
 var httpClient = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 
-// call repeats a command until it succeeds or the node exits. A write is applied once.
+// call repeats a command until it succeeds or the node exits. Writes use an idempotency key, so they are applied once.
 func (c *cluster) call(id int, command string, args, result any) (err error) {
 	key := fmt.Sprint(rand.Uint64())
 	attempt := func() error {

@@ -32,12 +32,12 @@ command = "16KiB"
 entry = "16KiB"
 `
 
-// scenario is a history of a cluster with disk storage.
+// scenario is a workload during which crash points are recorded, on a cluster with disk storage.
 type scenario struct {
 	name  string
 	nodes int
 	run   func(*cluster)
-	// needsFsync lists files whose fsyncs the scenario must prove necessary.
+	// needsFsync lists the files for which ignoring fsyncs must make a recovery fail.
 	needsFsync []string
 }
 
@@ -89,7 +89,7 @@ func TestPowerLossDetectsAMissingFsync(t *testing.T) {
 	}
 }
 
-// experiment holds what the runs of a scenario and of its recoveries share.
+// experiment holds the state that a scenario's run shares with the recoveries from its crash points.
 type experiment struct {
 	t                    *testing.T
 	root, binary, config string
@@ -122,7 +122,8 @@ func (e *experiment) record(s scenario) []crashPoint {
 	c := e.newCluster(crashPoint{image: &inode{isDir: true}})
 	defer c.close()
 	s.run(c)
-	// Until the last compaction is durable, the log can replace a lost state. The random samples may all precede that.
+	// Always add a crash point at the end. Until the last compaction is durable, log replay can hide a lost state file, and all
+	// random samples may be earlier than that.
 	c.write(change{End: 1, Step: 1})
 	c.locked(func() { c.sample("the end") })
 	return c.shuffledPoints()
@@ -161,7 +162,7 @@ func (e *experiment) checkCrashes(p crashPoint) error {
 // unreadable lists the targets of read errors. The state file is listed twice, to be chosen more often.
 var unreadable = []string{"state/1/maps.db", "state/1/maps.db", "state/1", "state/received", "wal/#.wal", "snap/#-#-#.snap"}
 
-// startWithReadErrors runs the victim alone until its start has succeeded or failed, and returns the result of killing it then.
+// startWithReadErrors runs the victim alone until its start has succeeded or failed, and then kills it and returns the disk image.
 func (e *experiment) startWithReadErrors(p crashPoint, file string) crashPoint {
 	c := e.newCluster(p)
 	defer c.close()
@@ -246,7 +247,7 @@ func (c *cluster) writeUntil(what string, condition func() bool) {
 		return condition()
 	})
 	if !isReached {
-		c.t.Fatalf("not reached: %s\n%s", what, harness.Tail(c.logFile(c.victim()), 20))
+		c.t.Fatalf("condition not met: %s\n%s", what, harness.Tail(c.logFile(c.victim()), 20))
 	}
 }
 
@@ -288,7 +289,8 @@ func (c *cluster) switchToDisk() {
 
 func (c *cluster) installFile() { c.install("disk", "state_file=true") }
 
-// installSnapshot also covers the switch of the other nodes to disk, because all recoveries use that setting.
+// installSnapshot makes the victim install a snapshot from nodes with memory storage. It also covers their switch to disk storage,
+// which all recoveries use.
 func (c *cluster) installSnapshot() { c.install("memory", "state_file=false") }
 
 // install restarts the victim after the other nodes have compacted the entries that it lacks.

@@ -17,11 +17,11 @@ import (
 // clockStep is how far each round puts replicated time ahead. It exceeds the time for which the test waits for a timer.
 const clockStep = 20 * time.Minute
 
-// shiftVariable is the environment variable with the file that holds the error of a node's wall clock, as a duration.
+// shiftVariable is the environment variable that names the file with the offset of a node's wall clock, as a duration.
 const shiftVariable = "LEDGER_CLOCK_SHIFT"
 
-// buildWithShiftedClock builds a program in which package node adds the content of that file to the wall clock. A process cannot
-// have a wall clock of its own, not even in a time namespace.
+// buildWithShiftedClock builds a program in which package node adds the offset from the shiftVariable file to the wall clock.
+// A process cannot have a wall clock of its own, not even in a time namespace.
 func buildWithShiftedClock(t *testing.T, pkg string) string {
 	const file = "node/clock.go"
 	overlay := mutanttest.Of(t, "../../../..", []mutanttest.Edit{
@@ -59,8 +59,9 @@ func (r *run) shiftClocks(shift time.Duration) {
 	}
 }
 
-// stepClocks sets all wall clocks ahead until every shard has followed, then behind across a restart, and then corrects them.
-// Replicated time stays ahead for the rest of the run, so the timers of the idle cluster at its end depend on it.
+// stepClocks sets all wall clocks ahead, and waits until replicated time has advanced in every shard. It then sets them back,
+// restarts a node, and corrects them. Replicated time stays ahead of the wall clocks, so the end of the run checks that
+// timers still fire in an idle cluster with such an offset.
 func (r *run) stepClocks() {
 	r.timeAhead += clockStep
 	target := time.Now().Add(r.timeAhead)

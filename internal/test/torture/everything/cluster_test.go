@@ -67,7 +67,7 @@ type run struct {
 	tls      *tls.Config
 	http     *http.Client
 
-	releasedFormat rollout.Format // the format level of the release, or 0 for 0.5, which reports none
+	releasedFormat rollout.Format // the format level of the previous release, or 0 for 0.5, which reports none
 
 	members []*proctest.Node
 	spare   *proctest.Node // is not a member, and does not run
@@ -103,7 +103,7 @@ func newRun(t *testing.T) *run {
 	released := buildRelease(t)
 
 	t.Setenv(ledger.ReceiverVariable, r.startReceiver())
-	// docs/deploy.md advises at least 32 MiB less than a small limit. The rest is for the code of the tracing SDK.
+	// docs/deploy.md advises a GOMEMLIMIT at least 32 MiB below a small memory limit. Another 4 MiB are for the code of the tracing SDK.
 	t.Setenv("GOMEMLIMIT", fmt.Sprint(memoryLimit-36<<20))
 	var nodes []harness.Member
 	for i := range 4 {
@@ -124,7 +124,7 @@ func newRun(t *testing.T) *run {
 	return r
 }
 
-// buildRelease builds version 1 of the service against the sources of the release.
+// buildRelease builds version 1 of the service against the sources of the previous release.
 func buildRelease(t *testing.T) string {
 	const service = "internal/test/torture/everything/testdata/ledger"
 	dir := t.TempDir()

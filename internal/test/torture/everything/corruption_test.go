@@ -25,7 +25,7 @@ func (r *run) corruptStates() {
 	}
 }
 
-// corruptState waits for the rebuild. It returns false if the group has no entries.
+// corruptState corrupts a group's state file, and waits until the node has rebuilt it. It returns false if the group has no entries.
 func (r *run) corruptState(n *proctest.Node, group uint64) bool {
 	const detected, rebuilt = "on-disk state is corrupted, rebuilding it from a peer", "on-disk state rebuilt"
 	detections, rebuilds, hasEntries := r.timesLogged(n, detected), r.timesLogged(n, rebuilt), false
@@ -35,7 +35,7 @@ func (r *run) corruptState(n *proctest.Node, group uint64) bool {
 		if err == nil {
 			defer func() { must(r.t, file.Close()) }()
 		}
-		if r.timesLogged(n, detected) > detections { // checked after opening, so that the replacement stays intact
+		if r.timesLogged(n, detected) > detections { // checked after opening, so that the rebuilt file is never corrupted
 			return true
 		}
 		must(r.t, err)

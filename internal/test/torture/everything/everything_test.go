@@ -46,13 +46,13 @@ func TestEverything(t *testing.T) {
 	t.Logf("to repeat: -everything.release=%s -everything.rounds=%d -everything.seed=%d", *release, *rounds, *seed)
 
 	r := newRun(t)
-	r.step("bootstrap the release", (*run).bootstrap)
+	r.step("bootstrap with the previous release", (*run).bootstrap)
 	r.startBackup()
 	r.startWriters()
 	r.startWatchers()
 	r.awaitWrites()
 
-	r.step("kill a node of the release", (*run).killOne)
+	r.step("kill a node of the previous release", (*run).killOne)
 	r.step("upgrade", (*run).upgrade)
 	r.startConsumers()
 	r.step("switch two nodes to disk", (*run).switchToDisk)
@@ -61,7 +61,7 @@ func TestEverything(t *testing.T) {
 			r.step(faults[i].name, faults[i].inject)
 		}
 	}
-	r.step("short-lived users, during the hold", (*run).admitVisitors)
+	r.step("short-lived users, during the upgrade hold", (*run).admitVisitors)
 	r.step("activate version 2", (*run).activate)
 	r.step("roll back writes", (*run).revokeWrites)
 	r.step("rejoin with state files", (*run).rejoinWithStateFiles)

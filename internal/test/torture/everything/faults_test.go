@@ -61,7 +61,7 @@ func (r *run) randomNode(nodes []*proctest.Node) *proctest.Node {
 
 func (r *run) bootstrap() { r.start(r.members...) }
 
-// killOne requires that writes continue while the node is down.
+// killOne kills a random member, checks that writes continue, and restarts the member.
 func (r *run) killOne() {
 	n := r.randomMember()
 	r.kill(n)
@@ -69,8 +69,8 @@ func (r *run) killOne() {
 	r.start(n)
 }
 
-// freezeLeader stops the process that leads group 1 until another node leads it. The requests in flight must survive that,
-// and the successor must run WhileLeader.
+// freezeLeader suspends the leader of group 1 until another node is elected. In-flight requests must still complete,
+// and the new leader must run WhileLeader.
 func (r *run) freezeLeader() {
 	leaderWrites := func() (count int) {
 		for _, n := range r.members {
@@ -90,7 +90,7 @@ func (r *run) killAll() {
 	r.start(r.members...)
 }
 
-// wipe alternates between disk and memory nodes. After the node has rejoined, it restarts with a state that loads slowly.
+// wipe erases a member's data, alternating between disk and memory nodes. After the member has rejoined, wipe calls restartSlowly.
 func (r *run) wipe() {
 	n := r.randomMemberWith([]string{onDisk, inMemory}[r.wipes%2])
 	r.wipes++
@@ -106,7 +106,8 @@ func (r *run) pauseFile(n *proctest.Node) string {
 // loadTime is long enough for the periodic tasks of a loading node to run several times.
 const loadTime = 4 * time.Second
 
-// restartSlowly requires that a node is alive but not ready while it loads its state, and that the others keep serving.
+// restartSlowly restarts a node, and pauses it while it loads its state. It checks that the node is live but not ready during the
+// pause, and that the other nodes keep serving.
 func (r *run) restartSlowly(n *proctest.Node) {
 	r.connect(fmt.Sprint("snapshot --all-groups ", n.ID))
 	r.kill(n)
@@ -146,7 +147,7 @@ func (r *run) moveShards() {
 }
 
 // upgrade is a rolling restart with the binary of the working tree. After the first restart, it also kills a node.
-// Afterwards, the writers use the features that the release lacks.
+// Afterwards, the writers use the features that the previous release lacks.
 func (r *run) upgrade() {
 	for _, n := range r.members {
 		if formats := n.Report().Formats; formats != nil {
@@ -174,12 +175,13 @@ func (r *run) upgrade() {
 	r.publishing.Store(true)
 }
 
-// downgradeOne runs the release again on one member, which upgrade.hold must allow although all members were upgraded.
+// downgradeOne downgrades one member to the previous release, and upgrades it again. With upgrade.hold set, this must work even
+// after all members were upgraded.
 func (r *run) downgradeOne() {
 	r.requireDowngrade()
 	n := r.randomMember()
 	r.connect(fmt.Sprint("snapshot --all-groups ", n.ID))
-	for _, program := range []string{"", r.upgraded} { // the cluster's default is the release
+	for _, program := range []string{"", r.upgraded} { // "" selects the previous release
 		r.terminate(n)
 		n.Program = program
 		r.start(n)
@@ -188,9 +190,9 @@ func (r *run) downgradeOne() {
 	}
 }
 
-// requireDowngrade checks that connect status allows a downgrade to the release.
+// requireDowngrade checks that connect status allows a downgrade to the previous release.
 func (r *run) requireDowngrade() {
-	if r.releasedFormat == rollout.NewestFormat { // the release has activated it, because it bootstrapped the cluster with a hold
+	if r.releasedFormat == rollout.NewestFormat { // the previous release already activated this format at bootstrap
 		r.requireStatus(fmt.Sprint("downgrade: not possible below Connect ", r.releasedFormat))
 	} else {
 		r.requireStatus("downgrade: possible")

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// fillDisks fills the disk of one node of each storage.
+// fillDisks fills the disk of a memory node, and then that of a disk node.
 func (r *run) fillDisks() {
 	r.fillDisk(inMemory)
 	r.settle()
@@ -43,7 +43,7 @@ func (r *run) fillDisk(storage string) {
 	filler, err := os.Create(filepath.Join(disk, "filler"))
 	must(r.t, err)
 	r.await(fmt.Sprintf("node %d rejects commands for lack of space", n.ID), func() bool {
-		must(r.t, writeUntilFull(filler)) // again in each round, because the node frees space
+		must(r.t, writeUntilFull(filler)) // refill on each poll, because the node frees space
 		status := n.Report()
 		return status.Log.Full || timesFull() > before || status.Disk.Shortage == admin.ShortageNoCommands
 	})

@@ -9,7 +9,7 @@ import (
 // listings holds what the inspection commands have printed for all shards.
 type listings struct {
 	effects        []listedEffect
-	pending        []*write // their ordered effects were pending throughout the listing; others may have been too
+	pending        []*write // writes whose ordered effects must be listed; the listing may also contain others
 	timers, events []string // IDs
 }
 
@@ -30,13 +30,13 @@ func list[Row any](r *run, command string) (rows []Row) {
 	return rows
 }
 
-// listEffects must run during the outage, after the writers have stopped.
+// listEffects records the output of connect effects list. It must run during the outage, after the writers have stopped.
 func (r *run) listEffects() {
 	r.history.listed.pending = r.undelivered()
 	r.history.listed.effects = list[listedEffect](r, "effects list")
 }
 
-// listTimersAndFeed must run when the state no longer changes.
+// listTimersAndFeed records the timers and feed events that the CLI lists. It must run when the state no longer changes.
 func (r *run) listTimersAndFeed() {
 	listed := &r.history.listed
 	for _, timer := range list[struct{ Key string }](r, "timers list") {

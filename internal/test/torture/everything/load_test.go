@@ -303,8 +303,8 @@ func (r *run) stopWatchers() {
 	r.cancelWatches()
 }
 
-// startReceiver starts the system that effects call, and returns its URL. Each attempt gets another receipt. Every tenth attempt
-// fails after it is recorded, like one whose response is lost.
+// startReceiver starts the HTTP server that effects call, and returns its URL. Each attempt gets a unique receipt. Every tenth attempt
+// fails after it is recorded, to simulate a lost response.
 func (r *run) startReceiver() string {
 	r.history.deliveries = map[string][]delivery{}
 	attempts := 0

@@ -17,8 +17,8 @@ import (
 // memoryLimit is limits.memory of every node, in bytes.
 const memoryLimit = 160 << 20
 
-// fillMemory adds ballast until the cluster rejects it. Then it kills a node of each storage, which must recover the full state
-// within the limit, and frees the ballast. There are three members, so each stores all of it.
+// fillMemory adds ballast until the cluster rejects it. It then kills a memory node and a disk node, which must recover the full
+// state within the memory limit. Finally it frees the ballast. With three members, each one stores all of the ballast.
 func (r *run) fillMemory() {
 	accepted := 0
 	for accepted*ledger.BallastBytes <= memoryLimit {
@@ -44,7 +44,7 @@ func (r *run) fillMemory() {
 		r.cluster.Ready()
 	}
 
-	// Reads and commands that free memory continue. An attempt with an unknown outcome may have added one more key.
+	// Reads and commands that free memory must still work. An attempt with an unknown outcome may have added one more key.
 	c := r.openClient("ann")
 	defer c.Close()
 	if stored := r.readSizes(c).Ballast; stored < accepted {

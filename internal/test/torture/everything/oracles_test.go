@@ -15,8 +15,8 @@ import (
 type history struct {
 	writes          []*write              // all are acknowledged
 	deliveries      map[string][]delivery // by the ID of the entry
-	attempts        []attempt             // of ordered effects, in the order of their arrival
-	visits          []visit               // by the number of the visitor
+	attempts        []attempt             // delivery attempts of ordered effects, in the order of their arrival
+	visits          []visit               // indexed by visitor number
 	consumed        topics
 	listed          listings
 	watches         []*watch
@@ -30,7 +30,7 @@ type write struct {
 	key                    string // the idempotency key, or "" for a write in a session
 	isPublished            bool   // it uses ledger.Publish instead of ledger.Append
 	minVersion, maxVersion int    // the service versions that may have applied it
-	responses              []int  // to the write and to its repetitions
+	responses              []int  // the positions returned for the write and for its retries
 }
 
 // delivery is an attempt of an effect, as the receiver saw it. The receipt of a failed attempt is empty.
@@ -131,7 +131,7 @@ func compare[E comparable](v *violations, what string, got, want []E) {
 	}
 }
 
-// oracles check the guarantees of one feature each. The service deduplicates nothing, so it exposes every repeated step.
+// oracles check the guarantees of one feature each. The service deduplicates nothing, so any duplicate execution is visible.
 //
 //   - writes: Each was applied once, as its user. Its response matches the state, also when its key is resent after the restore.
 //   - visitors: Each short-lived user's write was applied once. Returning users get the same response, even after the restore.

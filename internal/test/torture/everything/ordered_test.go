@@ -76,8 +76,8 @@ func (r *run) readDispatches(c *client.Client) map[string]ledger.Dispatch {
 	return all
 }
 
-// checkOrderedEffects requires that an item first arrives after the attempt that became the result of the previous item with its
-// tenant and order key. Other attempts of that previous item may arrive at any later time, because deposed leaders send duplicates.
+// checkOrderedEffects checks that items with the same tenant and order key are delivered in order: an item's first attempt must
+// follow the attempt that completed its predecessor. Late duplicates of the predecessor are allowed, because deposed leaders send them.
 func checkOrderedEffects(h *history) (v violations) {
 	first, committed := map[string]int{}, map[string]int{} // indexes in h.attempts, by ID
 	for i, a := range h.attempts {

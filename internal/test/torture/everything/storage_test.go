@@ -51,7 +51,7 @@ func (r *run) requireStorage(n *proctest.Node) {
 }
 
 // rejoinWithStateFiles moves all members to disk, so that every leader can send its file, and wipes one of them. That member is killed
-// once it has installed the first file. The step must follow the end of the hold, before which files may lack digests.
+// once it has installed the first file. This step must run after the upgrade is finalized, because older files may lack digests.
 func (r *run) rejoinWithStateFiles() {
 	n, diskNodes := r.randomMemberWith(onDisk), slices.Clone(r.diskNodes)
 	converted := slices.DeleteFunc(slices.Clone(r.members), func(n *proctest.Node) bool { return r.storage(n) == onDisk })

@@ -41,7 +41,7 @@ func (r *run) checkIndex(c *client.Client, dispatches map[string]ledger.Dispatch
 			}
 		}
 		if !slices.Equal(got, want) {
-			r.t.Errorf("the index has %d dispatches of %s, and differs from the table, which has %d", len(got), account, len(want))
+			r.t.Errorf("index returned %d dispatches for account %s, want the same %d as a table scan", len(got), account, len(want))
 		}
 	}
 }

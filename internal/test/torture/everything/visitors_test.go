@@ -60,7 +60,7 @@ func (r *run) bearerToken(user string) string {
 	return text + "." + encode(ed25519.Sign(providerKey, []byte(text)))
 }
 
-// admitVisitors sends the writes of half of the visitors. Then some of all visitors so far return.
+// admitVisitors sends the writes of half of the visitors. It then resends a sample of all visitors' writes so far.
 func (r *run) admitVisitors() {
 	var numbers []int
 	for range visitors / 2 {
