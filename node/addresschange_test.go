@@ -137,7 +137,7 @@ func (s *fleet) copied() *fleet {
 	return c
 }
 
-// awaitAddresses waits until the running nodes serve and report the addresses of a file, and checks that no change follows.
+// awaitAddresses waits until the running nodes are ready and report the addresses in file. It then checks that the membership is stable.
 func (s *fleet) awaitAddresses(file []node.Member) {
 	s.t.Helper()
 	running := slices.Sorted(maps.Keys(s.nodes))
@@ -162,7 +162,7 @@ func (s *fleet) awaitAddresses(file []node.Member) {
 	before, _ := reports()
 	time.Sleep(30 * tick)
 	if after, agree := reports(); !agree || after != before {
-		s.t.Fatalf("want %v; the members were\n%sand are\n%s", file, before, after)
+		s.t.Fatalf("want stable members %v, got\n%sand then\n%s", file, before, after)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestAddressesChangeThroughConfig(t *testing.T) {
 	}
 }
 
-func TestOnlyMemberMoves(t *testing.T) {
+func TestSingleNodeChangesAddress(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newStoredAddressFleet(t, 1)
 		s.down(1)
@@ -218,7 +218,7 @@ func TestOnlyMemberMoves(t *testing.T) {
 	})
 }
 
-func TestMajorityMovesWhileTheRestIsDown(t *testing.T) {
+func TestQuorumChangesAddressesWhileMemberIsDown(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newStoredAddressFleet(t, 3)
 		file := withNewAddresses(s.files[1], 1, 2)
@@ -246,8 +246,8 @@ func TestRotatedAddressesAreStored(t *testing.T) {
 	})
 }
 
-// The members move one at a time, and each file has only its own node's new addresses. The last node cannot distinguish that from a move
-// of the entire cluster, so it needs an explicit change. Its file must not revert the other moves.
+// The members change addresses one at a time, and each config has only its own node's new addresses. The last node cannot distinguish this
+// from a move of the entire cluster, so it needs an explicit change. Its stale config must not revert the other addresses.
 func TestStaleConfigDoesNotRevertAddresses(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newStoredAddressFleet(t, 3)
@@ -301,7 +301,7 @@ func TestAddressChangeWithConflictingConfigs(t *testing.T) {
 // The initial members get new ports but keep their peer addresses. Their file omits a member that was added later.
 func TestNewPortsKeepAnAddedMember(t *testing.T) {
 	t.Parallel()
-	for name, alsoAdmin := range map[string]bool{"client, while it is down": false, "client and admin, while it is cut off": true} {
+	for name, alsoAdmin := range map[string]bool{"client port, member down": false, "both ports, member partitioned": true} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s := newFleet(t, 2, 0, 1)
 			file, version := slices.Clone(s.files[1]), s.groups[1].Membership().Version
@@ -329,7 +329,7 @@ func TestNewPortsKeepAnAddedMember(t *testing.T) {
 	}
 }
 
-// A member that the others reach through a relay has not moved.
+// A member's configured address differs from the stored one, where its peers still reach it through a relay. The stored address is kept.
 func TestStoredRelayAddressIsKept(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newStoredAddressFleet(t, 3)
@@ -351,8 +351,8 @@ func TestStoredRelayAddressIsKept(t *testing.T) {
 	})
 }
 
-// Staging runs on copies of the directories of production, with new addresses.
-func TestCopiesNeverDialTheOriginals(t *testing.T) {
+// A staging cluster runs on copies of production's data directories, with new addresses. It must never dial a production node.
+func TestClonedClusterNeverDialsOriginal(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, test := range map[string]struct{ named, started int }{
@@ -394,8 +394,9 @@ func TestCopiesNeverDialTheOriginals(t *testing.T) {
 	}
 }
 
-// The file of staging still has the address of member 3 of production.
-func TestCopiesWithAStaleAddressAreRejected(t *testing.T) {
+// A staging cluster runs on copies of production's data directories, and its config still has the address of production's member 3.
+// Production must not be affected.
+func TestClonedClusterWithStaleAddressIsRejected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for name, setup := range map[string]func(*testing.T) *fleet{

@@ -16,9 +16,9 @@ import (
 
 const backlogTimeout = 100 * tick
 
-// startCostly starts a group that member 1 leads. A command that is a duration takes that long, times the member's factor.
-// The groups are indexed by member ID.
-func startCostly(t *testing.T, factors ...time.Duration) (*testCluster, map[uint64]*node.Group) {
+// startSlowGroup starts a group that member 1 leads, and returns its replicas by member ID. Each command is a duration. Executing it takes
+// that duration multiplied by the member's factor.
+func startSlowGroup(t *testing.T, factors ...time.Duration) (*testCluster, map[uint64]*node.Group) {
 	c := newTestCluster(t, len(factors), func(o *node.Options) {
 		private.Of(o).SetRequests(backlogTimeout, func(command []byte) string { return string(command) })
 	})
@@ -47,7 +47,7 @@ func startCostly(t *testing.T, factors ...time.Duration) (*testCluster, map[uint
 	return c, groups
 }
 
-func goMany(g *node.Group, count int, command string) (calls []node.Call) {
+func proposeAsync(g *node.Group, count int, command string) (calls []node.Call) {
 	for range count {
 		calls = append(calls, g.Go([]byte(command)))
 	}
@@ -59,8 +59,8 @@ func TestBacklogRanksTransferTargets(t *testing.T) {
 	for name, factors := range map[string][]time.Duration{"one lags": {0, 4, 0}, "all lag": {0, 4, 1}} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
-				c, groups := startCostly(t, factors...)
-				allApplied(t, goMany(groups[1], 200, "5ms"))
+				c, groups := startSlowGroup(t, factors...)
+				allApplied(t, proposeAsync(groups[1], 200, "5ms"))
 				time.Sleep(20 * tick)
 				if got := groups[2].Status().ApplyBacklog; got < 3 || got > 4.5 {
 					t.Errorf("backlog = %v s, want about 3.6", got)
@@ -82,23 +82,23 @@ func TestBacklogStaysWithinRequestTimeout(t *testing.T) {
 	for name, member := range map[string]uint64{"local": 1, "forwarded": 2} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
-				_, groups := startCostly(t, 1, 1, 1)
+				_, groups := startSlowGroup(t, 1, 1, 1)
 				ctx, cancel := context.WithCancel(t.Context())
 				var callers sync.WaitGroup
 				for range 100 {
 					callers.Go(func() { _, _ = groups[member].Propose(ctx, []byte("20ms")) })
-					goMany(groups[member], 6, "20ms")
+					proposeAsync(groups[member], 6, "20ms")
 					time.Sleep(2 * tick)
 				}
 				start := time.Now()
 				allApplied(t, []node.Call{groups[1].Go(typed.Tick()), groups[1].GoRead(nil, node.Linearizable)})
 				if took := time.Since(start); took > backlogTimeout {
-					t.Errorf("a tick and a read took %v", took)
+					t.Errorf("a tick and a read took %v, want at most backlogTimeout", took)
 				}
 				cancel()
 				callers.Wait()
 				time.Sleep(backlogTimeout)
-				allApplied(t, goMany(groups[member], 500, "0s"))
+				allApplied(t, proposeAsync(groups[member], 500, "0s"))
 			})
 		})
 	}
@@ -106,25 +106,25 @@ func TestBacklogStaysWithinRequestTimeout(t *testing.T) {
 
 func TestBacklogInOneBatchIsNotAStall(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		_, groups := startCostly(t, 1, 1, 1)
-		goMany(groups[1], 500, "20ms")
+		_, groups := startSlowGroup(t, 1, 1, 1)
+		proposeAsync(groups[1], 500, "20ms")
 		time.Sleep(80 * tick)
 		for id, g := range groups {
 			if s := g.Status(); g.Ready() != nil || s.Leader != 1 || !s.Overloaded {
 				t.Errorf("member %d: Ready() = %v, status %+v", id, g.Ready(), s)
 			}
 		}
-		_, err := goMany(groups[1], 2, "20ms")[1].Wait(background(t))
+		_, err := proposeAsync(groups[1], 2, "20ms")[1].Wait(background(t))
 		overloaded(t, "a write", err)
 	})
 }
 
 func TestBacklogOfOneSlowCommandRejectsNothing(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		_, groups := startCostly(t, 1)
-		calls := goMany(groups[1], 1, "900ms")
+		_, groups := startSlowGroup(t, 1)
+		calls := proposeAsync(groups[1], 1, "900ms")
 		for range 60 {
-			calls = append(calls, goMany(groups[1], 20, "100us")...)
+			calls = append(calls, proposeAsync(groups[1], 20, "100us")...)
 			time.Sleep(tick)
 		}
 		allApplied(t, calls)
@@ -142,7 +142,7 @@ func TestReadyNamesHangingCommand(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
-				_, groups := startCostly(t, 1)
+				_, groups := startSlowGroup(t, 1)
 				hang(groups[1])
 				time.Sleep(60 * tick)
 				if got := fmt.Sprint(groups[1].Ready()); !strings.Contains(got, want) {

@@ -44,7 +44,7 @@ func TestBootstrapWaitsForAStartingNode(t *testing.T) {
 			first, joins := pair(t)
 			two := openNode(t, joins)
 			g := startGroup(t, openNode(t, first))
-			time.Sleep(5 * longEnough)
+			time.Sleep(5 * settleTime)
 			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), "nodes 2 are still starting") {
 				t.Fatalf("node 1: Ready = %v, want it to wait for node 2", err)
 			}
@@ -99,7 +99,7 @@ func TestMemberThatBootstrappedAloneRejectsClients(t *testing.T) {
 	})
 }
 
-// An older cluster dials an established single node by mistake, as its own member 1.
+// An older cluster is misconfigured with an established single node as its member 1. The single node must continue to serve.
 func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		staging, production := newSite(t), newSite(t)
@@ -111,12 +111,13 @@ func TestEstablishedSingleNodeIgnoresDials(t *testing.T) {
 		production.bootstrap(1)
 		staging.addresses[1] = production.addresses[1]
 		staging.start(2, []uint64{1, 2, 3})
-		time.Sleep(longEnough)
-		production.serve(1)
+		time.Sleep(settleTime)
+		production.wantServing(1)
 	})
 }
 
-// All nodes boot without their volumes, and bootstrap. Remounting one volume makes them reject clients; a quorum restores service.
+// All nodes start with their volumes unmounted, and bootstrap a second cluster. Once one volume is remounted, the other nodes reject
+// clients. Remounting a quorum of volumes restores the original cluster.
 func TestBootstrapWithoutTheVolumes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s, all := newSite(t), []uint64{1, 2, 3}
@@ -127,11 +128,11 @@ func TestBootstrapWithoutTheVolumes(t *testing.T) {
 		s.bootstrap(all...)
 		s.dir = volumes
 		s.start(1, all)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		s.wantRejected("probably bootstrapped by mistake", 2, 3)
 		s.start(2, all)
-		time.Sleep(longEnough)
-		s.serve(1, 2)
+		time.Sleep(settleTime)
+		s.wantServing(1, 2)
 		s.wantRejected(uuid, 3)
 		if err := s.nodes[3].Err(); err != nil {
 			t.Errorf("the conflict has stopped node 3: %v", err)
@@ -143,7 +144,7 @@ func TestBootstrapWithoutTheVolumes(t *testing.T) {
 // and do not disturb it either way.
 func TestReplacedMembersAreReinstalled(t *testing.T) {
 	fulltest.Only(t)
-	for name, namesOthers := range map[string]bool{"with the current file": true, "with the first file": false} {
+	for name, namesOthers := range map[string]bool{"current config": true, "original config": false} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c := newTestCluster(t, 3, nil)
 			c.ready()
@@ -152,16 +153,16 @@ func TestReplacedMembersAreReinstalled(t *testing.T) {
 			for id := uint64(1); id <= 3; id++ {
 				c.wipe(id)
 			}
-			time.Sleep(longEnough)
+			time.Sleep(settleTime)
 			if namesOthers {
 				c.options.Others = joined
 			}
 			for id := uint64(1); id <= 3; id++ {
 				c.start(id)
 			}
-			time.Sleep(5 * longEnough)
+			time.Sleep(5 * settleTime)
 			if uuid := c.nodes[1].Cluster().UUID; (uuid == "") != namesOthers || uuid == c.nodes[4].Cluster().UUID {
-				t.Errorf("node 1 has the UUID %q", uuid)
+				t.Errorf("node 1: unexpected cluster UUID %q", uuid)
 			}
 			c.serves(1, 4, 5, 6)
 		}))

@@ -25,19 +25,19 @@ func (s *site) bootstrapWithout(lost uint64) {
 		time.Sleep(tick / 10)
 	}
 	s.wipe(lost)
-	time.Sleep(longEnough)
+	time.Sleep(settleTime)
 	s.stop(all...)
 }
 
 // advanceTerms gives a cluster later terms and a longer log, and leaves it running.
-func (s *site) advanceTerms(first []uint64, ids ...uint64) {
+func (s *site) advanceTerms(initialMembers []uint64, ids ...uint64) {
 	s.t.Helper()
 	for range 4 {
 		for _, id := range ids {
-			s.start(id, first)
+			s.start(id, initialMembers)
 		}
-		time.Sleep(longEnough)
-		s.serve(ids...)
+		time.Sleep(settleTime)
+		s.wantServing(ids...)
 	}
 }
 
@@ -68,22 +68,22 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 				if s.bootstrap(other...); otherIsAhead {
 					s.advanceTerms(other, other...)
 				}
-				time.Sleep(longEnough)
+				time.Sleep(settleTime)
 				before := s.positions(other...)
 
 				s.start(1, all)
-				time.Sleep(longEnough)
+				time.Sleep(settleTime)
 				if leader := s.nodes[1].Group(1).Leader(); leader != 0 {
 					t.Errorf("node %d leads with a vote of the other cluster", leader)
 				}
 				s.start(2, all)
-				time.Sleep(2 * longEnough)
-				s.serve(1, 2)
+				time.Sleep(2 * settleTime)
+				s.wantServing(1, 2)
 				if after := s.positions(other...); after != before {
 					t.Errorf("the other cluster moved from\n%s\nto\n%s", before, after)
 				}
 				if got := s.nodes[1].BeganApart(); len(got) != 1 || got[3] != s.nodes[3].Incarnation() {
-					t.Errorf("node 1 reports %v", got)
+					t.Errorf("node 1: BeganApart = %v, want only node 3", got)
 				}
 				if len(other) == 1 {
 					s.wantRejected("probably bootstrapped by mistake", 3)
@@ -95,9 +95,9 @@ func TestMemberOfAnotherClusterIsRejected(t *testing.T) {
 				s.stop(other...)
 				s.wipe(3)
 				s.start(3, all)
-				time.Sleep(s.replaceAfter + 2*longEnough)
-				if s.serve(all...); len(s.nodes[1].BeganApart()) > 0 {
-					t.Errorf("node 1 still reports %v", s.nodes[1].BeganApart())
+				time.Sleep(s.replaceAfter + 2*settleTime)
+				if s.wantServing(all...); len(s.nodes[1].BeganApart()) > 0 {
+					t.Errorf("node 1: BeganApart = %v, want none", s.nodes[1].BeganApart())
 				}
 			}))
 		}
@@ -112,15 +112,15 @@ func TestBootstrappedNodeCannotBeAdded(t *testing.T) {
 		s.advanceTerms([]uint64{1, 2, 3}, 1, 2, 3)
 		s.bootstrap(4)
 		before := s.positions(4)
-		ctx, cancel := context.WithTimeout(t.Context(), 5*longEnough)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*settleTime)
 		defer cancel()
 		if _, err := s.nodes[1].Group(1).ChangeMembership(ctx, node.Change{Add: []node.Member{{ID: 4, Address: s.addresses[4]}}}, nil); err == nil {
-			t.Error("the node was added")
+			t.Error("ChangeMembership succeeded, want an error")
 		}
 		if after := s.positions(4); after != before {
 			t.Errorf("node 4 moved from %s to %s", before, after)
 		}
-		s.serve(1, 2, 3)
+		s.wantServing(1, 2, 3)
 	})
 }
 
@@ -153,8 +153,8 @@ func TestMisconfiguredNodeDoesNotBlockBootstrap(t *testing.T) {
 			for _, id := range all {
 				s.start(id, all, joining...)
 			}
-			time.Sleep(2 * longEnough)
-			s.serve(all...)
+			time.Sleep(2 * settleTime)
+			s.wantServing(all...)
 			if err, uuid := s.nodes[4].Group(1).Ready(), s.nodes[4].Cluster().UUID; !errors.Is(err, node.ErrNotAdded) || uuid != "" {
 				t.Errorf("node 4: UUID = %q, Ready = %v; want no UUID and ErrNotAdded", uuid, err)
 			}
@@ -169,7 +169,7 @@ func TestDifferentInitialMembersDoNotBootstrap(t *testing.T) {
 		s.start(1, []uint64{1, 2})
 		s.start(2, []uint64{1, 2, 3})
 		s.start(3, []uint64{2, 3})
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		if err := s.nodes[2].Group(1).Ready(); !strings.Contains(fmt.Sprint(err), "nodes 1 3 have not accepted the same initial members") {
 			t.Errorf("node 2: Ready = %v, want an initial member mismatch", err)
 		}

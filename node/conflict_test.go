@@ -24,8 +24,8 @@ type site struct {
 	replaceAfter time.Duration // 0 = the default
 }
 
-// longEnough is ten election timeouts, enough for nodes to query each other several times and for a conflict to stop a group.
-const longEnough = 100 * tick
+// settleTime is ten election timeouts, enough for nodes to query each other several times and for a conflict to stop a group.
+const settleTime = 100 * tick
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, dir: t.TempDir(), addresses: map[uint64]string{}, nodes: map[uint64]*node.Node{}}
@@ -35,15 +35,15 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// start starts or restarts a node. Its config lists first as the initial members, and joining with join = true.
-func (s *site) start(id uint64, first []uint64, joining ...uint64) {
+// start starts or restarts a node. Its config lists initialMembers, and the nodes in joining with join = true.
+func (s *site) start(id uint64, initialMembers []uint64, joining ...uint64) {
 	s.t.Helper()
 	s.stop(id)
 	o := node.Options{ClusterID: "test", ID: id, Dir: filepath.Join(s.dir, fmt.Sprint(id)), Tick: tick, SegmentBytes: segmentBytes,
 		ReplaceAfter: s.replaceAfter, Join: slices.Contains(joining, id), Logger: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
-	for _, other := range slices.Concat(first, joining) {
+	for _, other := range slices.Concat(initialMembers, joining) {
 		m := node.Member{ID: other, Address: s.addresses[other]}
-		if other == id || slices.Contains(first, other) {
+		if other == id || slices.Contains(initialMembers, other) {
 			o.Members = append(o.Members, m)
 		} else {
 			o.Others = append(o.Others, m)
@@ -77,12 +77,12 @@ func (s *site) bootstrap(ids ...uint64) {
 	for _, id := range ids {
 		s.start(id, ids)
 	}
-	time.Sleep(longEnough)
-	s.serve(ids...)
+	time.Sleep(settleTime)
+	s.wantServing(ids...)
 }
 
-// serve checks that the nodes accept writes.
-func (s *site) serve(ids ...uint64) {
+// wantServing checks that the nodes accept writes.
+func (s *site) wantServing(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
 		g := s.nodes[id].Group(1)
@@ -116,17 +116,33 @@ func TestSeparateClustersWithSharedConfig(t *testing.T) {
 	fulltest.Only(t)
 	type ids = []uint64
 	for name, test := range map[string]struct {
-		clusters              []ids
-		first, joining, serve ids
+		clusters                             []ids
+		initialMembers, joining, wantServing ids
 	}{
-		"three alone":          {clusters: []ids{{1}, {2}, {3}}, first: ids{1, 2, 3}},
-		"two alone":            {clusters: []ids{{1}, {2}}, first: ids{1, 2}},
-		"two and one":          {clusters: []ids{{1, 2}, {3}}, first: ids{1, 2, 3}, serve: ids{1, 2}},
-		"two and two":          {clusters: []ids{{1, 2}, {3, 4}}, first: ids{1, 2, 3, 4}},
-		"one joins three":      {clusters: []ids{{1, 2, 3}, {4}}, first: ids{1, 2, 3}, joining: ids{4}, serve: ids{1, 2, 3}},
-		"two join one":         {clusters: []ids{{1}, {2}, {3}}, first: ids{1}, joining: ids{2, 3}, serve: ids{1}},
-		"a pair joins":         {clusters: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3}, joining: ids{4, 5}, serve: ids{1, 2, 3}},
-		"half of a pair joins": {clusters: []ids{{1, 2, 3}, {4, 5}}, first: ids{1, 2, 3, 5}, joining: ids{4}, serve: ids{1, 2, 3}},
+		"three single-node clusters": {
+			clusters: []ids{{1}, {2}, {3}}, initialMembers: ids{1, 2, 3},
+		},
+		"two single-node clusters": {
+			clusters: []ids{{1}, {2}}, initialMembers: ids{1, 2},
+		},
+		"clusters of 2 and 1 nodes": {
+			clusters: []ids{{1, 2}, {3}}, initialMembers: ids{1, 2, 3}, wantServing: ids{1, 2},
+		},
+		"two 2-node clusters": {
+			clusters: []ids{{1, 2}, {3, 4}}, initialMembers: ids{1, 2, 3, 4},
+		},
+		"a single node joins a 3-node cluster": {
+			clusters: []ids{{1, 2, 3}, {4}}, initialMembers: ids{1, 2, 3}, joining: ids{4}, wantServing: ids{1, 2, 3},
+		},
+		"two single nodes join a third": {
+			clusters: []ids{{1}, {2}, {3}}, initialMembers: ids{1}, joining: ids{2, 3}, wantServing: ids{1},
+		},
+		"a 2-node cluster joins": {
+			clusters: []ids{{1, 2, 3}, {4, 5}}, initialMembers: ids{1, 2, 3}, joining: ids{4, 5}, wantServing: ids{1, 2, 3},
+		},
+		"one node of a 2-node cluster joins": {
+			clusters: []ids{{1, 2, 3}, {4, 5}}, initialMembers: ids{1, 2, 3, 5}, joining: ids{4}, wantServing: ids{1, 2, 3},
+		},
 	} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), slices.Concat(test.clusters...)
@@ -135,11 +151,11 @@ func TestSeparateClustersWithSharedConfig(t *testing.T) {
 			}
 			s.stop(all...)
 			for _, id := range all {
-				s.start(id, test.first, test.joining...)
+				s.start(id, test.initialMembers, test.joining...)
 			}
-			time.Sleep(longEnough)
-			s.serve(test.serve...)
-			s.wantRejected("two clusters", slices.DeleteFunc(all, func(id uint64) bool { return slices.Contains(test.serve, id) })...)
+			time.Sleep(settleTime)
+			s.wantServing(test.wantServing...)
+			s.wantRejected("two clusters", slices.DeleteFunc(all, func(id uint64) bool { return slices.Contains(test.wantServing, id) })...)
 		}))
 	}
 }
@@ -153,18 +169,18 @@ func TestOneOfTwoClustersIsKept(t *testing.T) {
 		s.stop(1, 2)
 		s.start(1, []uint64{1, 2})
 		s.start(2, []uint64{1, 2})
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		s.stop(2)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		s.wantRejected("there are two clusters", 1)
 
 		s.addresses[3] = s.addresses[2]
 		s.start(1, []uint64{1}, 3)
 		s.start(3, []uint64{1}, 3)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		changeMembers(t, s.nodes[1].Group(1), node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}})
-		time.Sleep(longEnough)
-		s.serve(1, 3)
+		time.Sleep(settleTime)
+		s.wantServing(1, 3)
 	})
 }
 
@@ -182,11 +198,11 @@ func TestNonMembersDoNotStopCluster(t *testing.T) {
 			for _, id := range test.outsiders {
 				s.start(id, slices.Concat(test.cluster, test.outsiders))
 			}
-			time.Sleep(longEnough)
+			time.Sleep(settleTime)
 			s.wantRejected("two clusters", test.outsiders...)
 			s.stop(test.outsiders...)
-			time.Sleep(longEnough)
-			s.serve(test.cluster...)
+			time.Sleep(settleTime)
+			s.wantServing(test.cluster...)
 		}))
 	}
 }
@@ -199,13 +215,13 @@ func TestMisconfiguredLeaderDoesNotStopFollowers(t *testing.T) {
 		s.bootstrap(4, 5)
 		s.stop(4, 5)
 		s.start(1, []uint64{1, 4, 5})
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		if err := s.nodes[2].Group(1).TransferLeadership(background(t), 1); err != nil {
 			t.Fatal(err)
 		}
 		s.bootstrap(4, 5)
 		s.wantRejected("two clusters", 1)
-		s.serve(2, 3)
+		s.wantServing(2, 3)
 	})
 }
 
@@ -221,14 +237,14 @@ func TestMemberThatBootstrappedAgainDoesNotServe(t *testing.T) {
 		for id := range uint64(3) {
 			s.start(id+1, []uint64{1, 2, 3})
 		}
-		time.Sleep(longEnough)
-		s.serve(1, 2)
+		time.Sleep(settleTime)
+		s.wantServing(1, 2)
 		s.wantRejected("two clusters", 3)
 	})
 }
 
-// An empty node with a member's ID starts to rejoin only if the cluster dials it, whether or not the member is running. A dial from an
-// unrelated node with the same ID as the rejecting peer does not count.
+// An empty node with a member's ID starts to rejoin only if the cluster dials it, whether or not the member is running. A connection from
+// another cluster must not trigger a rejoin, even if the node ID matches.
 func TestOnlyNodeAtMemberAddressRejoins(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		all := []uint64{1, 2, 3}
@@ -238,19 +254,19 @@ func TestOnlyNodeAtMemberAddressRejoins(t *testing.T) {
 		staging.addresses[3] = production.addresses[3]
 		staging.start(1, all)
 		staging.start(2, all)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		staging.wantRejected(production.addresses[3], 1, 2)
-		production.serve(all...)
+		production.wantServing(all...)
 
 		production.wipe(1)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		staging.wantRejected(production.addresses[3], 1, 2)
 		production.start(1, all)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		lost := production.nodes[1]
 		if err := lost.Group(1).Ready(); !errors.Is(err, node.ErrRejoining) || !errors.Is(err, node.ErrRefused) || lost.MeetsNamesake() {
 			t.Errorf("wiped member: Ready = %v, want ErrRejoining and ErrRefused without a conflict", err)
 		}
-		production.serve(2, 3)
+		production.wantServing(2, 3)
 	})
 }

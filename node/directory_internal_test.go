@@ -34,7 +34,7 @@ func createFiles(t *testing.T, dir string, count int) {
 	}
 }
 
-// A process can be killed in any state that this test observes. With a retired log, the restarted node would not bootstrap.
+// No intermediate state of DeleteLog may look like a retired log. A node that crashed in such a state would not bootstrap.
 func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 	for _, kind := range []string{"directory", "symlink"} {
 		t.Run(kind, func(t *testing.T) {

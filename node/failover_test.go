@@ -32,7 +32,7 @@ func newFailoverCluster(t *testing.T, size int, change func(*node.Options)) *tes
 	return c
 }
 
-// timeUntilWrite returns how long after start a group has acknowledged a write. An attempt may have reached the dead leader.
+// timeUntilWrite retries a write until it succeeds, and returns the time since start. Early attempts may be sent to the dead leader.
 func timeUntilWrite(t *testing.T, g *node.Group, start time.Time) time.Duration {
 	ctx := background(t)
 	for ctx.Err() == nil {
@@ -71,7 +71,7 @@ func TestAllGroupsFailOverWithinATick(t *testing.T) {
 				g := survivor.Group(id)
 				wg.Go(func() {
 					if took, now := timeUntilWrite(t, g, start), g.Status().Term; took >= failoverTick || now != term+1 {
-						t.Errorf("group %d: the first write took %v, and the term went from %d to %d", id, took, term, now)
+						t.Errorf("group %d: first write took %v, term %d -> %d; want one election within a tick", id, took, term, now)
 					}
 				})
 				wg.Go(func() {
@@ -105,9 +105,9 @@ func TestFastFailoverConditions(t *testing.T) {
 			c.stop(leader)
 			took := timeUntilWrite(t, c.groups[follower], start)
 			if test.isFast && took >= failoverTick {
-				t.Errorf("the first write took %v", took)
+				t.Errorf("first write took %v, want less than a tick", took)
 			} else if !test.isFast && took < 8*failoverTick {
-				t.Errorf("the first write took only %v", took)
+				t.Errorf("first write took %v, want at least 8 ticks", took)
 			}
 		}))
 	}
@@ -144,7 +144,7 @@ func TestFailoverBehindAProxy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := timeUntilWrite(t, c.nodes[before.Leader%3+1].Group(1), start); took >= failoverTick {
-			t.Errorf("the first write took %v", took)
+			t.Errorf("first write took %v, want less than a tick", took)
 		}
 	})
 }
@@ -153,7 +153,7 @@ func TestSpuriousElections(t *testing.T) {
 	for name, test := range map[string]struct {
 		outage    time.Duration
 		elections uint64
-	}{"connection resets cause none": {0, 0}, "outages of a proxy cause one for each run": {300 * time.Millisecond, 1}} {
+	}{"connection resets": {0, 0}, "repeated proxy outages": {300 * time.Millisecond, 1}} {
 		t.Run(name, virtually(func(t *testing.T) {
 			c, before := newProxiedCluster(t)
 			g := c.nodes[before.Leader].Group(1)

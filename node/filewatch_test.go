@@ -52,7 +52,7 @@ func TestDirectoryDeletedWhileRunning(t *testing.T) {
 		c.ready()
 		c.add(1, 7)
 		n, g := c.nodes[1], c.groups[1]
-		if _, err := g.Snapshot(background(t)); err != nil { // the node will look for this one first
+		if _, err := g.Snapshot(background(t)); err != nil { // OpenSnapshot tries this snapshot first
 			t.Fatal(err)
 		}
 		c.delete(c.nodeOptions(1).Dir)
@@ -132,7 +132,7 @@ func TestSnapshotDirectoryDeletedWhileRunning(t *testing.T) {
 	})
 }
 
-func TestSnapshotsDenied(t *testing.T) {
+func TestUnwritableSnapshotDirectoryIsReported(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
 		c.ready()
@@ -167,7 +167,8 @@ func TestDirectoryOfAnotherNode(t *testing.T) {
 	})
 }
 
-// A move to another file system and back leaves a copy at the old place. The node still writes to the deleted files.
+// The data directory is replaced by a copy, as after a move to another file system and back. The node's open files are deleted, so it must
+// keep rejecting writes.
 func TestDirectoryReplacedByCopyWhileRunning(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)

@@ -13,7 +13,7 @@ import (
 // node of the first by mistake, sees that it does not catch up, and removes it again. The first cluster must not be affected.
 func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 	fulltest.Only(t)
-	for name, joining := range map[string][]uint64{"its file names the node": {3}, "only the change names it": nil} {
+	for name, joining := range map[string][]uint64{"node listed in the config": {3}, "node not listed in the config": nil} {
 		t.Run(name, virtually(func(t *testing.T) {
 			s, all := newSite(t), []uint64{1, 2, 3}
 			s.bootstrap(all...)
@@ -25,23 +25,23 @@ func TestRemovalNoticeDoesNotCrossClusters(t *testing.T) {
 			s.advanceTerms([]uint64{4, 5}, 4, 5)
 			s.start(4, []uint64{4, 5}, joining...)
 			s.start(5, []uint64{4, 5}, joining...)
-			time.Sleep(longEnough)
+			time.Sleep(settleTime)
 
 			other := s.nodes[4].Group(1)
-			ctx, cancel := context.WithTimeout(t.Context(), longEnough)
+			ctx, cancel := context.WithTimeout(t.Context(), settleTime)
 			defer cancel()
 			if _, err := other.ChangeMembership(ctx, node.Change{Add: []node.Member{{ID: 3, Address: s.addresses[3]}}}, nil); err == nil {
-				t.Fatal("the node was added")
+				t.Fatal("ChangeMembership succeeded, want an error")
 			}
-			if s.serve(all...); t.Failed() {
+			if s.wantServing(all...); t.Failed() {
 				t.Fatal("the attempt to add the node has disturbed its cluster")
 			}
 			changeMembers(t, other, node.Change{Remove: []uint64{3}})
-			time.Sleep(longEnough)
+			time.Sleep(settleTime)
 			s.stop(4, 5)
 
 			time.Sleep(3 * time.Minute)
-			s.serve(all...)
+			s.wantServing(all...)
 		}))
 	}
 }

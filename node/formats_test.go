@@ -10,7 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// A node that starts while a member is down has no announcement from that member.
+// A node that starts while a member is down has no announcement of that member's supported formats. It may still use a format that the
+// group already uses, but not a new one.
 func TestFormatInUseNeedsNoAnnouncements(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, ctx := announcingCluster(t), background(t)

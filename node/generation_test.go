@@ -89,7 +89,7 @@ func TestCorruptGenerationIsRejected(t *testing.T) {
 	})
 }
 
-// A node that is added to a cluster which was recovered has no data, and so no generation of its own.
+// An empty node that joins a recovered cluster adopts the cluster's generation.
 func TestNewNodesAdoptTheGeneration(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, nil)
@@ -126,8 +126,8 @@ func TestNewNodesAdoptTheGeneration(t *testing.T) {
 	})
 }
 
-// A member with a new disk waits for a quorum while the operator recovers the cluster. It follows without a restart.
-func TestWaitingReplicaFollowsARecovery(t *testing.T) {
+// A wiped member waits for a quorum while the operator recovers the cluster. It adopts the new generation without a restart.
+func TestWaitingReplicaAdoptsRecoveredGeneration(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()

@@ -30,7 +30,7 @@ func TestSilentLeaderIsReplacedBeforeTheElectionTimeout(t *testing.T) {
 		g, start := c.nodes[before.Leader%3+1].Group(1), time.Now()
 		c.eachLinkOf(before.Leader, func(k *cable) { k.set(true) })
 		if took := timeUntilWrite(t, g, start); took > 5*failoverTick {
-			t.Errorf("the first write took %v", took)
+			t.Errorf("first write took %v, want at most 5 ticks", took)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		follower := c.nodes[before.Leader%3+1]
 		if leader := follower.Group(1).Leader(); leader == before.Leader || !private.Of(follower).AvoidsLeading(before.Leader) {
-			t.Fatalf("node %d leads, and node %d has the slow link", leader, before.Leader)
+			t.Fatalf("leader = %d, want node %d to avoid leading because of its slow link", leader, before.Leader)
 		}
 		time.Sleep(5 * time.Minute)
 		// With -node.jitter, the measured round trips differ slightly from the configured ones.
@@ -91,7 +91,7 @@ func TestLeaderWithASlowLinkTransfersLeadership(t *testing.T) {
 func TestLeaderStaysIfItsLinksAreNotWorse(t *testing.T) {
 	fulltest.Only(t)
 	for name, slowDown := range map[string]func(c *linkedCluster, leader uint64){
-		"it was always remote": func(c *linkedCluster, leader uint64) { c.setRoundTrip(leader, 200*time.Millisecond) },
+		"the leader's links were always slow": func(c *linkedCluster, leader uint64) { c.setRoundTrip(leader, 200*time.Millisecond) },
 		"all links slow down": func(c *linkedCluster, _ uint64) {
 			time.Sleep(10 * time.Second)
 			for id := range c.nodes {
@@ -108,7 +108,7 @@ func TestLeaderStaysIfItsLinksAreNotWorse(t *testing.T) {
 			slowDown(c, before.Leader)
 			time.Sleep(time.Minute)
 			if term := c.nodes[before.Leader].Group(1).Status().Term; term != before.Term {
-				t.Errorf("the term went from %d to %d", before.Term, term)
+				t.Errorf("term changed from %d to %d, want no election", before.Term, term)
 			}
 		}))
 	}
@@ -121,7 +121,7 @@ func TestConcurrentReadsTakeOneRoundTrip(t *testing.T) {
 		for id := range c.nodes {
 			c.setRoundTrip(id, roundTrip)
 		}
-		leader := c.nodes[before.Leader%3+1].Group(1) // it has not seen a fast round
+		leader := c.nodes[before.Leader%3+1].Group(1) // a new leader, which has not measured a fast round trip
 		if err := leader.TransferLeadership(background(t), before.Leader%3+1); err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +142,7 @@ func TestConcurrentReadsTakeOneRoundTrip(t *testing.T) {
 		}
 		running.Wait()
 		if mean := time.Duration(total.Load()) / (readers * reads); mean > roundTrip*5/4 {
-			t.Errorf("a read takes %v, and a round trip %v", mean, roundTrip)
+			t.Errorf("mean read latency = %v, want about one round trip (%v)", mean, roundTrip)
 		}
 	})
 }

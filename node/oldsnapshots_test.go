@@ -41,7 +41,7 @@ func TestFollowerDeclinesToSendForAnOldLeader(t *testing.T) {
 	})
 }
 
-// A follower of an earlier release sends its snapshot with the message of its leader. No other node runs meanwhile.
+// In earlier releases, a follower can send its snapshot on the leader's behalf. The receiver must accept such a snapshot.
 func TestSnapshotFromOldFollowerIsAccepted(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, behind, leader := lacksEntries(t)

@@ -36,7 +36,7 @@ func TestVoterKeepsItsLogWhenReplacedInAnotherGroup(t *testing.T) {
 		c.startOther(2, 3)
 		c.within("the empty disk's replica is a learner in group 2", func() bool { return version(2) > before })
 		c.stop(3)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		if m := c.nodes[2].Group(2).Membership(); m.Joint || len(m.NewDisks) != 1 {
 			t.Fatalf("membership = %s, want the new replica to be only a learner", &m)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// This node can connect to a member, but the member cannot connect back, so it may support every command. Once it connects and still
-// announces nothing, it counts as an old version.
+// A member that cannot connect to this node cannot announce its commands, and is assumed to support all of them. If it connects and still
+// announces nothing, it is treated as an old version.
 func TestMemberThatCannotAnnounceItsCommands(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		own, other := listen(t), listen(t)

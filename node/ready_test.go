@@ -49,7 +49,7 @@ func staysReady(t *testing.T, id uint64, g *node.Group, done <-chan struct{}) {
 	}
 }
 
-// A follower that is cut off from all others has no leader to wait for.
+// A follower reports ErrNoLeader while it is partitioned from all other nodes.
 func TestNotReadyWhenCutOff(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, tick)

@@ -12,8 +12,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Members 4 and 5 are removed, wiped and added again while node 3 is down. It has registered their former logs, and must still form a
-// quorum with them.
+// Members 4 and 5 are removed, wiped and added again while node 3 is down. Node 3 still has their previous incarnations registered, but
+// must form a quorum with them.
 func TestLaggingVoterAcceptsReinstalledMembers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -36,7 +36,7 @@ func TestLaggingVoterAcceptsReinstalledMembers(t *testing.T) {
 	})
 }
 
-// A member whose number is too high for random replica IDs joins only once.
+// A member whose ID is too large for random replica IDs cannot be added again after it loses its log.
 func TestHighMemberNumberIsNotAddedWithANewLog(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const high = 1 << 16
@@ -46,7 +46,7 @@ func TestHighMemberNumberIsNotAddedWithANewLog(t *testing.T) {
 		c.change(1, add)
 		c.change(1, node.Change{Remove: []uint64{high}})
 		c.wipe(high)
-		time.Sleep(longEnough)
+		time.Sleep(settleTime)
 		c.start(high)
 		if _, err := c.groups[1].ChangeMembership(background(t), add, nil); !errors.Is(err, node.ErrInvalidChange) {
 			t.Errorf("second ChangeMembership = %v, want ErrInvalidChange", err)
@@ -106,12 +106,13 @@ func TestEmptyNodeOfAnEarlierReleaseDoesNotStopCluster(t *testing.T) {
 		}
 		defer old.Close()
 		old.Start()
-		time.Sleep(longEnough)
-		s.serve(1, 2)
+		time.Sleep(settleTime)
+		s.wantServing(1, 2)
 	})
 }
 
-// A log on its own disk is moved file by file. After a crash before the superblocks, the next reset completes the move.
+// A WAL reset retires a log on a separate disk file by file. After a crash before the last superblock is moved, the next reset completes
+// the move.
 func TestInterruptedMoveOfALogIsCompleted(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)

@@ -162,7 +162,7 @@ func TestBootstrapIsLoggedOnce(t *testing.T) {
 
 // Every member, including one that joined later, loses its directory twice, so no replica ID equals a configured member ID. Logs, events
 // and status must still show only member IDs.
-func TestAllDirectoriesAreLostInTurn(t *testing.T) {
+func TestReplicaIDsStayHiddenAfterAllMembersRejoin(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		var log lockedBuffer
@@ -351,7 +351,7 @@ func TestDiskIsUnmountedDuringFirstElection(t *testing.T) {
 		c.swapDisk(3, disk)
 		c.start(3)
 		if m := c.registered().Voters[2]; m.Incarnation != c.nodes[3].Incarnation() {
-			t.Errorf("member 3 is registered with the incarnation %x, and has %x", m.Incarnation, c.nodes[3].Incarnation())
+			t.Errorf("member 3: registered incarnation = %x, want %x", m.Incarnation, c.nodes[3].Incarnation())
 		}
 		c.requireVoter(3, 4)
 	})
@@ -470,7 +470,7 @@ func TestDuplicateNodeDoesNotReplaceMember(t *testing.T) {
 			}
 		}
 		if now := c.groups[1].Membership(); now.Version != before.Version {
-			t.Errorf("the members have changed: %s", &now)
+			t.Errorf("membership = %s, want it unchanged", &now)
 		}
 	})
 }

@@ -333,7 +333,7 @@ func TestSnapshotsOnSeparateDiskAreRetired(t *testing.T) {
 	})
 }
 
-// A directory belongs to one process, also while its log is unreadable.
+// The data directory is locked even if its log is missing.
 func TestDirectoryWithoutALogIsLocked(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -399,7 +399,7 @@ func TestAddingMemberDoesNotApproveRejoin(t *testing.T) {
 		c.start(3)
 		c.awaitReadyError(3, "waiting for an operator")
 		if now := c.change(1, node.Change{Add: c.options.Members}); now.Version != before.Version {
-			t.Errorf("the members have changed: %s", &now)
+			t.Errorf("membership = %s, want it unchanged", &now)
 		}
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// A machine is left over from an earlier cluster of the same name, and dials the members. The present cluster is old, and ignores it.
-// Then the next version of the program starts a second group. The members must still ignore that machine.
+// A node left over from an earlier cluster with the same name dials the members of an established cluster, which ignore it. They must still
+// ignore it after they bootstrap a second group.
 func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
@@ -22,8 +22,8 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 		s.advanceTerms(all, all...) // after a restart the cluster no longer counts as newly bootstrapped
 
 		s.start(4, []uint64{1, 2, 3, 4})
-		time.Sleep(5 * longEnough)
-		if s.serve(all...); t.Failed() {
+		time.Sleep(5 * settleTime)
+		if s.wantServing(all...); t.Failed() {
 			t.Fatal("the non-member stopped the cluster before the second group started")
 		}
 
@@ -35,12 +35,12 @@ func TestSecondGroupDoesNotLetANonMemberFenceLogs(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(5 * longEnough)
+			time.Sleep(5 * settleTime)
 		}
 		upgrade()
-		s.serve(all...)
+		s.wantServing(all...)
 		s.start(4, []uint64{1, 2, 3, 4})
-		time.Sleep(5 * longEnough)
+		time.Sleep(5 * settleTime)
 		for _, id := range all {
 			if err := s.nodes[id].Err(); err != nil {
 				t.Errorf("node %d has stopped: %v", id, err)

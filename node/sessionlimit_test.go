@@ -62,7 +62,7 @@ func TestGroupKeepsMoreSessionsWhenTheyAreInUse(t *testing.T) {
 	})
 }
 
-// The table does not grow, so the earlier releases can still read the log.
+// New sessions evict idle ones instead of raising the session limit, so earlier releases can still read the log.
 func TestIdleSessionsAreEvictedForNewOnes(t *testing.T) {
 	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
@@ -78,7 +78,7 @@ func TestIdleSessionsAreEvictedForNewOnes(t *testing.T) {
 	})
 }
 
-// Member 3 announces nothing, as the first release does.
+// The session limit stays at 4,096 while member 3 announces no commands, like release 0.1.
 func TestSessionLimitDoesNotGrowWithOldMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := announcingCluster(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// Member 3 first announces nothing, so it stands for a release that cannot store owners.
+// Member 3 initially announces no commands, like a release that cannot store session owners. Only sessions that are opened after its
+// upgrade are restricted to their user.
 func TestSessionsGetOwnersAfterTheLastMemberIsUpgraded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, ctx := announcingCluster(t), background(t)

@@ -100,7 +100,7 @@ func TestDrainSkipsSlowMember(t *testing.T) {
 			t.Fatal("the leader does not learn that a follower is slow")
 		}
 		if err := c.nodes[leader].Drain(background(t)); err != nil || c.leader() == slow {
-			t.Errorf("node %d leads, and node %d is slow: %v", c.leader(), slow, err)
+			t.Errorf("leader = %d, want a node other than slow node %d; Drain = %v", c.leader(), slow, err)
 		}
 	})
 }
@@ -156,7 +156,7 @@ func TestOneLongSyncTransfersLeadershipIfCommittedEntriesWait(t *testing.T) {
 		c.groups[slow].Go(number(1))
 		time.Sleep(500 * time.Millisecond)
 		if leader := c.leader(); leader == slow || !private.Of(c.nodes[leader]).AvoidsLeading(slow) {
-			t.Errorf("node %d leads, and node %d has the slow disk", leader, slow)
+			t.Errorf("leader = %d, want node %d to avoid leading because of its slow disk", leader, slow)
 		}
 	})
 }

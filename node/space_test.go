@@ -43,7 +43,7 @@ func (h *heap) Restore(r io.Reader) error {
 	if err := binary.Read(r, binary.LittleEndian, &h.size); err != nil {
 		return err
 	}
-	_, err := io.Copy(io.Discard, r) // or the node keeps the snapshot
+	_, err := io.Copy(io.Discard, r) // the node would preserve a partly read snapshot
 	return err
 }
 
@@ -107,7 +107,7 @@ func (c *smallDisks) fill(size int) (added int) {
 		}
 		for id := range c.nodes {
 			if used := node.FilesSize(c.nodeOptions(id).Dir); used > c.size[id].Load() {
-				c.t.Fatalf("after %d bytes of commands node %d has %d bytes of files", added, id, used)
+				c.t.Fatalf("after %d bytes of commands: node %d uses %d bytes, more than its disk size", added, id, used)
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func TestLeaderDoesNotFillTheDisksOfItsQuorum(t *testing.T) {
 		c.size[c.leader()].Store(1 << 30)
 		c.fill(largeCommand)
 		if network.Jitter {
-			// The followers' levels arrive late, and two more commands can use up the small commands' share of these disks.
+			// The followers report their disk shortage late, so two more large commands can use up the space reserved for small ones.
 			for _, n := range c.nodes {
 				n.ReleaseDiskReserve()
 			}
@@ -171,7 +171,7 @@ func TestSmallCommandsDoNotExhaustReserve(t *testing.T) {
 		}
 		c.nodes[1].ReleaseDiskReserve()
 		if !c.accepts([]byte("clear")) {
-			t.Fatal("the command that deletes data is rejected after the release")
+			t.Fatal("the delete command is rejected after ReleaseDiskReserve")
 		}
 		c.stop(1) // restart from the only snapshot
 		c.start(1)
@@ -258,12 +258,12 @@ func TestIdleClusterWithLowDiskSpaceIsStable(t *testing.T) {
 		term := c.groups[next].Status().Term
 		time.Sleep(5 * time.Second)
 		if more, terms := c.writes.Load()-writes, c.groups[next].Status().Term-term; more != 0 || terms != 0 {
-			t.Errorf("%d snapshots were written and %d leaders elected while no client wrote", more, terms)
+			t.Errorf("idle cluster: got %d snapshots and %d elections, want none", more, terms)
 		}
 	})
 }
 
-// A node was killed when the snapshot that it wrote or received had taken the rest of its disk.
+// A node must start even if a partially written or received snapshot has filled its disk.
 func TestStartOnADiskFullOfAnUnfinishedSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		for _, suffix := range []string{".1.tmp", "." + strings.Repeat("00", len(snap.Manifest{}.Digest)) + ".part"} {
@@ -280,7 +280,7 @@ func TestStartOnADiskFullOfAnUnfinishedSnapshot(t *testing.T) {
 	})
 }
 
-// The few entries of a quiet group keep the segments that a busy group no longer needs. That space is not free.
+// A mostly idle group pins WAL segments that a busy group no longer needs. Those segments must not fill the disk.
 func TestQuietGroupDoesNotLetTheLogFillTheDisk(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newSmallDisks(t, 1, smallDisk)
@@ -297,7 +297,7 @@ func TestQuietGroupDoesNotLetTheLogFillTheDisk(t *testing.T) {
 				t.Fatalf("round %d: a command is rejected", i)
 			}
 			if used := node.FilesSize(c.nodeOptions(1).Dir); used > smallDisk {
-				t.Fatalf("round %d: the node has %d bytes of files", i, used)
+				t.Fatalf("round %d: disk usage = %d bytes, want at most smallDisk", i, used)
 			}
 		}
 	})

@@ -45,11 +45,11 @@ func TestBurstLeavesSpaceForDeletes(t *testing.T) {
 				}
 				time.Sleep(3 * time.Second) // virtual time; wait for measurements and early snapshots
 				if added < smallDisk/16 || added > smallDisk/2 {
-					t.Errorf("a disk of %d bytes has accepted %d", smallDisk, added)
+					t.Errorf("disk size = %d, accepted bytes = %d; want 1/16 to 1/2 of the disk", smallDisk, added)
 				}
 				for id := range c.nodes {
 					if used := node.FilesSize(c.nodeOptions(id).Dir); used > smallDisk {
-						t.Errorf("node %d has %d bytes of files", id, used)
+						t.Errorf("node %d: disk usage = %d bytes, want at most smallDisk", id, used)
 					}
 				}
 				if r, err := c.groups[id].Read(background(t), nil, node.Linearizable); err != nil || total(r.Answer) != uint64(added) {

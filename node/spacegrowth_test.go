@@ -29,7 +29,7 @@ var (
 	})
 )
 
-// The log does not show how much these commands add to an on-disk state.
+// Small commands can add far more to an on-disk state than to the log. They must be rejected while there is still space for a delete.
 func TestSmallCommandsThatAddMuchDataLeaveSpaceForDeletes(t *testing.T) {
 	fulltest.Only(t)
 	t.Run("many commands", func(t *testing.T) { testGrowth(t, 500, true) })
@@ -74,7 +74,7 @@ func testGrowth(t *testing.T, textsPerCommand int, mustFit bool) {
 			t.Error("the accepted commands do not fit on the disk")
 		}
 		if used := node.FilesSize(c.nodeOptions(1).Dir); used < diskBytes/2 || used > diskBytes {
-			t.Errorf("the files have %d of %d bytes", used, diskBytes)
+			t.Errorf("disk usage = %d bytes, want between half and all of %d", used, diskBytes)
 		}
 		if !c.accepts(remove.Command) {
 			t.Fatal("the command that deletes data is rejected")

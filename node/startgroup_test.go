@@ -274,7 +274,7 @@ func TestMajorityDoesNotBootstrapAGroupAgain(t *testing.T) {
 			c.startOther(2, 3, 4, 5)
 			time.Sleep(10 * time.Second) // virtual time
 			if c.nodes[3].Group(2).Ready() == nil {
-				t.Errorf("the group has a second history: the sum of 7 and 1 is %d", c.addTo(3, 2, 1))
+				t.Errorf("group 2 was bootstrapped twice: sum = %d after adding 7 and 1", c.addTo(3, 2, 1))
 			}
 		}))
 	}

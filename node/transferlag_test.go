@@ -11,7 +11,7 @@ import (
 // The target of a transfer is two ticks behind in applying. If a membership change is among its unapplied entries, raft drops
 // MsgTimeoutNow. The transfer must still succeed, and must not block writes for an election timeout.
 func TestTransferToATargetThatLagsInApplying(t *testing.T) {
-	for name, hasChange := range map[string]bool{"control": false, "change": true} {
+	for name, hasChange := range map[string]bool{"no membership change": false, "unapplied membership change": true} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
 				c := newTestCluster(t, 3, nil)
@@ -47,7 +47,7 @@ func TestTransferToATargetThatLagsInApplying(t *testing.T) {
 				start := time.Now()
 				c.add(leader, 1)
 				if blocked, err := time.Since(start), <-transferred; err != nil || blocked > 6*tick {
-					t.Errorf("a write waited %d ticks, and the transfer returned: %v", blocked/tick, err)
+					t.Errorf("write blocked for %d ticks, transfer error %v; want at most 6 and nil", blocked/tick, err)
 				}
 			})
 		})

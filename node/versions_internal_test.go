@@ -8,7 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// A replica that has applied nothing resembles one of a new group, although its log may contain a running index build.
+// A replica that has applied nothing must delay a version's activation. It looks like a replica of a new group, but its log may contain an
+// unfinished index build.
 func TestReplicaThatIsBehindDelaysActivation(t *testing.T) {
 	g := &Group{id: 2, node: new(Node), drive: &drive.Driver{Group: &drive.Group{Applier: new(drive.Applier)}}}
 	g.node.options.Rollout = &rollout.Link{Supported: typed.Versions{Oldest: 1, Newest: 3}, Rules: []string{"", "index", "index"}}

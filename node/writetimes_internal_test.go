@@ -29,7 +29,7 @@ func TestEachStageOfAWriteIsTimed(t *testing.T) {
 		timer.recordQueued(timer.now(), nil)
 		after(time.Millisecond)
 		timer.recordProposed([]*pb.Entry{entry(5, 2)})
-		timer.recordCommitted(5) // the others are faster than the disk of the leader
+		timer.recordCommitted(5) // the followers commit before the leader's fsync completes
 		timer.log(5, after(2*time.Millisecond))
 		after(4 * time.Millisecond)
 		timer.recordCommitted(4) // a different entry

@@ -26,7 +26,7 @@ var countBytes = statemachine.Write("count", func(s *byteCount, _ statemachine.M
 	return s.Bytes, nil
 })
 
-func TestReadStaysOnTheNodeThatExecutesIt(t *testing.T) {
+func TestSlowReadIsNotRetriedOnAnotherNode(t *testing.T) {
 	fulltest.Only(t)
 	for name, test := range map[string]struct {
 		first                   int // the client's first node, counted from the leader
@@ -94,7 +94,8 @@ func (c deadPathConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// The size of the write keeps the silent connection open, and the other nodes confirm the leader.
+// The network path to the leader silently drops data. A large write must fail over, although its size extends the connection's timeout and
+// the other nodes still report the same leader.
 func TestLargeWritesFailOverFromDeadPath(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		cluster := servertest.Start(t, server.Typed(newByteCount, countBytes), 3)

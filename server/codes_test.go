@@ -55,7 +55,7 @@ func TestRESPServiceCannotReturnReservedCodes(t *testing.T) {
 				t.Errorf("%T: %q, %v", caller, response, err)
 			}
 		}
-		// Older releases compare their responses with this one.
+		// The replicated response keeps the original code, because older releases compare it with theirs to detect divergence.
 		if result, err := s.Node().Group(1).Propose(t.Context(), buy.Command); string(result.Answer) != "-CLOSED shut\r\n" {
 			t.Errorf("Propose = %q, %v; want the original code", result.Answer, err)
 		}
@@ -93,7 +93,7 @@ func TestTypedServiceCannotReturnReservedCodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Older releases compare their responses with this one.
+		// The replicated response keeps the original code, because older releases compare it with theirs to detect divergence.
 		if result, err := s.Node().Group(1).Propose(t.Context(), request.Command); typed.ClusterCodeIn(result.Answer) != "UNKNOWN" {
 			t.Errorf("Propose = %q, %v; want the original code", result.Answer, err)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // Clients can send arbitrary command names, which must not increase the cardinality of the metrics.
-func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
+func TestUnknownCommandsCreateNoMetricSeries(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
 	c := dial(t, cfg)

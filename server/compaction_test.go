@@ -53,7 +53,7 @@ func TestCompactionOfOneMemberAtATime(t *testing.T) {
 				}
 			}
 			if len(slices.Compact(slices.Clone(compactedAt))) != test.running {
-				t.Fatalf("%d members compacted in rounds %v", test.running, compactedAt)
+				t.Fatalf("want %d compactions in distinct rounds, got rounds %v", test.running, compactedAt)
 			}
 			advanceVirtualTime(t, nil)
 			hasUsage("customer", 0)(t, c.Servers[0]) // the timer and its effect have run

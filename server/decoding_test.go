@@ -72,7 +72,7 @@ func TestLargeRequestsOfAllProtocolsShareTheDecodingBudget(t *testing.T) {
 	})
 }
 
-// Without a quorum, decompressed commands wait in their handlers.
+// Without a quorum, decompressed commands wait in their HTTP handlers. They must count toward the memory budget until they fail.
 func TestWaitingHTTPCommandsKeepTheirMemoryReserved(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestWaitingHTTPCommandsKeepTheirMemoryReserved(t *testing.T) {
 		closeServer(t, servers[1])
 		closeServer(t, servers[2])
 		web, body := newWebUser(t, servers[0], nil, "Content-Encoding: gzip"), gzipped(`"`+strings.Repeat("x", 127<<10)+`"`)
-		for round := range 2 { // the second round needs the memory of the first
+		for round := range 2 { // the second round checks that the memory was released
 			var responses []func() webResponse
 			for range 20 {
 				responses = append(responses, web.start("POST", "/length", body))

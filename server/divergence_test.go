@@ -110,7 +110,7 @@ func TestDivergenceIsDetected(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	for want, f := range map[string]divergenceBug{`the response to "book" at index`: {response: true}, "the state (holders) at index": {state: true}} {
-		for name, pause := range map[string]time.Duration{"quiet": 0, "written": 700 * time.Millisecond} {
+		for name, pause := range map[string]time.Duration{"idle": 0, "under load": 700 * time.Millisecond} {
 			t.Run(name+"/"+want, func(t *testing.T) {
 				t.Parallel()
 				nettest.Virtual(t, func(t *testing.T) {
@@ -228,9 +228,9 @@ func TestUpgradesRaiseNoAlarm(t *testing.T) {
 		}
 	}
 	for name, services := range map[string][2]func() server.Service{
-		"corrected answer": {divergenceBug{response: true}.service, divergenceBug{}.service},
-		"corrected error":  {taken("OOPS"), taken("TAKEN")},
-		"field of the state": {divergenceBug{}.service, func() server.Service {
+		"corrected response": {divergenceBug{response: true}.service, divergenceBug{}.service},
+		"corrected error":    {taken("OOPS"), taken("TAKEN")},
+		"added state field": {divergenceBug{}.service, func() server.Service {
 			return server.Typed(func() *more { return &more{Holders: map[string]string{}, Limit: 7} },
 				statemachine.Write("book", func(s *more, _ statemachine.Meta, seat string) (string, error) {
 					s.Sold, s.Holders[seat] = s.Sold+1, "ann"
@@ -253,7 +253,7 @@ func TestUpgradesRaiseNoAlarm(t *testing.T) {
 	}
 }
 
-// gobbed writes its own snapshots, in the order of a Go map, and has a field that they leave out.
+// gobbed is a state with custom gob snapshots, which have a nondeterministic map order and omit Applied.
 type gobbed struct {
 	Seats   map[string][]string
 	Applied int
@@ -262,7 +262,7 @@ type gobbed struct {
 func (g *gobbed) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(g.Seats) }
 func (g *gobbed) Restore(r io.Reader) error  { return gob.NewDecoder(r).Decode(&g.Seats) }
 
-func TestOwnSnapshotsAreNotCompared(t *testing.T) {
+func TestCustomSnapshotsAreNotCompared(t *testing.T) {
 	t.Parallel()
 	book := statemachine.Write("book", func(g *gobbed, _ statemachine.Meta, seat string) ([]string, error) {
 		before := g.Seats[seat] // empty, or nil after a restore
@@ -292,7 +292,7 @@ func TestOwnSnapshotsAreNotCompared(t *testing.T) {
 	})
 }
 
-// hashed has its own Hash, which calls a function first.
+// hashed is a state with a custom Hash method, which calls onHash.
 type hashed struct {
 	Sum    uint64
 	onHash func()
@@ -370,7 +370,7 @@ func TestSlowHashIsCalledRarely(t *testing.T) {
 		c := newMixedCluster(t, hashedService(1, slow), hashedService(1, slow), hashedService(2, slow))
 		c.book(1, 30, 3*time.Second)
 		if calls.Load() > 3*9 {
-			t.Errorf("%d calls of Hash on three nodes in 90 s", calls.Load())
+			t.Errorf("got %d Hash calls on three nodes in 90s, want at most 27", calls.Load())
 		}
 		c.expectDiverged("the state at index")
 	})

@@ -45,7 +45,7 @@ func TestRenamedEffectIsRejected(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(withEffect("charge"), touched, func(t *testing.T, s *server.Server) {
 			if got, err := s.Refusals(t.Context(), withEffect("payment")); !strings.Contains(fmt.Sprint(got), `"payment"`) {
-				t.Errorf("the upgrade check returned %q, %v", got, err)
+				t.Errorf("upgrade check = %q, %v; want the renamed effect to be rejected", got, err)
 			}
 		})
 		d.rejects(withEffect("payment"), `"charge"`, `"payment"`, "key")

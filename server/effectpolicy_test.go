@@ -198,10 +198,10 @@ func TestEffectsExpireOnlyAfterAnAttempt(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		items, err := s.EffectRunner().List(t.Context(), 1, "deliver", 0, 10)
 		if len(items) != 2 || items[0].State != "paused" {
-			t.Fatalf("got %+v, %v", items, err)
+			t.Fatalf("List = %+v, %v; want two paused items", items, err)
 		}
 		if err := s.EffectRunner().Cancel(t.Context(), 1, items[0].Key); !strings.Contains(fmt.Sprint(err), "Cancelable") {
-			t.Errorf("Cancel returned %v", err)
+			t.Errorf("Cancel = %v, want an error that mentions Cancelable", err)
 		}
 		if err := s.EffectRunner().Resume(t.Context()); err != nil {
 			t.Fatal(err)
@@ -229,7 +229,7 @@ func TestRunnerListsRetriesAndCancelsEffects(t *testing.T) {
 			t.Fatalf("got %q, %v, want %q", got, err, want)
 		}
 		if page, err := r.List(ctx, 1, "deliver", items[1].ID, 2); !slices.Equal(page, items[2:4]) {
-			t.Errorf("the second page is %+v, %v", page, err)
+			t.Errorf("second page = %+v, %v; want the third and fourth items", page, err)
 		}
 		for key, want := range map[string]string{items[1].Key: "earlier item", "x": "malformed", "x-1-1-1": "unknown effect",
 			"deliver-1-0-0": effects.ErrNotPending.Error()} {
@@ -262,7 +262,7 @@ func TestEffectsStartAfterTheWaitingOnesAreDeleted(t *testing.T) {
 }
 
 // Each round cancels an item at a different time close to the end of its attempt.
-func TestCancelFailsIfTheResultIsFirst(t *testing.T) {
+func TestCancelRacesWithEffectResult(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var log attemptLog
@@ -276,7 +276,7 @@ func TestCancelFailsIfTheResultIsFirst(t *testing.T) {
 			settle()
 			items, err := s.EffectRunner().List(t.Context(), 1, "deliver", 0, 1)
 			if len(items) != 1 {
-				t.Fatalf("got %+v, %v", items, err)
+				t.Fatalf("List = %+v, %v; want one item", items, err)
 			}
 			<-due
 			if err := s.EffectRunner().Cancel(t.Context(), 1, items[0].Key); err == nil {

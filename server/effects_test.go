@@ -129,7 +129,7 @@ func TestEffectsAreRetriedUntilTheyHaveAResult(t *testing.T) {
 		awaitResults(t, s, want...)
 		dial(t, cfg).expect("deliver\r\n", "-ERR unknown command 'deliver', with args beginning with: ")
 		if got, err := s.Refusals(t.Context(), courierService[int](&r, nil)()); !strings.Contains(fmt.Sprint(got), "deliver") {
-			t.Errorf("an upgrade that changes the result type got %q, %v", got, err)
+			t.Errorf("upgrade check with a changed result type = %q, %v; want a rejection", got, err)
 		}
 
 		// Replay repeats no effect, and results are accepted at the memory limit.
@@ -168,7 +168,7 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 		sendParcels(t, s, "ok")
 		awaitResults(t, s, "first 1 <nil>", "ok 1 <nil>")
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("a new item waited %v of virtual time", took)
+			t.Errorf("a new item waited %v, want at most 1s", took)
 		}
 		e := statusOf(t, cfg).Groups[0].Effects[0]
 		if e.Pending != 5000 || e.OldestAge < courierTimeout.Seconds() || !strings.Contains(e.LastError, "deadline exceeded") {
@@ -337,14 +337,14 @@ func TestEffectErrorsCanBeHidden(t *testing.T) {
 		for _, isHidden := range []bool{false, true} {
 			cfg.Access.HideEffectErrors = isHidden
 			if strings.Contains(cfg.String(), "hide_effect_errors") != isHidden { // earlier releases reject the key
-				t.Errorf("hidden is %v, and the configuration is\n%s", isHidden, cfg)
+				t.Errorf("HideEffectErrors = %v: unexpected config:\n%s", isHidden, cfg)
 			}
 			s = serve(t, cfg, service)
 			awaitReady(t, s)
 			time.Sleep(time.Second)
 			_, body := operate(t, cfg, http.MethodGet, "/v1/status", "", "Authorization", "Bearer "+token)
 			if !strings.Contains(body, `"last_error":"deliver-1-`) || strings.Contains(body, "card 4242") == isHidden {
-				t.Errorf("hidden is %v, and the status is %s", isHidden, body)
+				t.Errorf("HideEffectErrors = %v: unexpected status: %s", isHidden, body)
 			}
 			closeServer(t, s)
 		}
@@ -376,7 +376,7 @@ func TestPlannedLeaderChangesRepeatNoEffect(t *testing.T) {
 		}
 		awaitResults(t, nodes[0], slices.Repeat([]string{"ok 1 <nil>"}, 60)...)
 		if n := r.total.Load(); n != 60 {
-			t.Errorf("%d attempts for 60 items", n)
+			t.Errorf("got %d attempts, want 60", n)
 		}
 	})
 }
@@ -409,7 +409,7 @@ func TestLeaderWorkMovesWithLeadership(t *testing.T) {
 		}
 		awaitResults(t, nodes[0], led, led, "timeout 2 <nil>")
 		if n := running.Load(); n != 1 {
-			t.Errorf("%d WhileLeader functions are running", n)
+			t.Errorf("got %d running WhileLeader calls, want 1", n)
 		}
 		leaveAlone(t, nodes, next)
 		await(t, "the function ends without a quorum", func() bool { return running.Load() == 0 })
@@ -468,7 +468,7 @@ func TestEffectsArePausedInEachNewGeneration(t *testing.T) {
 			awaitResults(t, s, want...)
 		}
 
-		// The decision survives a snapshot, and covers new groups.
+		// Effects stay resumed after a restart from a snapshot, and also run in new groups.
 		if err := errors.Join(s.Snapshot(t.Context()), s.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -483,7 +483,7 @@ func TestEffectsArePausedInEachNewGeneration(t *testing.T) {
 			byGroup[strings.Split(key.(string), "-")[1]]++
 		}
 		if byGroup["1"] != 2 || byGroup["2"] != 1 {
-			t.Errorf("keys by group: %v", byGroup)
+			t.Errorf("keys by group = %v, want 2 in group 1 and 1 in group 2", byGroup)
 		}
 	})
 }

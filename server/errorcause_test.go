@@ -91,7 +91,7 @@ func TestOneSlowCommandIsNotOverload(t *testing.T) {
 		c := dialAt(t, s.ClientAddr().String())
 		c.send("get\r\n")
 		if line := c.line(); !strings.HasPrefix(line, "-QUEUETIMEOUT ") {
-			t.Errorf("a read behind a slow command: %q", line)
+			t.Errorf("read behind a slow command = %q, want QUEUETIMEOUT", line)
 		}
 	})
 }

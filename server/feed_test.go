@@ -111,7 +111,7 @@ func TestFeedOverHTTP(t *testing.T) {
 		poll := web.start("GET", "/news?after="+first, "", "Connect-Wait: 1m")
 		web.news("after=end", "Connect-Wait: 15s").expect(http.StatusOK, `{"events":[],"cursor":"`+first+`"`)
 		if got := stream.block(); got != ":" {
-			t.Errorf("an idle stream sent %q", got)
+			t.Errorf("idle stream sent %q, want a keep-alive comment", got)
 		}
 		mustPost(t, s, article{Topic: "other"})
 		mustPost(t, s, article{Text: "two\n\nlines"})
@@ -220,7 +220,7 @@ func TestFeedWaitsForAQuorum(t *testing.T) {
 		// The only running node lacks the second event.
 		_, err := newsFeed.Call(t.Context(), c.Group(1).At(client.Stale(0)), statemachine.FeedArgs{After: statemachine.AfterOffset(2)})
 		if err == nil || errors.Is(err, statemachine.ErrHistoryReset) {
-			t.Errorf("a stale read returned %v", err)
+			t.Errorf("stale read: got %v, want an error other than ErrHistoryReset", err)
 		}
 		time.Sleep(10 * time.Second)
 		cluster.Restart(1)

@@ -143,7 +143,7 @@ func (c *faultyCluster) forbidElections() (check func()) {
 	before := c.group(2).Status().Term
 	return func() {
 		if term := c.group(2).Status().Term; term != before {
-			c.Errorf("the term went from %d to %d", before, term)
+			c.Errorf("term changed from %d to %d, want no election", before, term)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func TestWritesOfWhileLeaderAreBoundToItsTerm(t *testing.T) {
 			_, started := countBytes.Start(ctx, s, nil)(c.Context())
 			for i, err := range []error{direct, inSession, started} {
 				if _, ok := errors.AsType[*node.NotLeaderError](err); !ok {
-					c.Errorf("under leader %d, write %d returned %v", leader, i, err)
+					c.Errorf("leader %d, write %d: got %v, want NotLeaderError", leader, i, err)
 				}
 			}
 		}

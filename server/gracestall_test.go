@@ -15,7 +15,7 @@ import (
 var expireNumber = statemachine.Timer("expire", func(s *numberTable) *statemachine.Timers[int] { return &s.Due },
 	func(s *numberTable, _ statemachine.Meta, _ int) { s.Fired++ })
 
-// All sleeps in this test are virtual.
+// Leases must not expire until one grace period after a stall of the apply stage, even if writes keep arriving. All sleeps are virtual.
 func TestGraceCoversStallsUnderTraffic(t *testing.T) {
 	fulltest.Only(t)
 	const lease = 3 * time.Second

@@ -43,9 +43,9 @@ func TestEncodingsOfHTTPBodies(t *testing.T) {
 			status               int
 			want                 string
 		}{
-			{"UTF-8 mark", "", "\ufeff" + text, 200, "3"},
-			{"UTF-16 mark", "", "\xff\xfe\"\x00a\x00\"\x00", 200, "1"},
-			{"gzip and mark", "GZIP", gzipped("\ufeff" + text), 200, "3"},
+			{"UTF-8 BOM", "", "\ufeff" + text, 200, "3"},
+			{"UTF-16 BOM", "", "\xff\xfe\"\x00a\x00\"\x00", 200, "1"},
+			{"gzip and BOM", "GZIP", gzipped("\ufeff" + text), 200, "3"},
 			{"at the limit", "gzip", gzipped(atLimit), 200, "3"},
 			{"over the limit", "gzip", gzipped(atLimit + " "), 400, "TOOLARGE"},
 			{"compressed size over the limit", "gzip", strings.Repeat(gzipped(""), 100), 400, "TOOLARGE"},
@@ -68,7 +68,7 @@ func TestEncodingsOfHTTPBodies(t *testing.T) {
 				t.Errorf("%s: %d %s, want %d with %q", c.name, response.StatusCode, body, c.status, c.want)
 			}
 			if got := response.Header.Get("Cache-Control"); got != "no-store" {
-				t.Errorf("%s: Cache-Control is %q", c.name, got)
+				t.Errorf("%s: Cache-Control = %q, want no-store", c.name, got)
 			}
 		}
 	})

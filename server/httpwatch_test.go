@@ -175,7 +175,7 @@ func TestHTTPWatchEventStream(t *testing.T) {
 		for name, want := range map[string]string{"Content-Type": "text/event-stream", "Cache-Control": "no-store",
 			"X-Accel-Buffering": "no"} {
 			if get.Header.Get(name) != want || head.Header.Get(name) != want {
-				t.Errorf("%s is %q, and %q for HEAD", name, get.Header.Get(name), head.Header.Get(name))
+				t.Errorf("unexpected %s header: %q for GET, %q for HEAD", name, get.Header.Get(name), head.Header.Get(name))
 			}
 		}
 		old := get.expectResult(blankJSON)
@@ -409,7 +409,7 @@ func TestCloseDoesNotWaitForHTTPWatchers(t *testing.T) {
 		stream.expectResult(blankJSON)
 		start := time.Now()
 		if closeServer(t, s); time.Since(start) > time.Second {
-			t.Errorf("Close took %v", time.Since(start))
+			t.Errorf("Close took %v, want at most 1s", time.Since(start))
 		}
 		stream.expectEnd("CLOSED")
 		poll().expect(503, "CLOSED")

@@ -171,7 +171,8 @@ func TestTemporaryErrorsHaveAHeader(t *testing.T) {
 	})
 }
 
-// Release 0.6 applied such a retry, so a replay of its log must too.
+// An idempotency key must not store a zero Error from an atomic write. Release 0.6 applied the retry of such a write, so a replay of its
+// log must do the same.
 func TestKeyDoesNotStoreZeroErrorOfAtomicWrite(t *testing.T) {
 	fail := statemachine.Write("fail", func(*numberTable, statemachine.Meta, bool) (bool, error) { return false, new(statemachine.Error) })
 	m, err := statemachine.NewMachine(func() *numberTable { return new(numberTable) }, fail, expireNumber, statemachine.Atomic[*numberTable]())

@@ -48,7 +48,7 @@ func serveNumbers(t *testing.T, cfg *config.Config, more ...statemachine.On[*num
 	})
 }
 
-// storeNumbers leaves a data directory of version 1.
+// storeNumbers runs service version 1, writes count rows, and stops the server.
 func storeNumbers(t *testing.T, cfg *config.Config, count int) {
 	s := serveNumbers(t, cfg)
 	awaitReady(t, s)
@@ -108,7 +108,7 @@ func TestFullMemoryPausesIndexBuildButNotTimers(t *testing.T) {
 		rowsAtFull := indexed.Load()
 		_, firedBefore := progress()
 		if rows, fired := progress(); rows > rowsAtFull+64 || fired == firedBefore { // two entries may have been in progress
-			t.Errorf("%d more rows were indexed, and %d timers fired", rows-rowsAtFull, fired-firedBefore)
+			t.Errorf("indexed %d more rows and fired %d timers, want at most 64 and at least 1", rows-rowsAtFull, fired-firedBefore)
 		}
 	})
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A follower forwards two writes to a leader that has just become unreachable.
+// A follower forwards two writes to a leader that has just become unreachable. The write with an idempotency key succeeds, and the other
+// fails promptly with UNKNOWN.
 func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -43,7 +44,7 @@ func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 		follower.postKeyed("/pay", "second", `{"amount":1}`).expect(200, "2")
 		unkeyed().expect(504, "UNKNOWN")
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("the responses took %v", took)
+			t.Errorf("responses took %v, want at most 1s", took)
 		}
 	})
 }
@@ -103,7 +104,7 @@ func TestFeedEventNeedsNoRoundTripAfterItsWrite(t *testing.T) {
 			written = time.Now()
 		}
 		if slices.Max(delays) >= oneWay {
-			t.Errorf("the events arrived %v after the writes had returned", delays)
+			t.Errorf("event delays = %v, want less than the one-way latency", delays)
 		}
 	})
 }

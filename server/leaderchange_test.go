@@ -58,7 +58,8 @@ func (c lossyConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// The leader loses its peers, and in some cases its clients too, without a connection being closed.
+// The leader is silently partitioned from its peers, and in some cases from its clients. Writes, reads and watches must resume soon after
+// the election.
 func TestClientFollowsALeaderChange(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -152,7 +153,7 @@ func (test leaderChange) run(t *testing.T) {
 	all.Wait()
 	for i, end := range ended {
 		if delay := end.Sub(elected); delay > 700*time.Millisecond {
-			t.Errorf("operation %d ended %v after the election", i, delay)
+			t.Errorf("operation %d ended %v after the election, want at most 700ms", i, delay)
 		}
 	}
 	// A slow election makes the watch report the outage, and then repeat its result.

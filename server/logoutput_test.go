@@ -98,6 +98,6 @@ func TestLogLevelOfEmbeddedServer(t *testing.T) {
 	}
 	defer closeServer(t, s)
 	if code, response := postLog(t, cfg, `{"level":"debug"}`); code != http.StatusOK || level.Level() != slog.LevelDebug {
-		t.Errorf("%d, %s: the level is %v", code, response, level)
+		t.Errorf("postLog = %d, %s, level = %v; want 200 and DEBUG", code, response, level)
 	}
 }

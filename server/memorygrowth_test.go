@@ -126,7 +126,7 @@ func TestTimersAreSuspendedUntilTheOutboxDrains(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		leader, cfg := openReporters(t, &to)
-		fired := func() int { // with a write, which would also fire overdue timers
+		fired := func() int { // uses a write, which would also fire overdue timers
 			n, err := clearArchive.Call(t.Context(), leader, struct{}{})
 			if err != nil {
 				t.Fatal(err)

@@ -64,7 +64,7 @@ func openDepots(t *testing.T, change func(*config.Config)) (nodes []*server.Serv
 	return nodes
 }
 
-func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
+func TestMemoryFullMemberRejectsWritesOnEveryPort(t *testing.T) {
 	// Not parallel: the full node forces many garbage collections, which would also scan the heaps of the other tests.
 	nettest.Virtual(t, func(t *testing.T) {
 		nodes := openDepots(t, func(cfg *config.Config) {
@@ -186,8 +186,8 @@ func TestForgottenCallsReturnTheirBudget(t *testing.T) {
 	})
 }
 
-// The client does not read while a write is applied. The reads that were dropped run again, and so see it. The small read after them
-// was not dropped, and must not show the older state.
+// A slow client pipelines large reads, and some responses are dropped to stay within the budget. Those reads run again and see a later
+// write. The small read that follows them must not return the older state.
 func TestDroppedReadsAreRepeatedInOrder(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -208,7 +208,7 @@ func TestDroppedReadsAreRepeatedInOrder(t *testing.T) {
 	})
 }
 
-// Clients that do not read hold the budget of reads. A further large read waits for them, and small reads and writes do not.
+// A client that does not receive its response exhausts the read budget. Other large reads must wait, but small reads and writes proceed.
 func TestSlowClientsOfEveryPortShareOneBudget(t *testing.T) {
 	const bytes = 16 << 20
 	for name, sendRead := range map[string]func(*testing.T, *server.Server) *rawClient{

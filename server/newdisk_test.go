@@ -153,7 +153,7 @@ func TestRejoiningNodeDoesNotProxyToAnotherCluster(t *testing.T) {
 		dial(t, lost).expect("incr\r\n", "-CLUSTERDOWN timed out waiting for a leader; not applied, try again")
 		dial(t, others[0]).expect("get\r\n", ":0")
 		if m := statusOf(t, others[0]).Groups[0].Membership; len(m.NewDisks) > 0 || !slices.Contains(m.Voters, statusOf(t, others[2]).Self) {
-			t.Errorf("the members of the other cluster are %+v", m)
+			t.Errorf("other cluster's membership = %+v, want it unchanged", m)
 		}
 	})
 }

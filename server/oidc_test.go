@@ -170,7 +170,7 @@ func TestOIDCChallenges(t *testing.T) {
 		s := p.open(t)
 		got := newWebUser(t, s, nil).start("GET", "/visitor", "")().expect(401, "NOAUTH").Header.Values(header)
 		if len(got) != 2 || !strings.HasPrefix(got[0], "Basic ") || got[1] != bearer {
-			t.Errorf("an anonymous request got the challenges %q", got)
+			t.Errorf("anonymous request: challenges = %q, want Basic and Bearer", got)
 		}
 		for _, token := range []string{"opaque", p.token(claims{"exp": 1})} {
 			getVisitor(t, s, token).expect(401, "").expectHeader(header, bearer+`, error="invalid_token"`)
@@ -208,7 +208,7 @@ func TestOIDCExpiryOnEveryPort(t *testing.T) {
 		subscriber.expectFlat("auth "+token+"\nsubscribe visits", "+OK", "…", "*3|message|visits|0")
 		renewed.expectFlat("auth "+token+"\nauth "+p.token(claims{"exp": issuedAt.Add(time.Hour).Unix()}), "+OK", "+OK")
 		if user := frames(t, address).do(wire.Login(1, "", token)).Payload; string(user) != "oidc:web" {
-			t.Errorf("the login returned the user %q", user)
+			t.Errorf("login user = %q, want oidc:web", user)
 		}
 		overHTTP := getVisitor(t, s, token, acceptEvents)
 		overHTTP.expectResult(`"oidc:web[write]"`)
@@ -220,7 +220,7 @@ func TestOIDCExpiryOnEveryPort(t *testing.T) {
 
 		_, _ = io.Copy(io.Discard, browser.start("GET", "/v1/events", "")().lines)
 		if age := time.Since(issuedAt); (age - tokenLifetime).Abs() > time.Second {
-			t.Errorf("the admin stream ended after %v", age)
+			t.Errorf("admin stream ended after %v, want the token's lifetime", age)
 		}
 		renewed.expectFlat("visit", ":1")
 		overHTTP.expectEnd("NOAUTH")
@@ -255,7 +255,7 @@ func TestOIDCClientSurvivesExpiry(t *testing.T) {
 			watched.expect(want, nil)
 		}
 		if calls.Load() < 12 {
-			t.Errorf("the client requested only %d tokens", calls.Load())
+			t.Errorf("got %d token requests, want at least 12", calls.Load())
 		}
 	})
 }
@@ -297,7 +297,7 @@ func TestOIDCKeysAndOutages(t *testing.T) {
 			getVisitor(t, s, token).expect(401, "signature")
 		}
 		if fetches, took := p.fetches.Load()-before, time.Since(start); fetches > 1+int64(took.Seconds()) {
-			t.Errorf("%d fetches in %v", fetches, took)
+			t.Errorf("got %d key fetches in %v, want at most one per second", fetches, took)
 		}
 	})
 }

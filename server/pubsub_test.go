@@ -300,7 +300,8 @@ func TestPartitionInvalidatesSubscribersAndCaches(t *testing.T) {
 	})
 }
 
-// The follower's clients time out after three election timeouts. Those are long here, so only the snapshot can invalidate them.
+// Restoring a snapshot disconnects subscribers and invalidates client caches. The long election timeout rules out the partition as the
+// cause.
 func TestSnapshotRestoreInvalidatesSubscribersAndCaches(t *testing.T) {
 	fulltest.Only(t)
 	onThreeRadios(t, func(cfg *config.Config) { cfg.Raft.ElectionTicks *= 30 }, func(t *testing.T, leader, follower, _ *radioNode) {
@@ -357,7 +358,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	})
 }
 
-// The apply stage compares each message with all patterns.
+// Pattern subscriptions are limited, because the apply stage matches each message against all patterns.
 func TestPatternsAreBounded(t *testing.T) {
 	onRadio(t, 0, func(t *testing.T, cfg *config.Config, _ *server.Server) {
 		a, b, long := dial(t, cfg), dial(t, cfg), strings.Repeat("x", 60<<10)

@@ -34,7 +34,7 @@ func TestPubSubCountsOnAllNodes(t *testing.T) {
 			c.expectFlat("select 2\npubsub numsub all", "+OK", "*2|all|:1")
 		}
 		if now := leader.Node().Group(2).Applied(); now != applied {
-			t.Errorf("PUBSUB has moved the log from %d to %d", applied, now)
+			t.Errorf("applied index changed from %d to %d, want no log entries for PUBSUB", applied, now)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestPubSubFailsInsteadOfUndercounting(t *testing.T) {
 		start := time.Now()
 		c.expectFlat("pubsub numpat\npubsub numpat", "-UNKNOWN the read timed out…", "-UNKNOWN…")
 		if took := time.Since(start); took > 3*time.Second {
-			t.Errorf("the batch took %v", took)
+			t.Errorf("pipeline took %v, want at most 3s", took)
 		}
 		kill(t, third.Server)
 		cutLink(leader, follower)

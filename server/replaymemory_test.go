@@ -47,7 +47,7 @@ func TestReplayOfARestoredDirectoryNeedsBoundedMemory(t *testing.T) {
 		var out strings.Builder
 		d.must(server.ReplayLog(&out, io.Discard, service, cfg.Node.Data, 1, "0", "", []string{"measure"}))
 		if grown := int64(during.HeapAlloc - before.HeapAlloc); out.String() != "321\n" || grown > 6<<20 {
-			t.Errorf("replay printed %q, and the heap grew by %d MiB", &out, grown>>20)
+			t.Errorf("replay output = %q, heap growth = %d MiB; want 321 and at most 6 MiB", &out, grown>>20)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func TestHello(t *testing.T) {
 	for d.line() != "+RESET" {
 	}
 	if got := d.line(); got != "$-1" {
-		t.Errorf("after RESET the name is %q", got)
+		t.Errorf("name after RESET = %q, want null", got)
 	}
 	d.expect("", "$3", "0.5")
 }

@@ -91,7 +91,8 @@ func TestPartitionedNodeIsNotAdvertisedAsMaster(t *testing.T) {
 	})
 }
 
-// Libraries that probe for a cluster would change their mode, and reject commands that work on one server.
+// Cluster mode is hidden from auto-detecting client libraries unless it is configured. They would otherwise reject commands that work on a
+// single server.
 func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 	t.Parallel()
 	for _, isCluster := range []bool{false, true} {
@@ -116,7 +117,7 @@ func TestProbesFindAClusterOnlyIfConfigured(t *testing.T) {
 	}
 }
 
-// Libraries would follow such a message to the address in it.
+// Messages that clients publish on Sentinel channels are dropped, because libraries would connect to the address in them.
 func TestClientsCannotForgeSentinelMessages(t *testing.T) {
 	onRadio(t, 1<<20, func(t *testing.T, cfg *config.Config, s *server.Server) {
 		awaitReady(t, s)
@@ -141,8 +142,8 @@ func TestMovableKeys(t *testing.T) {
 	})
 }
 
-// TestClientWritesEverythingFirst sends more than the network buffers in either direction before it reads, as redis-py does.
-func TestClientWritesEverythingFirst(t *testing.T) {
+// TestLargePipelineSentBeforeReading sends more than the network buffers in either direction before it reads, as redis-py does.
+func TestLargePipelineSentBeforeReading(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		cfg, _ := openWithAuth(t, counterService)

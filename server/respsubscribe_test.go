@@ -124,7 +124,7 @@ func TestSubscribeIsAllOrNothing(t *testing.T) {
 	})
 }
 
-func TestSubscribeOfOtherServices(t *testing.T) {
+func TestSubscribeWhenUnsupportedOrOverridden(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		_, cfg := open(t, counterService, "")
@@ -150,7 +150,7 @@ func TestFailedSubscriberEndsItsConnection(t *testing.T) {
 		c.expectFlat(`subscribe "note b" "note c"`, "*3|subscribe|note b|:1", "*3|subscribe|note c|:2",
 			failureMessage("note c", "FOLLOWLIMIT"), failureMessage("note b", "BLANK"))
 		if c.expectEnd(); time.Since(start) < time.Second { // virtual time
-			t.Errorf("closed after %v: a library would connect again without a pause", time.Since(start))
+			t.Errorf("connection closed after %v, want at least 1s to throttle reconnects", time.Since(start))
 		}
 		settle()
 		_ = c.conn.Close()
@@ -198,7 +198,7 @@ func TestIdleRedisSubscriberIsRevoked(t *testing.T) {
 		start := time.Now()
 		reader.expectFlat("", failureMessage("note a", "NOAUTH"))
 		if reader.expectEnd(); time.Since(start) > usersReloadTime+time.Second { // virtual time
-			t.Errorf("ended after %v", time.Since(start))
+			t.Errorf("subscription ended after %v, want within 1s of the reload", time.Since(start))
 		}
 		web.expectFlat("ping", "*2|pong|")
 	})

@@ -33,7 +33,7 @@ func TestScrubFindsCorruptionInAnIdleGroup(t *testing.T) {
 				t.Error("no scrub after the start")
 			}
 			if status := metricsText(t, d.cfg, "/v1/status"); !strings.Contains(strings.ReplaceAll(status, " ", ""), `"used":6`) {
-				t.Errorf("the status allows a downgrade despite the digests: %s", status)
+				t.Errorf("status = %s, want used format 6 because of the digests", status)
 			}
 			file, err := os.OpenFile(filepath.Join(d.cfg.Node.Data, "state", "1", "maps.db"), os.O_RDWR, 0)
 			d.must(err)

@@ -61,7 +61,7 @@ func TestServerSessionIsReplaced(t *testing.T) {
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := nextInSequence.Call(canceled, s.Session(), "a"); node.OutcomeOf(err) != node.NotApplied {
-			t.Errorf("a write without a session returned %v", err)
+			t.Errorf("write with a canceled context = %v, want NotApplied", err)
 		}
 		for want := 1; want <= 2; want++ {
 			if got, err := nextInSequence.Call(t.Context(), s.Session(), "a"); got != want || err != nil {
@@ -102,6 +102,6 @@ func TestWhileRunning(t *testing.T) {
 		return ctx.Err()
 	})
 	if err != nil || stillReady != nil {
-		t.Errorf("Run returned %v, and the function saw %v during the shutdown", err, stillReady)
+		t.Errorf("Run = %v, WaitReady during shutdown = %v; want nil, nil", err, stillReady)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// Every node serves some of the requests, so they reach the leader both directly and by forwarding.
+// Only the user who opened a session can use or close it. The test uses every node, to cover both direct and forwarded requests.
 func TestSessionBelongsToItsUser(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

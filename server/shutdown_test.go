@@ -81,7 +81,7 @@ func TestShutdownRejectsNewRequests(t *testing.T) {
 		closed := stop(t, s)
 		for _, write := range [][]byte{client.Command("incr"), make([]byte, 100<<10), make([]byte, 100<<10)} {
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: write}); reply.Status != wire.Closed {
-				t.Errorf("%d bytes: got %v: %s", len(write), reply.Status, reply.Payload)
+				t.Errorf("write of %d bytes: got %v: %s, want Closed", len(write), reply.Status, reply.Payload)
 			}
 		}
 		unblock()
@@ -110,7 +110,7 @@ func TestShutdownRejectsLateRequests(t *testing.T) {
 		closed := stop(t, s)
 		for range 500 { // longer than a stopping server reads from a connection without pending responses
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: client.Command("incr")}); reply.Status != wire.Closed {
-				t.Fatalf("got %v: %s", reply.Status, reply.Payload)
+				t.Fatalf("got %v: %s, want Closed", reply.Status, reply.Payload)
 			}
 		}
 		unblock()
@@ -134,7 +134,7 @@ func TestShutdownRejectsFirstRequest(t *testing.T) {
 		fresh.send(string(wire.AppendPreamble(nil)))
 		for _, c := range []*frameClient{c, {t: t, conn: fresh.conn, in: fresh.in}} {
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: client.Command("incr")}); reply.Status != wire.Closed {
-				t.Errorf("got %v: %s", reply.Status, reply.Payload)
+				t.Errorf("got %v: %s, want Closed", reply.Status, reply.Payload)
 			}
 			_ = c.conn.Close()
 		}
@@ -165,7 +165,7 @@ func TestShutdownRejectsNewRequestsOverTLS(t *testing.T) {
 		closed := stop(t, s)
 		for range 2 {
 			if reply := c.do(wire.Frame{Kind: wire.Write, Payload: client.Command("incr")}); reply.Status != wire.Closed {
-				t.Errorf("got %v: %s", reply.Status, reply.Payload)
+				t.Errorf("got %v: %s, want Closed", reply.Status, reply.Payload)
 			}
 		}
 		_ = conn.Close()
@@ -210,7 +210,7 @@ func TestUnusedHTTPConnectionDoesNotDelayShutdown(t *testing.T) {
 		closed := stop(t, s)
 		unused.expectEnd()
 		if took := time.Since(start); took > 250*time.Millisecond {
-			t.Errorf("the connection was closed after %v", took)
+			t.Errorf("connection closed after %v, want at most 250ms", took)
 		}
 		<-closed
 	})

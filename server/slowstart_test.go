@@ -54,14 +54,14 @@ func TestRejoinedMemberLoadsItsStateSlowly(t *testing.T) {
 
 		for _, path := range []string{"/", "/healthz", "/metrics"} {
 			if code, body := get(t, slow, path); code != http.StatusOK {
-				t.Errorf("%s returns %d: %s", path, code, body)
+				t.Errorf("GET %s = %d, want 200: %s", path, code, body)
 			}
 		}
 		const progress = "starting: group 1: restoring the snapshot"
 		for _, path := range []string{"/readyz", "/readyz?group=2", "/status", "/v1/status", "/v1/cluster", "/v1/events"} {
 			code, body := get(t, slow, path)
 			if code != http.StatusServiceUnavailable || !strings.Contains(body, progress) || strings.Contains(body, "advice") {
-				t.Errorf("%s returns %d: %s", path, code, body)
+				t.Errorf("GET %s = %d, want 503 with the restore progress: %s", path, code, body)
 			}
 		}
 		if families, err := registry.Gather(); err != nil || len(families) == 0 {
@@ -69,7 +69,7 @@ func TestRejoinedMemberLoadsItsStateSlowly(t *testing.T) {
 		}
 		view := viewOf(t, configs[0])
 		if view.Members[2].NewDisk != "" || view.FailureTolerance != 0 {
-			t.Errorf("a peer reports %+v, and a failure tolerance of %d", view.Members[2].Row, view.FailureTolerance)
+			t.Errorf("overview row = %+v, failure tolerance = %d; want no new disk and 0", view.Members[2].Row, view.FailureTolerance)
 		}
 		dial(t, configs[0]).expect("incr\r\n", ":1")
 

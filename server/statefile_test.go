@@ -61,7 +61,7 @@ func (c lagging) wantCaughtUp(usesSnapshot bool) {
 	awaitReady(c.t, c.Servers[c.receiver])
 	hasUsage("customer", laggingUsage)(c.t, c.Servers[c.receiver])
 	if snapshots, _ := os.ReadDir(filepath.Join(c.Dirs[c.sender], datadir.Snap)); (len(snapshots) > 0) != usesSnapshot {
-		c.t.Errorf("the leader has the snapshots %v", snapshots)
+		c.t.Errorf("unexpected snapshot list on the leader: %v", snapshots)
 	}
 	if left, _ := os.ReadDir(filepath.Join(c.Dirs[c.receiver], datadir.Received)); len(left) > 0 {
 		c.t.Errorf("follower has leftover files %v, want none", left)
@@ -93,8 +93,8 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 	}
 	added := statemachine.Write("added", func(*metering, statemachine.Meta, bool) (bool, error) { return true, nil })
 	for name, restart := range map[string]func(lagging){
-		"other types": restartWith(meteringService(nil, added), func(*config.Config) {}),
-		"hold":        restartWith(meteringService(nil), func(cfg *config.Config) { cfg.Upgrade.Hold = true }),
+		"other types":  restartWith(meteringService(nil, added), func(*config.Config) {}),
+		"upgrade hold": restartWith(meteringService(nil), func(cfg *config.Config) { cfg.Upgrade.Hold = true }),
 		"symbolic link": func(c lagging) {
 			state, target := datadir.StatePath(c.Dirs[c.receiver], 1), filepath.Join(c.t.TempDir(), "state")
 			if err := errors.Join(os.Rename(state, target), os.Symlink(target, state)); err != nil {

@@ -78,7 +78,7 @@ func TestNewForwardsOptionalInterfaces(t *testing.T) {
 	}
 	var snapshot strings.Builder
 	if err := typed.FreezeOf(machine)(&snapshot); err != nil || snapshot.String() != "woken!" {
-		t.Errorf("the snapshot is %q, %v", &snapshot, err)
+		t.Errorf("snapshot = %q, %v; want woken!", &snapshot, err)
 	}
 	if hash := machine.(statemachine.Hasher).Hash(); hash != 7 {
 		t.Errorf("the hash is %d, want 7", hash)
@@ -101,7 +101,7 @@ type (
 func (failingSnapshot) Snapshot(io.Writer) error { return io.ErrShortWrite }
 func (failingRestore) Restore(io.Reader) error   { return io.ErrUnexpectedEOF }
 
-func TestNewRejectsWhatItDoesNotSupport(t *testing.T) {
+func TestNewRejectsUnsupportedMachines(t *testing.T) {
 	t.Parallel()
 	type durable struct {
 		Journal

@@ -92,7 +92,7 @@ func TestDiskStorageUpgradeAndReplay(t *testing.T) {
 		var out strings.Builder
 		d.must(server.ReplayLog(&out, io.Discard, meteringService(nil, upgrade), d.cfg.Node.Data, 1, "0", "", []string{"usage", "ANN"}))
 		if out.String() != "10\n" {
-			d.Errorf("replay printed %q", out.String())
+			d.Errorf("replay output = %q, want 10", out.String())
 		}
 	})
 }
@@ -288,7 +288,7 @@ func TestDiskStorageWithANewBinary(t *testing.T) {
 		_ = s.Node().Group(1).CatchUp(d.Context()) // fails when the group stops
 		synctest.Wait()
 		if failure := fmt.Sprint(s.Node().Group(1).Status().Failed); !strings.Contains(failure, "rebuild this node") {
-			d.Errorf("the group stopped with %q", failure)
+			d.Errorf("Failed = %q, want advice to rebuild the node", failure)
 		}
 	})
 }

@@ -134,7 +134,8 @@ func (j *slowStoredJournal) Snapshot(w io.Writer) error {
 	return j.storedJournal.Snapshot(w)
 }
 
-// A leader transfers leadership before a blocking snapshot, and its successor needs one too.
+// A wiped node must rejoin even though a leader transfers leadership before a blocking snapshot, and the next leader also has to take a
+// snapshot.
 func TestStoreRejoinsFromSlowBlockingSnapshots(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -253,7 +254,7 @@ func TestRepeatedSnapshotFailuresAreReported(t *testing.T) {
 			appendToJournal(t, s, text)
 			err := snapshotJournal(t, s)
 			if got := s.Node().Group(1).Status().SnapshotError; (got != "") != (i == 1) {
-				t.Errorf("snapshot %d returned %v, and the status is %q", i, err, got)
+				t.Errorf("snapshot %d returned %v: unexpected SnapshotError %q", i, err, got)
 			}
 		}
 	})
@@ -276,15 +277,15 @@ func TestPartlyRestoredSnapshotIsKept(t *testing.T) {
 			wantJournal(t, c.Servers[0], "x?")
 			kept, _ := os.ReadDir(dir)
 			if len(kept) != 1 || !strings.Contains(divergence(), "drain the reader") {
-				t.Fatalf("kept %v, and the status is %q", kept, divergence())
+				t.Fatalf("kept snapshots = %v, Differs = %q; want one snapshot and advice to drain the reader", kept, divergence())
 			}
 			if first != "" && kept[0].Name() != first {
-				t.Fatalf("%v has replaced %s", kept, first)
+				t.Fatalf("kept snapshots = %v, want %s", kept, first)
 			}
 			first = kept[0].Name()
 		}
 		if err := os.RemoveAll(dir); err != nil || divergence() != "" {
-			t.Errorf("after the removal, the status is %q, %v", divergence(), err)
+			t.Errorf("after removal: Differs = %q, error %v; want neither", divergence(), err)
 		}
 	})
 }
@@ -307,7 +308,7 @@ func TestIgnoredSmallSnapshotIsReported(t *testing.T) {
 			c.Restart(0)
 			wantJournal(t, c.Servers[0], "initial")
 			if got := c.Servers[0].Node().Group(1).Status().Differs; (got != "") != (lost != "") {
-				t.Errorf("after losing %q, the status is %q", lost, got)
+				t.Errorf("after losing %q: unexpected Differs %q", lost, got)
 			}
 		}
 	})
@@ -359,6 +360,6 @@ func TestStoreRulesOutADowngrade(t *testing.T) {
 	_, cfg := open(t, storedJournalService, "")
 	waitReady(t, cfg)
 	if used := statusOf(t, cfg).Formats.Used; used < 7 {
-		t.Errorf("the status allows release 0.%d, which cannot open a store", used)
+		t.Errorf("Formats.Used = %d, want at least 7, because earlier releases cannot open a Store", used)
 	}
 }

@@ -91,6 +91,7 @@ func onDirectory(t *testing.T, test func(d directory)) {
 
 type action func(t *testing.T, s *server.Server)
 
+// sent returns an action that calls command, and fails the test on an error.
 func sent[S, A, R any](command *statemachine.Command[S, A, R], args A) action {
 	return func(t *testing.T, s *server.Server) {
 		t.Helper()
@@ -184,7 +185,7 @@ func TestChangedArgumentsAreRejectedWhileInLog(t *testing.T) {
 	})
 }
 
-// Fields can only be added, so this is how a field gets another type.
+// To change a field's type, a service renames the old field and appends a new one with the original name.
 func TestNewFieldTakesTheNameOfAnOldOne(t *testing.T) {
 	type (
 		before struct{ Price int }
@@ -358,7 +359,7 @@ func TestCorruptTypeRecord(t *testing.T) {
 	})
 }
 
-func TestRecordThatCannotBeWritten(t *testing.T) {
+func TestUnwritableTypeRecord(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putSwapped]())
 		d.must(os.MkdirAll(filepath.Join(d.record()+".new", "in the way"), 0o700))
@@ -391,7 +392,8 @@ func TestLargeStoredTypesDoNotBlockWrites(t *testing.T) {
 	})
 }
 
-// The running program may write its first snapshot between the check and the upgrade.
+// The upgrade check requires a snapshot if the state's type changes, because the running binary may write its first snapshot between the
+// check and the upgrade.
 func TestUpgradeCheckDoesNotPassAStateThatIsOnlyInMemory(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		next := racks[rackSwapped, putArgs](ignored[rackSwapped, putArgs]("stock"))

@@ -159,7 +159,7 @@ func TestInProcessWatch(t *testing.T) {
 	})
 }
 
-func TestOnlyReadsThatMayHaveChangedRun(t *testing.T) {
+func TestOnlyInvalidatedWatchesAreReevaluated(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
@@ -369,7 +369,7 @@ func TestSingleWriteReachesWatcherOnFollowerImmediately(t *testing.T) {
 			delays = append(delays, time.Since(acknowledged))
 		}
 		if slices.Sort(delays); delays[4] > 2*memnet.Latency { // the median, because a confirmation may interrupt an idle period
-			t.Errorf("the watcher was notified %v after the writer", delays)
+			t.Errorf("notification delays = %v, want a median of at most one round trip", delays)
 		}
 	})
 }

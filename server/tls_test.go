@@ -188,10 +188,10 @@ func TestGoClientReportsTLSErrors(t *testing.T) {
 			kind     error
 			wantText string
 		}{
-			"without a certificate":   {known["TLS"], client.ErrRefused, "certificate required"},
-			"of another cluster":      {known["client of another cluster"], client.ErrRefused, "bad certificate"},
-			"without a trusted CA":    {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
-			"that does not speak TLS": {nil, client.ErrUnavailable, "this port requires TLS"},
+			"without a certificate": {known["TLS"], client.ErrRefused, "certificate required"},
+			"of another cluster":    {known["client of another cluster"], client.ErrRefused, "bad certificate"},
+			"without a trusted CA":  {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
+			"without TLS":           {nil, client.ErrUnavailable, "this port requires TLS"},
 		} {
 			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.identity,
 				Timeout: 2 * time.Second, Dialer: stallingDialer{nettest.Dialer(t), time.Now().Add(time.Second)}})

@@ -157,7 +157,7 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 		}
 		c.send("ping\n")
 		if until("+PONG"); len(cached) == 0 || len(cached) > 100 {
-			t.Errorf("%d keys are left", len(cached))
+			t.Errorf("got %d cached keys, want 1 to 100", len(cached))
 		}
 		expectInfo(t, cfg, fmt.Sprint("tracking_total_keys:", len(cached)))
 	})

@@ -122,9 +122,9 @@ const entryBytes = 1 << 10
 // halfAnEntry is an argument so large that only one command with it fits in an entry.
 var halfAnEntry = strings.Repeat("x", entryBytes/2)
 
-// fillABlock makes enough calls to fill a block of 1,024 entries, of which members compare a sample. Each call must use halfAnEntry. The
-// calls run concurrently, so that a slow disk stores several entries per fsync.
-func fillABlock(t *testing.T, call func(i int) error) {
+// fillChecksumBlock makes enough calls to fill a block of 1,024 entries, of which members compare a sample. Each call must use
+// halfAnEntry. The calls run concurrently, so that a slow disk stores several entries per fsync.
+func fillChecksumBlock(t *testing.T, call func(i int) error) {
 	t.Helper()
 	var callers sync.WaitGroup
 	calls := make(chan int)
@@ -207,7 +207,7 @@ func TestUpgradeMayChangeResponses(t *testing.T) {
 				events := servers[1].Node().Subscribe(1000)
 				defer events.Close()
 				failing := fail("")
-				fillABlock(t, func(i int) error {
+				fillChecksumBlock(t, func(i int) error {
 					if name == "text" && i%2 == 0 {
 						if _, err := failing.Call(t.Context(), servers[1], halfAnEntry); err == nil {
 							return errors.New("no error")

@@ -186,13 +186,13 @@ func TestVersionsAvoidNeedlessRetries(t *testing.T) {
 		c.expect("put b x\r\n", "+OK")
 		time.Sleep(time.Second)
 		if got := takes.Load(); got != 0 {
-			t.Fatalf("%d attempts for another key", got)
+			t.Fatalf("got %d attempts after a write to another key, want 0", got)
 		}
 		c.expect("put a x\r\n", "+OK")
 		all[0].expect("", "+x")
 		time.Sleep(time.Second)
 		if got := takes.Load(); got > 2 {
-			t.Fatalf("%d attempts for one item", got)
+			t.Fatalf("got %d attempts for one item, want at most 2", got)
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestWaitInPipelinesAndTransactions(t *testing.T) {
 	})
 }
 
-func TestOtherClientsDoNotWait(t *testing.T) {
+func TestNonRESPClientsDoNotBlock(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		service, _ := pilesService(true)
@@ -378,7 +378,7 @@ func TestEachItemIsTakenOnce(t *testing.T) {
 	}
 }
 
-// The lock changes owners faster than the hub runs its reads, and has only two versions. No waiter may miss its wake-up.
+// The lock changes owners faster than the server re-evaluates its version, which has only two values. No waiter may miss its wake-up.
 func TestBlockingLock(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -429,7 +429,7 @@ func (b *blinking) Version(string) uint64 {
 	return 0
 }
 
-func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
+func TestWaiterIsWokenByTransientVersionChange(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
@@ -464,7 +464,7 @@ func TestLastWaiterIsNotStarvedByWrites(t *testing.T) {
 	})
 }
 
-// A large request followed by a wait for its reply is a common pattern.
+// A client that sends a large command and then blocks must not keep its input buffer reserved.
 func TestWaitersReleaseInputBuffers(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

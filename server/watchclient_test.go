@@ -168,7 +168,7 @@ func TestClientWatchesRESPCommands(t *testing.T) {
 func TestClientWatchSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ connectedTo, killed int }{ // offsets from the leader
-		"its node": {1, 1}, "the leader": {1, 0}, "its node, which leads": {0, 0},
+		"connected follower": {1, 1}, "remote leader": {1, 0}, "connected leader": {0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -334,7 +334,7 @@ func TestRemovedUserLosesIdleWatches(t *testing.T) {
 		start := time.Now()
 		idle.expectLast(client.ErrRefused)
 		if took := time.Since(start); took > usersReloadTime+1100*time.Millisecond { // virtual time
-			t.Errorf("ended after %v", took)
+			t.Errorf("watch ended after %v, want within 1.1s of the reload", took)
 		}
 		b.set(t, s, "b", "one")
 		survivor.expect("one", nil)
@@ -584,7 +584,7 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 	}
 }
 
-// A node opens its port before it has started its other groups.
+// A restarted node opens its client port before all its groups have started. A watch must wait for its group instead of failing.
 func TestWatchWaitsForItsGroupToStart(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -626,7 +626,7 @@ func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 			f.expect("", statemachine.ErrUnconfirmed)
 		}
 		if dials, most := int(dialer.dials.Load()), int(time.Since(start)/(50*time.Millisecond)); dials > most {
-			t.Errorf("%d dials in %v", dials, time.Since(start))
+			t.Errorf("got %d dials in %v, want at most one per 50ms", dials, time.Since(start))
 		}
 	})
 }

@@ -90,7 +90,7 @@ func TestWatchMetrics(t *testing.T) {
 
 		closeServer(t, s)
 		if left := subscriberMetrics(t, registry); len(left) > 0 {
-			t.Errorf("after Close the registry has %v", left)
+			t.Errorf("metrics after Close = %v, want none", left)
 		}
 	})
 }

@@ -55,6 +55,6 @@ func TestMisplacedUserTag(t *testing.T) {
 		}
 	}
 	if err := typed.Declare("post", false, reflect.TypeFor[Signed](), reflect.TypeFor[[]Signed]()).Err; err != nil {
-		t.Errorf("a response may reuse the argument type: %v", err)
+		t.Errorf("Declare with the argument type in the response: %v", err)
 	}
 }

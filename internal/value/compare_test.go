@@ -65,7 +65,7 @@ func layoutOf(t testing.TB, v any) value.Layout {
 	return of.Layout()
 }
 
-func TestDifferencesThatAffectAValue(t *testing.T) {
+func TestCompareFindsIncompatibleTypeChanges(t *testing.T) {
 	type (
 		ab       struct{ A, B int }
 		inserted struct {
@@ -100,7 +100,7 @@ func TestDifferencesThatAffectAValue(t *testing.T) {
 		"too small":           {int16(-129), int8(0), "was int16 and is now int8"},
 		"negative":            {-1, uint(0), "was int and is now uint"},
 		"longer array":        {[2]int{1}, [3]int{}, "was [2]int and is now [3]int"},
-		"the second list":     {struct{ A, B []int }{B: []int{1}}, struct{ A, B []string }{}, "B[] was int and is now string"},
+		"slice retyped":       {struct{ A, B []int }{B: []int{1}}, struct{ A, B []string }{}, "B[] was int and is now string"},
 		"type of keys":        {map[int]int{1: 1}, map[string]int{}, "[key] was int and is now string"},
 		"nil slice to int":    {[]int(nil), 0, "was []int and is now int"},
 
@@ -110,14 +110,14 @@ func TestDifferencesThatAffectAValue(t *testing.T) {
 		"name reused for another type": {struct{ In keyFirst }{keyFirst{"k", "v"}}, retyped{}, ""},
 		"reuse rolled back":            {retyped{Old: keyFirst{"k", "v"}}, struct{ In keyFirst }{}, ""},
 		"recursive and renamed":        {treeBefore{Left: &treeBefore{N: 1}}, treeLonger{}, ""},
-		"endless":                      {endlessBefore{"a": {"b": nil}}, endlessAfter{}, ""},
+		"recursive map":                {endlessBefore{"a": {"b": nil}}, endlessAfter{}, ""},
 		"Go map to Map":                {map[int]ab{1: {1, 2}}, statemachine.Map[int, ab]{}, ""},
 		"named":                        {1, plainLevel(0), ""},
 		"duration":                     {int64(1), time.Second, ""},
 		"wider":                        {uint8(255), int16(0), ""},
 		"narrower, and fits":           {[]int{127, -128}, []int8{}, ""},
 		"array to slice":               {[2]int{1}, []int{}, ""},
-		"last was never set":           {ab{A: 1}, struct{ A int }{}, ""},
+		"unset last field removed":     {ab{A: 1}, struct{ A int }{}, ""},
 		"no elements":                  {map[int]keyFirst{}, map[int]valueFirst{}, ""},
 		"nil":                          {[]int(nil), map[int]int{}, ""},
 	} {

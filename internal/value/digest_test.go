@@ -98,7 +98,7 @@ func TestDigestNamesTheFieldThatDiffers(t *testing.T) {
 		change(d)
 		for i, sum := range digestOf(t, d).Sums {
 			if differs := sum != before.Sums[i]; differs != (before.Fields[i] == field) {
-				t.Errorf("%s has changed; the sum of %s differs: %v", field, before.Fields[i], differs)
+				t.Errorf("after changing %s: checksum of %s changed = %v", field, before.Fields[i], differs)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func TestDigestOfALargeStateIsBounded(t *testing.T) {
 		t.Errorf("Work = %d, want at most 50000", before.Work)
 	}
 	if d.List[len(d.List)-1] = 1; slices.Equal(digestOf(t, d).Sums, before.Sums) {
-		t.Error("the last element of a long list is not read")
+		t.Error("digest ignores the last element of a long list")
 	}
 }
 

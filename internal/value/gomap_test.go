@@ -54,7 +54,7 @@ func TestWriteAllocationsAreBounded(t *testing.T) {
 		}
 		runtime.ReadMemStats(&after)
 		if n := after.TotalAlloc - before.TotalAlloc; n >= 64*count {
-			t.Errorf("%d bytes were allocated for a %T of %d", n, state, 64*count)
+			t.Errorf("Write allocated %d bytes for a %T, want less than %d", n, state, 64*count)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func TestShapeOfRecursiveTypes(t *testing.T) {
 		want string
 	}{{tree{}, "."}, {list{}, "."}, {struct{ Trees []tree }{}, "(.)"}, {nodes{}, "[([#0;])]"}} {
 		if shape := typeOf(t, test.v).Shape(); shape != test.want {
-			t.Errorf("%T has the shape %s, want %s", test.v, shape, test.want)
+			t.Errorf("Shape(%T) = %s, want %s", test.v, shape, test.want)
 		}
 	}
 	v := tree{"a": {"b": nil}}

@@ -412,7 +412,7 @@ func TestParseFields(t *testing.T) {
 		}
 	}
 	if seat != "1A" || len(r.Tags) != 2 {
-		t.Errorf("%q, %+v", seat, r)
+		t.Errorf("seat = %q, args = %+v; want 1A and two tags", seat, r)
 	}
 }
 
@@ -525,6 +525,6 @@ func TestUntrustedPointersCountTowardBudget(t *testing.T) {
 	src := append([]byte{0x99, count >> 8, count & 0xff}, bytes.Repeat([]byte{0x81, 0x80}, count)...)
 	var got []*large
 	if err := typeOf(t, got).ParseUntrusted(src, reflect.ValueOf(&got).Elem()); !errors.Is(err, value.ErrMalformed) {
-		t.Errorf("%d bytes became %d structs of 32 KiB, %v", len(src), len(got), err)
+		t.Errorf("ParseUntrusted(%d bytes) = %d structs, %v; want ErrMalformed", len(src), len(got), err)
 	}
 }

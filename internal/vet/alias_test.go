@@ -10,7 +10,7 @@ import (
 )
 
 // The connect binary may analyze a service that uses another release of Connect, whose signatures are spelled differently.
-func TestAliasInASignatureOfConnect(t *testing.T) {
+func TestTypeAliasInConnectSignature(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{

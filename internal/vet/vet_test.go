@@ -55,14 +55,14 @@ func TestExamplesHaveNoFindings(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
 	if findings, err := vet.CheckStrict(t.Context(), "../..", "./example/..."); err != nil || len(findings) > 0 {
-		t.Errorf("got %v, %v", findings, err)
+		t.Errorf("CheckStrict = %v, %v; want no findings", findings, err)
 	}
 }
 
 func TestErrNoSourceExcludesCompileErrors(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := vet.Check(t.Context(), dir, "."); !errors.Is(err, vet.ErrNoSource) {
-		t.Errorf("without a module: got %v", err)
+		t.Errorf("without a module: got %v, want ErrNoSource", err)
 	}
 	for name, text := range map[string]string{"go.mod": "module m\n", "m.go": "package m\nvar _ = missing\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -70,10 +70,10 @@ func TestErrNoSourceExcludesCompileErrors(t *testing.T) {
 		}
 	}
 	if _, err := vet.Check(t.Context(), dir, "."); err == nil || errors.Is(err, vet.ErrNoSource) || !strings.Contains(err.Error(), "m.go:2") {
-		t.Errorf("with a compile error: got %v", err)
+		t.Errorf("with a compile error: got %v, want an error at m.go:2", err)
 	}
 	t.Setenv("PATH", "")
 	if _, err := vet.Check(t.Context(), dir, "."); !errors.Is(err, vet.ErrNoSource) {
-		t.Errorf("without a go command: got %v", err)
+		t.Errorf("without a go command: got %v, want ErrNoSource", err)
 	}
 }

@@ -21,24 +21,24 @@ func TestRemedy(t *testing.T) {
 	}
 	denied := &fs.PathError{Op: "open", Path: filepath.Join(log, "new"), Err: syscall.EACCES}
 	if got := accessRemedy(denied.Path, dir, os.Geteuid()+1); !strings.Contains(got, "chown -R") {
-		t.Errorf("for another user: %q", got)
+		t.Errorf("remedy for another user = %q, want chown -R", got)
 	}
 	if got := Remedy(denied, filepath.Join(dir, "other")); got != "" {
-		t.Errorf("for a file outside of the directory: %q", got)
+		t.Errorf("remedy for a file outside the directory = %q, want none", got)
 	}
 	if got := Remedy(&fs.PathError{Path: log, Err: syscall.EROFS}, dir); !strings.Contains(got, "mount") {
-		t.Errorf("for a read-only file system: %q", got)
+		t.Errorf("remedy for a read-only file system = %q, want mount advice", got)
 	}
 	_, command, _ := strings.Cut(Remedy(denied, dir), "0500: ")
 	if out, err := exec.Command("/bin/sh", "-c", command).CombinedOutput(); command == "" || err != nil {
 		t.Fatalf("%q: %v: %s", command, err, out)
 	}
 	if got := Remedy(denied, dir); got != "" {
-		t.Errorf("after %q: %q", command, got)
+		t.Errorf("remedy after running %q = %q, want none", command, got)
 	}
 }
 
-func TestLockOutlivesItsFile(t *testing.T) {
+func TestLockIsHeldAfterFileIsRemoved(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
 	first, err := OS{}.Lock(name)
 	if err != nil {

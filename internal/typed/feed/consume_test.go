@@ -7,7 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/typed/feed"
 )
 
-// A replica that lacks the cursor's offset would report a history reset, so only a head beyond the cursor permits a local read.
+// Consume may skip ReadIndex only if the watched head is beyond the cursor. Otherwise the replica might lack the cursor's offset, and would
+// report a history reset.
 func TestOnlyAHeadBeyondTheCursorSkipsReadIndex(t *testing.T) {
 	type read struct {
 		after    string
@@ -36,6 +37,6 @@ func TestOnlyAHeadBeyondTheCursorSkipsReadIndex(t *testing.T) {
 		return next, nil
 	})
 	if err != nil || !slices.Equal(got, want) {
-		t.Errorf("got the reads %v and error %v, want %v", got, err, want)
+		t.Errorf("reads = %v, %v; want %v", got, err, want)
 	}
 }

@@ -25,7 +25,7 @@ func TestManyAccessesNeedBoundedMemory(t *testing.T) {
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		if grown := int64(after.HeapAlloc - before.HeapAlloc); grown > 1<<20 {
-			t.Errorf("the heap grew by %d MiB", grown>>20)
+			t.Errorf("heap grew by %d MiB, want at most 1", grown>>20)
 		}
 	})
 	if s.Set(count, 1); isStale {

@@ -15,7 +15,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file defines a state with every kind of read and write. They record their accesses in a model, which identifies keys by number.
+// This file defines a state with every kind of read and write. Each operation records its accesses in a model, which identifies keys by
+// number.
 
 const (
 	keys     = 48
@@ -49,7 +50,7 @@ func keyOf[K cmp.Ordered](number int) (key K) {
 	return key
 }
 
-// An element is a value times keys, plus the number of its key.
+// numberOf returns the number of an element's key. Elements are encoded as value*keys + key number.
 func numberOf(elem int) int { return elem % keys }
 
 // span is an inclusive range of keys in one table.

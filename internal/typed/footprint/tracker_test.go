@@ -155,7 +155,8 @@ func recovered(query func() []byte) (response string) {
 	return string(query())
 }
 
-// freeze writes a frozen state on another goroutine, during one read or during the next steps. Its loops belong to no footprint.
+// freeze snapshots a frozen state on another goroutine, during one read or during the next steps. The snapshot's accesses must not be added
+// to any read's footprint.
 func (w *harness[K]) freeze() {
 	var want bytes.Buffer
 	check(w.machine.Snapshot(&want))
@@ -224,8 +225,9 @@ func (w *harness[K]) command() string {
 	return fmt.Sprintf("%+v", c)
 }
 
-// TestEarlierCopyOfAMap assigns a copy whose root the tree has split meanwhile. That loses keys which no command has deleted.
-func TestEarlierCopyOfAMap(t *testing.T) {
+// A command overwrites a Map with a copy that predates a split of the root node. Keys disappear without a Delete, and reads of those keys
+// must still be invalidated.
+func TestAssigningStaleMapCopyInvalidatesReads(t *testing.T) {
 	s := new(numbers)
 	for key := range 10 {
 		s.M.Set(key, key)
@@ -249,7 +251,7 @@ func TestEarlierCopyOfAMap(t *testing.T) {
 
 type numbers struct{ M statemachine.Map[int, int] }
 
-// ownSnapshots could have fields that the tracker cannot inspect.
+// ownSnapshots implements Snapshot and Restore, so it could have fields that the tracker cannot inspect.
 type ownSnapshots struct{ Count int }
 
 func (*ownSnapshots) Snapshot(io.Writer) error { return nil }

@@ -36,7 +36,7 @@ func TestAgainstGoMap(t *testing.T) {
 				}
 			}
 			if tree.root != nil || tree.Len != 0 {
-				t.Errorf("the emptied tree is %+v", tree)
+				t.Errorf("tree = %+v, want empty", tree)
 			}
 			for clone, want := range clones {
 				checkNode(t, clone.root, 1)
@@ -56,7 +56,7 @@ func checkNode(t *testing.T, n *node[int, int], least int) {
 		count += child.Elem.count
 	}
 	if size(n) < least || size(n) >= splitSize || n.count != count {
-		t.Fatalf("a node has size %d, and counts %d of %d entries", size(n), n.count, count)
+		t.Fatalf("invalid node: size = %d, count = %d, actual entries = %d", size(n), n.count, count)
 	}
 }
 
