@@ -44,8 +44,8 @@ func (b *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// sent returns the manifest and file contents of a snapshot of group 7.
-func sent(t *testing.T, index uint64, size int) (snap.Manifest, []byte) {
+// sourceSnapshot returns the manifest and file contents of a snapshot of group 7.
+func sourceSnapshot(t *testing.T, index uint64, size int) (snap.Manifest, []byte) {
 	t.Helper()
 	from := open(t, t.TempDir())
 	m := write(t, from, meta(index), content(index, size))
@@ -62,7 +62,7 @@ func sent(t *testing.T, index uint64, size int) (snap.Manifest, []byte) {
 
 func TestReceiveResumesInterruptedTransfer(t *testing.T) {
 	dir := t.TempDir()
-	m, file := sent(t, 5, 3<<20)
+	m, file := sourceSnapshot(t, 5, 3<<20)
 	for i, c := range []struct {
 		breakAt  int
 		noResume bool
@@ -106,7 +106,7 @@ func TestReceiveResumesInterruptedTransfer(t *testing.T) {
 
 func TestCorruptPartialFileIsDiscarded(t *testing.T) {
 	dir := t.TempDir()
-	m, file := sent(t, 5, 1<<20)
+	m, file := sourceSnapshot(t, 5, 1<<20)
 	to := open(t, dir)
 	if err := to.ReceiveContext(t.Context(), m, &stream{file: file, breakAt: 700_000}); !errors.Is(err, errBroken) {
 		t.Fatal(err)
@@ -131,10 +131,10 @@ func TestCorruptPartialFileIsDiscarded(t *testing.T) {
 	}
 }
 
-// partial leaves a partially received snapshot in s.
-func partial(t *testing.T, s *snap.Store, index uint64) {
+// receivePartially leaves a partially received snapshot in s.
+func receivePartially(t *testing.T, s *snap.Store, index uint64) {
 	t.Helper()
-	m, file := sent(t, index, 1<<20)
+	m, file := sourceSnapshot(t, index, 1<<20)
 	if err := s.ReceiveContext(t.Context(), m, &stream{file: file, breakAt: 400_000}); !errors.Is(err, errBroken) {
 		t.Fatal(err)
 	}
@@ -163,9 +163,9 @@ func TestObsoletePartialFilesAreRemoved(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			s := open(t, dir)
-			partial(t, s, 5)
+			receivePartially(t, s, 5)
 			if got := private.Of(s).PartialGroups(); len(got) != 1 || got[0] != 7 {
-				t.Errorf("groups with a partial file: %v", got)
+				t.Errorf("PartialGroups = %v, want [7]", got)
 			}
 			if err := c.after(dir, s); err != nil {
 				t.Fatal(err)
@@ -191,7 +191,7 @@ func (h *blockedStream) Resume(have int64) (int64, error) {
 
 func TestReceiveWaitsForTheSameFile(t *testing.T) {
 	s := open(t, t.TempDir())
-	m, file := sent(t, 5, 1<<20)
+	m, file := sourceSnapshot(t, 5, 1<<20)
 	first := &blockedStream{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
 	broken := make(chan error, 1)
 	go func() { broken <- s.ReceiveContext(t.Context(), m, first) }()
@@ -216,7 +216,7 @@ func TestReceiveWaitsForTheSameFile(t *testing.T) {
 func TestRemoveGroupDuringReceive(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
-	m, file := sent(t, 5, 1<<20)
+	m, file := sourceSnapshot(t, 5, 1<<20)
 	body := &blockedStream{stream{file: file, breakAt: 600_000}, make(chan struct{}), make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.ReceiveContext(t.Context(), m, body) }()
@@ -237,7 +237,7 @@ func TestPartialFilesPerGroupAreBounded(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	for _, index := range []uint64{5, 9, 7, 5, 8} {
-		partial(t, s, index)
+		receivePartially(t, s, index)
 	}
 	got := strings.Join(files(t, dir), " ")
 	if len(files(t, dir)) != 2 || !strings.Contains(got, "5-") || !strings.Contains(got, "8-") {

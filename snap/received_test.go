@@ -18,7 +18,7 @@ func receivedAndCorrupted(t *testing.T) *snap.Store {
 	const size = 100 << 10
 	dir := t.TempDir()
 	s := open(t, dir)
-	m, body := sent(t, 5, size)
+	m, body := sourceSnapshot(t, 5, size)
 	if err := s.Receive(m, bytes.NewReader(body)); err != nil {
 		t.Fatal(err)
 	}

@@ -128,7 +128,7 @@ func TestFeedCursors(t *testing.T) {
 
 		r.edit(journalEdit{Trim: math.MaxUint64})
 		if got := r.expect("", 0, nil); got != end || end != "5-5000000000" {
-			t.Errorf("the empty topic is at %q, and its last event was at %q", got, end)
+			t.Errorf("cursor of the emptied topic = %q, cursor of its last event = %q; want both 5-5000000000", got, end)
 		}
 		r.edit(journalEdit{Times: 1})
 		r.expect(end, 1, nil)
@@ -199,7 +199,7 @@ func TestFeedFreesALargeTrimOverSeveralEntries(t *testing.T) {
 			r.apply(typed.Tick())
 		}
 		if _, size := r.save(); ticks != 3 || size > 200 {
-			t.Errorf("the state has %d bytes after %d ticks", size, ticks)
+			t.Errorf("state size = %d bytes after %d ticks, want at most 200 after 3", size, ticks)
 		}
 	})
 }
@@ -232,7 +232,7 @@ func TestFeedHidesTrimmedEventsFromCommands(t *testing.T) {
 	}
 	_, found := f.Get("a", 8)
 	if trimmed, last := f.Bounds("a"); found || trimmed != 8 || last != 10 || !slices.Equal(got, []uint64{9, 90, 10, 100}) {
-		t.Errorf("found %v, bounds %d and %d, events %v", found, trimmed, last, got)
+		t.Errorf("found = %v, Bounds = %d, %d, events = %v; want false, 8, 10, [9 90 10 100]", found, trimmed, last, got)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestFeedBehindAPointerIsRejected(t *testing.T) {
 	type state struct{ Lines *sm.Feed[int] }
 	_, err := sm.NewMachine(func() *state { return new(state) }, sm.ReadFeed("lines", func(s *state) *sm.Feed[int] { return s.Lines }))
 	if err == nil || !strings.Contains(err.Error(), "state.Lines: Feed must be") {
-		t.Errorf("got %v", err)
+		t.Errorf("NewMachine = %v, want an error about state.Lines", err)
 	}
 }
 
@@ -291,7 +291,7 @@ func TestFeedHidesDeletedEventsFromCommands(t *testing.T) {
 	}
 }
 
-// A service may pass an earlier time than that of the last event. Release 0.5 stored it, so a replay must do the same.
+// An event keeps its time even if it is earlier than the previous event's. Release 0.5 stored such times, so a replay must too.
 func TestFeedKeepsTheTimeOfABackdatedEvent(t *testing.T) {
 	var f sm.Feed[uint64]
 	want := []int64{100, 50}

@@ -256,7 +256,7 @@ func (d *direct[S]) read(f func(*S)) {
 
 func (d *direct[S]) freeze() func(io.Writer) error { return typed.FreezeOf(d.Machine) }
 
-// A command with a value receiver gets a copy of the Maps. If it only replaces elements, that works, so a freeze must not break it.
+// A command with a value receiver gets a copy of the Maps. Replacing elements through that copy must still work after a freeze.
 func TestElementIsReplacedThroughACopyAfterAFreeze(t *testing.T) {
 	type state struct {
 		Lists   statemachine.Map[int, []int]
@@ -275,7 +275,7 @@ func TestElementIsReplacedThroughACopyAfterAFreeze(t *testing.T) {
 		byValue.Numbers.Set(4000, 2)
 	})
 	if s.Lists.At(4000)[0] != 2 || s.Numbers.At(4000) != 2 {
-		t.Errorf("the state has %v and %v", s.Lists.At(4000), s.Numbers.At(4000))
+		t.Errorf("elements = %v and %v, want [2] and 2", s.Lists.At(4000), s.Numbers.At(4000))
 	}
 	var written bytes.Buffer
 	if err := write(&written); err != nil || !bytes.Equal(written.Bytes(), want) {
@@ -352,7 +352,7 @@ func TestOnlyWritesPreserveFrozenElements(t *testing.T) {
 	}
 	d.apply(func(s *faultyState) { s.Items.At(0); s.Items.At(0) })
 	if err := write(io.Discard); err != nil || first.calls != 1 || second.calls != 1 {
-		t.Errorf("the elements were encoded %d and %d times: %v", first.calls, second.calls, err)
+		t.Errorf("the elements were encoded %d and %d times, error %v; want once each", first.calls, second.calls, err)
 	}
 	closed, w := io.Pipe()
 	if err := errors.Join(closed.Close(), d.freeze()(w)); !errors.Is(err, io.ErrClosedPipe) {
@@ -363,7 +363,7 @@ func TestOnlyWritesPreserveFrozenElements(t *testing.T) {
 	}
 }
 
-// With -race: the writer touches no memory while a command or a read does, even if elements share it or a marshal method changes it.
+// The snapshot writer must not race with commands or reads, even on shared elements that a marshal method modifies. Run with -race.
 func TestWriterExcludesCommandsAndReads(t *testing.T) {
 	state, shared := new(faultyState), &faultyValue{mode: "fine"}
 	for key := range 20_000 {

@@ -33,7 +33,8 @@ func (w *hookedWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// checkShared changes a shared value in place and stores it everywhere again, which is also correct after a restore.
+// checkShared checks that a frozen snapshot is unaffected when a command modifies a shared value in place. The command stores the
+// value again under every key, so it would also be correct after a restore.
 func checkShared[V any](t *testing.T, name string, create func() V, change func(V) V) {
 	type state = indexes[V]
 	store := func(s *state, v V) {
@@ -105,7 +106,7 @@ func TestFreezePreservesSharedMemory(t *testing.T) {
 		func(l labeled) labeled { clear(l.Labels.names); return l })
 }
 
-// A list that was preserved for one element may exceed the depth limit as the tail of another. Such a snapshot could not be restored.
+// A snapshot fails if a list exceeds the depth limit, even if its tail was already encoded for another element. It could not be restored.
 func TestSharedListIsTooDeep(t *testing.T) {
 	type link struct{ Next *link }
 	type state struct{ Lists statemachine.Map[int, *link] }

@@ -67,7 +67,7 @@ func TestKeyEncoding(t *testing.T) {
 	}
 	defer func() {
 		if text := fmt.Sprint(recover()); !strings.Contains(text, "unsupported part of type float64") {
-			t.Errorf("NewKey(1.5) panics with %s", text)
+			t.Errorf("NewKey(1.5): panic = %s, want an unsupported type error", text)
 		}
 	}()
 	statemachine.NewKey(1.5)

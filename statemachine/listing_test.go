@@ -145,7 +145,7 @@ func TestStateCursorSurvivesDeletion(t *testing.T) {
 	r.Position = statePage(t, m, r).Next
 	s.Rooms.Delete(9)
 	if got := stateRows(t, m, r); len(got) != 1 || !strings.HasPrefix(got[0], "/rooms/10=") {
-		t.Errorf("the rows after %s are %q", r.Position, got)
+		t.Errorf("rows after %s = %q, want only /rooms/10", r.Position, got)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestStatePagesAreBounded(t *testing.T) {
 	}
 	r.Path = "rooms"
 	if page := statePage(t, m, r); len(page.Items) != 2 || page.Next != "/1/tags/2" {
-		t.Errorf("the page has %d items and ends before %q", len(page.Items), page.Next)
+		t.Errorf("got %d items, Next = %q; want 2, /1/tags/2", len(page.Items), page.Next)
 	}
 }
 

@@ -77,7 +77,7 @@ func addPeople(t *testing.T, m statemachine.Machine, with func(person) (statemac
 	}
 }
 
-// A frozen state of Maps is unaffected by commands that run while it is written.
+// Concurrent commands do not affect a snapshot of frozen Maps.
 func TestStateOfMapsIsFrozen(t *testing.T) {
 	m := newRegister(t)
 	addPeople(t, m, addPerson.With, 0, 500)
@@ -119,20 +119,20 @@ func TestMapRestoresGoMapSnapshot(t *testing.T) {
 	addPeople(t, old, addOld.With, 0, 100)
 	m := newRegister(t)
 	addPeople(t, m, addPerson.With, 0, 100)
-	var was, now, same bytes.Buffer
-	for machine, to := range map[statemachine.Machine]*bytes.Buffer{old: &was, m: &same} {
+	var oldSnapshot, got, want bytes.Buffer
+	for machine, to := range map[statemachine.Machine]*bytes.Buffer{old: &oldSnapshot, m: &want} {
 		if err := machine.Snapshot(to); err != nil {
 			t.Fatal(err)
 		}
 	}
-	read := newRegister(t)
-	if err := read.Restore(&was); err != nil {
+	restored := newRegister(t)
+	if err := restored.Restore(&oldSnapshot); err != nil {
 		t.Fatal(err)
 	}
-	if err := read.Snapshot(&now); err != nil {
+	if err := restored.Snapshot(&got); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(now.Bytes(), same.Bytes()) {
+	if !bytes.Equal(got.Bytes(), want.Bytes()) {
 		t.Error("the state restored from Go maps differs from the one built with Maps")
 	}
 }
@@ -173,7 +173,7 @@ func TestMapIsSorted(t *testing.T) {
 	m.Delete("nothing")
 	keys := slices.Sorted(maps.Keys(want))
 	if got := maps.Collect(m.All()); !maps.Equal(got, want) || m.Len() != len(want) {
-		t.Errorf("the map has %v", got)
+		t.Errorf("All = %v, want the same entries and length as the Go map", got)
 	}
 	var from []string
 	for key := range m.From("27") {
@@ -183,7 +183,7 @@ func TestMapIsSorted(t *testing.T) {
 		t.Errorf("From(27) = %v, want %v", from, keys[i:])
 	}
 	if elem, ok := m.Get(keys[0]); !ok || elem != want[keys[0]] || m.At(keys[0]) != elem || m.At("nothing") != 0 {
-		t.Errorf("%s is %d", keys[0], elem)
+		t.Errorf("Get(%s) = %d, want Get and At to match the Go map", keys[0], elem)
 	}
 }
 
@@ -224,8 +224,8 @@ func TestEmptiedMapEncodesLikeNewMap(t *testing.T) {
 	}
 }
 
-// TestMapChangesInALoop modifies two equal Maps while iterating over them. Their trees have different layouts.
-func TestMapChangesInALoop(t *testing.T) {
+// TestMapMutationDuringIteration modifies two equal Maps while iterating over them. Their trees have different layouts.
+func TestMapMutationDuringIteration(t *testing.T) {
 	const size = 1000
 	var up, down statemachine.Map[int, int]
 	for i := range size {
@@ -245,7 +245,7 @@ func TestMapChangesInALoop(t *testing.T) {
 			}
 		}
 		if next != size || m.Len() != 0 {
-			t.Errorf("%s: the loop ended at %d, and %d are left", name, next, m.Len())
+			t.Errorf("%s: next key = %d, Len = %d after the loop; want 1000, 0", name, next, m.Len())
 		}
 		m.Set(1, 1)
 		m.Set(2, 2)
@@ -256,7 +256,7 @@ func TestMapChangesInALoop(t *testing.T) {
 			}
 		}
 		if got := slices.Collect(maps.Keys(maps.Collect(m.All()))); len(got) != 2 || m.At(1) != 1 {
-			t.Errorf("%s: %v are left, want 1 and 6", name, got)
+			t.Errorf("%s: keys = %v, want 1 and 6", name, got)
 		}
 	}
 }

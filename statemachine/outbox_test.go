@@ -53,7 +53,7 @@ func TestOutboxAppliesEachResultOnce(t *testing.T) {
 	apply(mailAdd.With([]string{"bob"}))
 	apply(result("e-mail-7-500-1", 0, statemachine.Permanent(errBounced)))
 
-	// The frozen state keeps the first item, and the counter of the completed one.
+	// The snapshot has the pending first item, and a key counter that includes the completed second item.
 	var snapshot bytes.Buffer
 	write := typed.FreezeOf(m)
 	apply(result("e-mail-7-500-0", 100, nil))
@@ -66,7 +66,7 @@ func TestOutboxAppliesEachResultOnce(t *testing.T) {
 	}
 	pending := maps.Collect(state.Mails.All())
 	if state.Sent != 1 || state.Bounced != 1 || len(pending) != 1 || pending["e-mail-7-500-2"] == nil {
-		t.Errorf("sent %d, bounced %d, pending %v", state.Sent, state.Bounced, pending)
+		t.Errorf("sent = %d, bounced = %d, pending = %v; want 1, 1 and only e-mail-7-500-2", state.Sent, state.Bounced, pending)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestOutboxFull(t *testing.T) {
 	}
 	o.DeleteFunc(func(_ string, n int) bool { return n == 0 })
 	if o.Len() != 99_999 || o.Full() {
-		t.Errorf("Len is %d, Full is %v", o.Len(), o.Full())
+		t.Errorf("Len = %d, Full = %v; want 99999, false", o.Len(), o.Full())
 	}
 }
 

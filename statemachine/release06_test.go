@@ -44,7 +44,7 @@ func release06(t *testing.T, name string) []byte {
 	return content
 }
 
-// restoreRelease06 restores a golden snapshot, and checks that the machine writes the same bytes, which that release can read.
+// restoreRelease06 restores a golden snapshot, and checks that the machine writes the same bytes, which release 0.6 can read.
 func restoreRelease06(t *testing.T, m statemachine.Machine, name string, format byte) {
 	t.Helper()
 	snapshot := release06(t, name)
@@ -57,7 +57,7 @@ func restoreRelease06(t *testing.T, m statemachine.Machine, name string, format 
 	}
 }
 
-// The lease was due at second 10, during an outage that ended at second 15.
+// A grace period from a 0.6 snapshot is honored. The lease was due at second 10, during an outage that ended at second 15.
 func TestRelease06GracePeriod(t *testing.T) {
 	m := newRuleMachine(t, goldenTimer, statemachine.Grace(goldenTimer, 10*time.Second))
 	restoreRelease06(t, m, "grace.snapshot", 3)
@@ -69,7 +69,7 @@ func TestRelease06GracePeriod(t *testing.T) {
 	}
 }
 
-// The events of the topic "deleted" are still stored, and a lease is due at second 10.
+// A 0.6 cleanup tick purges feeds, but fires no timers. The snapshot has events of the topic "deleted", and a lease due at second 10.
 func TestRelease06FeedPurge(t *testing.T) {
 	m := newRuleMachine(t, goldenTimer)
 	restoreRelease06(t, m, "purge.snapshot", 1)
@@ -87,6 +87,7 @@ func TestRelease06FeedPurge(t *testing.T) {
 	}
 }
 
+// The indexes, index builds and page cursors of release 0.6 remain usable.
 // Rows 1 to 39 are named n01 to n39, and row 0 is a duplicate of row 1. Builds were paused after the activation of version 2.
 // The cursor follows the first five rows.
 func TestRelease06Indexes(t *testing.T) {

@@ -37,8 +37,8 @@ func newRuleMachine[S any](t *testing.T, declared ...statemachine.On[*S]) statem
 	return m
 }
 
-// firingTime grants a lease at time 0 with a grace period of 10 s. The group then receives the ticks that it requests, except during
-// the outages, which are pairs of seconds. It is restored from a snapshot after every entry.
+// firingTime returns when a lease that is granted at time 0 fires, with a grace period of 10 s. The machine gets the ticks that it
+// requests, except during the outages, which are start and end times in seconds. It is restored from a snapshot after every entry.
 func firingTime(t *testing.T, ttl time.Duration, outages ...[2]int) time.Duration {
 	start := time.Unix(1e9, 0)
 	meta := statemachine.Meta{Time: start, Version: 1}
@@ -81,7 +81,7 @@ func TestGracePeriod(t *testing.T) {
 		"an outage before the deadline":   {10, [][2]int{{1, 9}}, 19},
 		"an outage long before":           {100, [][2]int{{1, 80}}, 100},
 		"a failover":                      {10, [][2]int{{4, 6}}, 10},
-		"a second outage pauses it":       {10, [][2]int{{3, 15}, {20, 50}}, 54},
+		"a second outage during grace":    {10, [][2]int{{3, 15}, {20, 50}}, 54},
 		"a later lease gets a new period": {22, [][2]int{{3, 15}, {20, 50}}, 60},
 		"repeated outages":                {10, repeated, 24},
 	} {
@@ -186,7 +186,7 @@ func TestIndexInvalidatesOnlyAffectedWatches(t *testing.T) {
 	check(addAnn.Command, nil, false) // a duplicate changes nothing
 }
 
-func TestCursorCannotLeaveItsPrefix(t *testing.T) {
+func TestPageRejectsCursorOutsidePrefix(t *testing.T) {
 	byName := statemachine.Index("name", rosterNames, nameKey)
 	s := newRuleMachine(t, byName).(typed.StateHolder).State().(*roster)
 	for id, name := range []string{"ann", "ann", "bob", "bob"} {
@@ -195,7 +195,7 @@ func TestCursorCannotLeaveItsPrefix(t *testing.T) {
 	page, _ := byName.Page(s, nameKey("ann"), statemachine.Paging{Limit: 1})
 	for _, cursor := range []string{page.Next, "not base64", "AA"} {
 		if _, err := byName.Page(s, nameKey("bob"), statemachine.Paging{Cursor: cursor}); !errors.Is(err, statemachine.ErrPageCursor) {
-			t.Errorf("cursor %q: got %v", cursor, err)
+			t.Errorf("cursor %q: got %v, want ErrPageCursor", cursor, err)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func TestInvalidRules(t *testing.T) {
 	}
 }
 
-// A restored replica would not connect the moved table with the index either.
+// A Table that was moved to another field no longer updates the indexes of the original field, as on a restored replica.
 func TestMovedTableIsDetachedFromIndexes(t *testing.T) {
 	type archive struct {
 		Current, Old statemachine.Table[int, string]
@@ -245,7 +245,7 @@ func TestMovedTableIsDetachedFromIndexes(t *testing.T) {
 	}
 }
 
-func TestWriteUsesTheIndexesOfATableThatATimerHasReplaced(t *testing.T) {
+func TestTableReplacedByTimerIsIndexed(t *testing.T) {
 	type state struct {
 		Names   statemachine.Table[int, string]
 		Resets  statemachine.Timers[string]
@@ -266,7 +266,7 @@ func TestWriteUsesTheIndexesOfATableThatATimerHasReplaced(t *testing.T) {
 	}
 }
 
-func TestTableHasTheJSONOfAMap(t *testing.T) {
+func TestTableJSONMatchesMap(t *testing.T) {
 	const want = `{"Names":{"1":"ann"}}`
 	var state struct {
 		Names statemachine.Table[int, string]
@@ -296,6 +296,6 @@ func TestSnapshotKeepsABuildPaused(t *testing.T) {
 	}
 	applyAtSecond(t, restored, 4, 2, typed.Tick())
 	if rows, err := list.DecodeResponse(applyAtSecond(t, restored, 5, 2, request.Command)); len(rows) != 40 {
-		t.Errorf("after the pause: got %d rows, %v", len(rows), err)
+		t.Errorf("after the pause: got %d rows, %v; want 40", len(rows), err)
 	}
 }

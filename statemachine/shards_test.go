@@ -29,7 +29,7 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 	command := keyedWrite().Key("Unsigned", "Text", "Bytes", "Signed", "Text")
 	d := typed.DeclarationOf(command)
 	if got := d.KeySignature(); got != "field 2, field 3, field 4, field 5" {
-		t.Errorf("signature %q", got)
+		t.Errorf("KeySignature = %q, want fields 2 to 5", got)
 	}
 	for want, args := range map[string]keyedArgs{
 		",,0,0": {},
@@ -43,7 +43,7 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 			}
 		}
 		if _, err := d.Slot(r.Command); err != typed.ErrCrossSlot {
-			t.Errorf("%q: %v", want, err)
+			t.Errorf("keys %q: Slot = %v, want ErrCrossSlot", want, err)
 		}
 	}
 
@@ -54,7 +54,7 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 		}
 	})
 	if allocations != 0 {
-		t.Errorf("Slot allocates %v times", allocations)
+		t.Errorf("Slot allocates %v times, want 0", allocations)
 	}
 	for size := range r.Command {
 		if _, err := d.Slot(r.Command[:size]); err == nil {

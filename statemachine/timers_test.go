@@ -138,7 +138,7 @@ func TestTimersClampTimes(t *testing.T) {
 	timers.Set("far", time.Unix(1<<40, 0))
 	timers.DeleteFunc(func(_ string, at time.Time) bool { return at.Year() == 1677 })
 	if at, ok := timers.Get("far"); !ok || at.Year() != 2262 || timers.Len() != 1 {
-		t.Errorf("Get = %v, %t; Len = %d", at, ok, timers.Len())
+		t.Errorf("Get = %v, %t; Len = %d; want one timer, in the year 2262", at, ok, timers.Len())
 	}
 }
 
@@ -202,7 +202,7 @@ func TestInvalidTimers(t *testing.T) {
 	}
 }
 
-// An upgrade function must order its timers across fields, even if it is the first code to run on a state.
+// Timers with equal deadlines fire in the order in which they were set, across fields, even if an upgrade sets them on a new state.
 func TestTimersSetByUpgrade(t *testing.T) {
 	var fired []int
 	fire := func(_ *agenda, _ statemachine.Meta, key int) { fired = append(fired, key) }

@@ -16,7 +16,7 @@ func TestDuplicateIdentity(t *testing.T) {
 	for name, test := range map[string]struct {
 		overlap    time.Duration
 		isAdmitted bool
-	}{"the peer has moved": {9 * time.Second, true}, "it is a copy": {20 * time.Second, false}} {
+	}{"the peer has moved": {9 * time.Second, true}, "the peer was cloned": {20 * time.Second, false}} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
 				a, original := startPair(t, sameDirectory)
@@ -56,7 +56,7 @@ func TestPeerMovesToAddressOfItsDuplicate(t *testing.T) {
 	})
 }
 
-// A peer's machine has lost power, and its connection stays open. A stalled handler delays the detection.
+// A restarted peer is admitted once the stale connection from before its power failure times out, even if a stalled handler delays that.
 func TestStaleConnectionIsNotADuplicate(t *testing.T) {
 	for _, stall := range []time.Duration{0, 20 * time.Second} {
 		t.Run(stall.String(), func(t *testing.T) {

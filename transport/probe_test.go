@@ -39,8 +39,9 @@ func (h helloRecorder) CheckHandshake(received transport.Handshake) error {
 	return nil
 }
 
-// A node may complete its bootstrap during a probe. With the earlier status, a peer would adopt its UUID without the creation time.
-func TestProbeSendsNoStatusOfAnEarlierIdentity(t *testing.T) {
+// A probe must not send a new identity with an old status, even if the node completes its bootstrap during the probe. The peer would
+// adopt the cluster UUID without its creation time.
+func TestProbeStatusMatchesIdentity(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		hellos := make(chan transport.Handshake, 1)
 		a := startNode(t, 1)

@@ -49,13 +49,13 @@ func TestReplicaIDChange(t *testing.T) {
 		b.SendRaft(1, 1, []*raftpb.Message{heartbeat(newReplica, 1)})
 		time.Sleep(patience) // virtual time
 		if got := a.raftArrivals(); len(got) != 1 || got[0].from != newReplica {
-			t.Errorf("node 1 received %v, want one message of the new replica", got)
+			t.Errorf("node 1 received %v, want one message from the new replica", got)
 		}
 		if got := b.raftArrivals(); len(got) != 1 || got[0].message.GetTo() != newReplica {
 			t.Errorf("the new replica received %v, want only the message addressed to it", got)
 		}
 		if _, incarnation := a.arrivals(newReplica); incarnation != 7 || !hasPeer(a, 2) || statsOf(a, 2).Connected {
-			t.Errorf("the new replica has incarnation %d, and the first one is %+v", incarnation, statsOf(a, 2))
+			t.Errorf("new replica's incarnation = %d, initial replica = %+v; want 7, disconnected", incarnation, statsOf(a, 2))
 		}
 		if lines := append(a.log.lines(strconv.FormatUint(newReplica, 10)), b.log.lines("rejected peer connection")...); len(lines) > 0 {
 			t.Errorf("the logs contain a raw replica ID or a rejection warning: %q", lines)
@@ -126,7 +126,7 @@ func TestReplicasOfOneMemberDoNotConnect(t *testing.T) {
 }
 
 // A new replica can authenticate only with its own member's certificate.
-func TestCertificatesNameMembers(t *testing.T) {
+func TestReplicaRequiresOwnMemberCertificate(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		a, b := startSecurePair(t, []nodeOption{ca.asNode(t, 1)}, []nodeOption{ca.asNode(t, 2)})

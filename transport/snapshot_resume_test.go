@@ -147,12 +147,12 @@ func TestSnapshotToAnOldPeer(t *testing.T) {
 	}
 }
 
-// A follower of an earlier release sends a snapshot for its leader only to a peer whose welcome has feature 1.
-func TestWelcomeAcceptsSnapshotsOfFollowers(t *testing.T) {
+// The handshake reply must advertise feature 1. Without it, followers of earlier releases send no snapshots on behalf of their leader.
+func TestHandshakeAdvertisesFollowerSnapshots(t *testing.T) {
 	n := startNode(t, 2)
 	reason, rest := readReply(t, dialRaw(t, n, helloTo(n, 1, 2).bytes())) // no text, then the features
 	if reason != 0 || len(rest) != 4 || rest[0]&(1<<1) == 0 {
-		t.Errorf("the welcome has reason %d and ends with %x, want feature 1", reason, rest)
+		t.Errorf("handshake reply: reason = %d, features = %x; want 0 and feature 1", reason, rest)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestMessagesAndSnapshotsOverTLS(t *testing.T) {
 			t.Errorf("the received snapshot (%d bytes) differs from the one sent (%d bytes)", len(stored), len(body))
 		}
 		if n := a.losses(2) + b.losses(1); n != 0 {
-			t.Errorf("%d losses reported", n)
+			t.Errorf("got %d connection losses, want 0", n)
 		}
 	})
 }
@@ -180,7 +180,7 @@ func TestRollingTLSMigration(t *testing.T) {
 	})
 }
 
-// A trusted certificate proves that another node has taken over a peer's address. An untrusted one does not.
+// The fallback address is used only if a trusted certificate proves that another node has taken over the peer's address.
 func TestFallbackWhenAnotherNodeHasTheAddress(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)

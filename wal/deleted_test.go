@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
-// The log has moved the first entry of an idle group to its end. The second entry is in the oldest segment, which is deleted.
+// Deleted must report an idle group whose second entry was in a deleted segment, although its first entry was moved to the log's end.
 func TestDeletedSegmentAfterAMove(t *testing.T) {
 	o := testOptions(crashfs.NewMem())
 	l := open(t, o)

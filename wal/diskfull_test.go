@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A restart after a crash uses the prepared segment. A few entries that cannot be compacted must not keep the log full.
+// On a full disk, a restart after a crash uses up the prepared segment. A few uncompacted entries must not leave the log full.
 func TestCrashOnFullDiskLeavesSpaceForCommands(t *testing.T) {
 	fs := crashfs.NewMem()
 	o := testOptions(fs)

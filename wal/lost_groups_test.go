@@ -86,7 +86,7 @@ func TestOpenFailsIfGroupsMayBeLost(t *testing.T) {
 				expectDamage(t, err)
 			}
 			if after := segmentNames(t, o); !slices.Equal(before, after) {
-				t.Errorf("the segments %v became %v", before, after)
+				t.Errorf("segments changed from %v to %v, want no change", before, after)
 			}
 		})
 	}

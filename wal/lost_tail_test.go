@@ -67,7 +67,7 @@ func TestKeepIfEndLostLeavesFilesUnchanged(t *testing.T) {
 	check(log.Close())
 }
 
-// Only an unsynced superblock proves that the last frame was durable. A power failure must not destroy that evidence.
+// A detected loss of the last frame is still reported after a power failure, although the only evidence was an unsynced superblock.
 func TestDetectedTailLossSurvivesPowerFailure(t *testing.T) {
 	fs := crashfs.NewMem()
 	o := testOptions(fs)

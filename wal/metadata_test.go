@@ -28,7 +28,7 @@ func TestMetadataSurvivesRotationAndRestart(t *testing.T) {
 	}
 }
 
-// A power failure during SetMetadata leaves the old or the new value. Afterwards it leaves the new one.
+// A power failure during SetMetadata leaves the old or the new value. A power failure after it returns leaves the new value.
 func TestSetMetadataIsAtomicAndDurable(t *testing.T) {
 	fs := crashfs.NewMem()
 	o := testOptions(fs)
@@ -45,7 +45,7 @@ func TestSetMetadataIsAtomicAndDurable(t *testing.T) {
 	}
 	remove := fs.Inject(crashfs.Fault{Ops: crashfs.OpSync | crashfs.OpSyncData, Times: -1, Do: crashfs.Effect{Hook: func(crashfs.Op) { expect("old", next) }}})
 	if err := l.SetMetadata([]byte(next)); err != nil || checks == 0 {
-		t.Fatalf("%v, after %d fsyncs", err, checks)
+		t.Fatalf("SetMetadata = %v after %d fsyncs, want nil after at least one", err, checks)
 	}
 	remove()
 	expect(next)

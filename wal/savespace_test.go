@@ -36,7 +36,7 @@ func TestSaveSpaceRemovesSpareSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		if g := open(t, o).Group(1); g.FirstIndex() != 51 || g.LastIndex() != 100 {
-			t.Errorf("the log has the entries %d to %d, want 51 to 100", g.FirstIndex(), g.LastIndex())
+			t.Errorf("FirstIndex, LastIndex = %d, %d; want 51, 100", g.FirstIndex(), g.LastIndex())
 		}
 	})
 }

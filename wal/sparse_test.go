@@ -27,7 +27,7 @@ func TestSparseEntriesAreCopied(t *testing.T) {
 	}
 	address := func(e *raftpb.Entry) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(e.Data))) }
 	if apart := address(got[count-1]) - address(got[0]); apart > 100*count {
-		t.Errorf("%d entries of 8 bytes are spread over %d bytes", count, apart)
+		t.Errorf("%d entries of 8 bytes span %d bytes of memory, want at most 100 per entry", count, apart)
 	}
 	expectEntries(t, l.Group(1), entries(1, 1, count, 1, 8))
 }

@@ -46,7 +46,7 @@ func TestCorruptionBeforeSyncedAppend(t *testing.T) {
 	}
 }
 
-// The writes that a node leaves unsynced add no fsync to the next append. Neither does an append without updates.
+// A synced append needs only one fsync after an unsynced commit index or compaction, or if it has no updates.
 func TestOneSyncAfterUnsyncedWrites(t *testing.T) {
 	l := open(t, testOptions(crashfs.NewMem()))
 	appendEach(t, l, 1, 1, 2, 1, 20)
@@ -66,5 +66,5 @@ func TestOneSyncAfterUnsyncedWrites(t *testing.T) {
 	oneSync("after a compaction", wal.Update{Group: 1, Entries: entries(1, 4, 4, 1, 20)})
 	appendUnsynced(t, l, wal.Update{Group: 1, Entries: entries(1, 5, 5, 1, 20)})
 	oneSync("without updates")
-	oneSync("after that", wal.Update{Group: 1, Entries: entries(1, 6, 6, 1, 20)})
+	oneSync("after an empty append", wal.Update{Group: 1, Entries: entries(1, 6, 6, 1, 20)})
 }

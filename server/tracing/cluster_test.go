@@ -66,7 +66,7 @@ func (d oneNode) DialContext(ctx context.Context, network, _ string) (net.Conn, 
 	return d.Dialer.DialContext(ctx, network, d.address)
 }
 
-// writers returns each way to send the same write to a node.
+// writers returns, for each API, a function that sends the same write to the node.
 func (c *cluster) writers(node int) map[string]func(context.Context) (string, error) {
 	remote, local := c.Client(oneNode{nettest.Dialer(c.t), c.Members[node].Client}), c.Servers[node]
 	post := func(ctx context.Context, header http.Header) (string, error) {
@@ -86,7 +86,7 @@ func (c *cluster) writers(node int) map[string]func(context.Context) (string, er
 	}
 }
 
-// newTrace returns the context of a caller.
+// newTrace starts a caller's root span, and returns its context and span context.
 func (c *cluster) newTrace(isSampled bool) (context.Context, trace.SpanContext) {
 	ctx, span := c.tracer.Start(context.Background(), "caller")
 	if !isSampled {
@@ -107,7 +107,7 @@ func (c *cluster) tree(parent trace.SpanContext) string {
 	return strings.Join(children, ", ")
 }
 
-// attempts returns the spans of an effect.
+// attempts returns the spans of the effect with the given key, one for each attempt.
 func (c *cluster) attempts(key string) []sdk.ReadOnlySpan {
 	c.t.Helper()
 	found := slices.DeleteFunc(c.Ended(), func(s sdk.ReadOnlySpan) bool {
@@ -186,7 +186,7 @@ func (c *cluster) checkTrace(w *write) {
 	}
 }
 
-// checkFiles searches the WALs, snapshots and states for trace IDs, while an item with a link is pending.
+// checkFiles checks that no WAL, snapshot or state file contains a trace ID, even while a traced effect is pending.
 func (c *cluster) checkFiles(writes []*write) {
 	ctx, caller := c.newTrace(true)
 	key, err := send.Call(ctx, c.Servers[0], "nobody")
@@ -220,7 +220,7 @@ func (c *cluster) checkFiles(writes []*write) {
 	}
 }
 
-func TestLinksLastUntilAnElection(t *testing.T) {
+func TestEffectLinksAreDroppedOnLeaderChange(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		ctx, caller := c.newTrace(true)
@@ -229,7 +229,7 @@ func TestLinksLastUntilAnElection(t *testing.T) {
 		settle()
 		retry := c.attempts(key)[1]
 		if s := retry.Status(); retry.Parent().TraceID() != caller.TraceID() || s.Code != codes.Error || strings.Contains(s.Description, "secret") {
-			t.Errorf("the retry has parent %v and status %v", retry.Parent(), s)
+			t.Errorf("retry span: parent = %v, status = %v; want the caller's trace and an error without the secret", retry.Parent(), s)
 		}
 		first := c.leader()
 		for _, next := range []int{(first + 1) % 3, first} {
@@ -258,7 +258,7 @@ func TestTraceContinuesOnTheNextLeader(t *testing.T) {
 				_, err := send.Call(ctx, s, "ann")
 				settle()
 				if got := c.tree(caller); err != nil || !strings.Contains(got, leaderSpans) {
-					t.Errorf("spans %q, error %v", got, err)
+					t.Errorf("spans = %q, error %v; want the leader's spans and no error", got, err)
 				}
 			})
 		}
@@ -314,7 +314,7 @@ func TestFailedSpansOmitArguments(t *testing.T) {
 		}
 		for _, s := range c.Ended() {
 			if text := fmt.Sprint(s.Status(), s.Attributes(), s.Events()); s.Status().Code != codes.Error || strings.Contains(text, "secret") {
-				t.Errorf("the %v span has %s", s.SpanKind(), text)
+				t.Errorf("%v span = %s, want an error status and no arguments", s.SpanKind(), text)
 			}
 		}
 	})

@@ -145,7 +145,7 @@ func TestPropagators(t *testing.T) {
 	})
 }
 
-func TestJSONLogStaysJSON(t *testing.T) {
+func TestTracingWarningsAreLoggedAsJSON(t *testing.T) {
 	collector := httptest.NewServer(http.NotFoundHandler())
 	defer collector.Close()
 	setEnv(t, collector.URL, "BSP_SCHEDULE_DELAY=10", "TRACES_SAMPLER=xray", "PROPAGATORS=ottrace", "RESOURCE_ATTRIBUTES=valueless")
@@ -253,7 +253,7 @@ func TestProcessesLogAndExportAForwardedWrite(t *testing.T) {
 	})
 	commit := received.span(id, "commit")
 	if len(commit.Events) != 2 {
-		t.Fatalf("commit has the events %v", commit.Events)
+		t.Fatalf("commit span events = %v, want 2 events", commit.Events)
 	}
 	times := []uint64{commit.StartTimeUnixNano, commit.Events[0].TimeUnixNano, commit.Events[1].TimeUnixNano, commit.EndTimeUnixNano,
 		received.span(id, "apply").StartTimeUnixNano}

@@ -18,7 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// The test sends nothing.
+// TestEndpoints checks the URL that is derived from the endpoint variables. It sends no requests.
 func TestEndpoints(t *testing.T) {
 	for _, test := range []struct{ general, traces, want string }{
 		{"", "", "http://localhost:4318/v1/traces"},
@@ -111,7 +111,7 @@ func TestRetryAfterAppliesToNextBatch(t *testing.T) {
 			start := time.Now()
 			first, second := u.UploadTraces(t.Context(), nil), u.UploadTraces(t.Context(), nil)
 			if took := time.Since(start); first == nil || second != nil || requests.Load() != 2 || (took-pause).Abs() > time.Second {
-				t.Errorf("%d requests in %v, errors %v and %v", requests.Load(), took, first, second)
+				t.Errorf("got %d requests in %v, errors %v, %v; want 2 in 15s, an error, nil", requests.Load(), took, first, second)
 			}
 		})
 	}

@@ -90,7 +90,7 @@ func dump(b *bbolt.Bucket) string {
 	return text
 }
 
-// operate performs a random safe operation and returns its result. It compares the alternatives with a forward cursor.
+// operate performs a random safe operation and returns its result. It checks Ascend, Descend and Last against a forward cursor.
 func (s *store) operate(r *rand.Rand) string {
 	paths := []string{"a", "a", "a", "b", "a/b", "a/b/a", "b/b"}
 	b := s.bucket(paths[r.IntN(len(paths))])

@@ -31,7 +31,7 @@ func startWorker(t *testing.T) chan<- chan int {
 	return jobs
 }
 
-// Communicating with an outside goroutine would crash in a synctest bubble.
+// Check disables clock skew if a write uses a goroutine outside the state, because that would crash in a synctest bubble.
 func TestWorkerOutsideTheState(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	jobs, r := startWorker(t), &recorder{TB: t}

@@ -120,7 +120,7 @@ func TestMistakesInWrites(t *testing.T) {
 			defer func() { known[a.Key] = true }()
 			return known[a.Key], nil
 		}, want: []string{"cause is a package-level variable (known " + here}},
-		"variable from the start": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = instanceID; return true, nil },
+		"random initializer": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = instanceID; return true, nil },
 			want: []string{"another process", "state.Last", "(crand.Text " + here}},
 		"variable from init": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = bootID; return true, nil },
 			want: []string{"another process", "(crand.Text " + here}},
@@ -152,9 +152,9 @@ func TestMistakesInWrites(t *testing.T) {
 		}, want: []string{`the same pointer as state.Shared["a"]`, "refer to it by key"}},
 		"panic": {write: func(d *desk, _ meta, a order) (bool, error) { return d.List[a.Count] == "", nil },
 			want: []string{"failed on command 1, do", "index out of range", here, "Validate"}},
-		"pointer left out": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] += *a.Limit; return true, nil },
+		"nil argument": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] += *a.Limit; return true, nil },
 			want: []string{`"limit":null`, "nil pointer", here, "Validate"}},
-		"negative": {write: func(d *desk, _ meta, a order) (bool, error) { d.Last = strings.Repeat("x", a.Count); return true, nil },
+		"negative count": {write: func(d *desk, _ meta, a order) (bool, error) { d.Last = strings.Repeat("x", a.Count); return true, nil },
 			want: []string{`"count":-1`, "called by mistakes_test.go:"}},
 		"value receiver": {write: (*desk).setInCopy, want: []string{"value receiver", "func (d *desk) setInCopy", "mistakes_test.go:"}},
 		"copy of an element": {write: func(d *desk, _ meta, a order) (bool, error) {
@@ -202,12 +202,12 @@ func TestMistakesInNewStates(t *testing.T) {
 		newState func() *desk
 		want     []string
 	}{
-		"one value":  {func() *desk { return theDesk }, []string{"new states (mistakes_test.go:", "the same pointer"}},
+		"singleton":  {func() *desk { return theDesk }, []string{"new states (mistakes_test.go:", "the same pointer"}},
 		"shared map": {func() *desk { return &desk{Counts: defaults} }, []string{"share memory", `state.Counts["a"]`}},
 		"nil map":    {func() *desk { return new(desk) }, []string{"nil map", "Initialize the map"}},
 		"clock": {func() *desk { return &desk{Counts: map[string]int{}, Last: time.Now().Format(time.DateOnly)} },
 			[]string{"has a different initial state (mistakes_test.go:", "state.Last", "cause is the clock"}},
-		"key of the test": {func(key string) func() *desk {
+		"random test fixture": {func(key string) func() *desk {
 			return func() *desk { return &desk{Counts: map[string]int{}, Last: key} }
 		}(crand.Text()), nil},
 	} {

@@ -24,7 +24,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// The tests in this file bring the coverage of each documented mistake to three variants.
+// The tests in this file add cases so that each documented mistake is tested in three variants.
 
 // wantReport runs check with one seed. The test must fail with the text want, or only warn with it if it starts with "warning: ".
 // If want is empty, the test must neither fail nor warn.

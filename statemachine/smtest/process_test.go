@@ -45,7 +45,7 @@ func TestRandomTestFixtureOnlyWarns(t *testing.T) {
 // userVariable names the file in which TestUserProcess records each of its runs.
 const userVariable = "SMTEST_USER_RUNS"
 
-// TestUserProcess holds the tests that asUser runs in a subprocess.
+// TestUserProcess holds the tests that runUserProcess runs in a subprocess.
 func TestUserProcess(t *testing.T) {
 	if os.Getenv(userVariable) == "" {
 		return
@@ -118,14 +118,14 @@ func TestRacingReads(t *testing.T) {
 	}
 	t.Parallel()
 	for name := range racingReads {
-		if output, _ := asUser(t, ".", name); !strings.Contains(output, "DATA RACE") {
+		if output, _ := runUserProcess(t, ".", name); !strings.Contains(output, "DATA RACE") {
 			t.Errorf("%s: no race was reported:\n%s", name, output)
 		}
 	}
 }
 
-// asUser runs a subtest of TestUserProcess in dir, and returns its output and the number of times it started.
-func asUser(t *testing.T, dir, subtest string) (output string, runs int) {
+// runUserProcess runs a subtest of TestUserProcess in dir, and returns its output and the number of times it started.
+func runUserProcess(t *testing.T, dir, subtest string) (output string, runs int) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "runs")
 	program, err := os.Executable()
@@ -153,7 +153,7 @@ func TestChildProcessRunsOnlyWhenNeeded(t *testing.T) {
 		dir, subtest string
 		runs         int
 	}{{".", "plain", 1}, {".", "stamp", 2}, {withMain, "stamp", 1}} {
-		if output, runs := asUser(t, c.dir, c.subtest); runs != c.runs || !strings.Contains(output, "--- PASS: TestUserProcess/") {
+		if output, runs := runUserProcess(t, c.dir, c.subtest); runs != c.runs || !strings.Contains(output, "--- PASS: TestUserProcess/") {
 			t.Errorf("%s in %s ran %d times, want %d:\n%s", c.subtest, c.dir, runs, c.runs, output)
 		}
 	}
@@ -161,7 +161,7 @@ func TestChildProcessRunsOnlyWhenNeeded(t *testing.T) {
 
 func TestBlockedChildProcessIsKilled(t *testing.T) {
 	t.Parallel()
-	output, _ := asUser(t, ".", "locked")
+	output, _ := runUserProcess(t, ".", "locked")
 	for _, want := range []string{"--- PASS: TestUserProcess/locked", "call smtest.OneProcess(t)", "an earlier child process did not exit"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
@@ -175,7 +175,7 @@ func TestWriteThatNeverReturns(t *testing.T) {
 	for _, name := range []string{"endless", "endless-receive", "endless-lock"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			output, _ := asUser(t, ".", name)
+			output, _ := runUserProcess(t, ".", name)
 			for _, want := range []string{"--- FAIL: TestUserProcess/" + name, "a replica timed out", `"count":-1`, "(process_test.go:"} {
 				if !strings.Contains(output, want) {
 					t.Errorf("the output lacks %q:\n%s", want, output)

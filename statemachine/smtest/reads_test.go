@@ -150,7 +150,7 @@ func TestValidReads(t *testing.T) {
 func TestOnlyReadsAreVolatile(t *testing.T) {
 	write := statemachine.Write("lend", func(*loans, statemachine.Meta, string) (bool, error) { return true, nil }).Volatile()
 	if _, err := statemachine.NewMachine(newLoans, write); err == nil || !strings.Contains(err.Error(), "only a read") {
-		t.Errorf("a volatile write: %v", err)
+		t.Errorf("NewMachine with a volatile write = %v, want an error", err)
 	}
 }
 

@@ -21,10 +21,10 @@ func TestRelease06HistoryTypes(t *testing.T) {
 	if err := os.WriteFile(history, nil, 0o600); err != nil { // rules are compared only for versions that have a history
 		t.Fatal(err)
 	}
-	wantCountingHistory[original](t, nil, "deployed with the rules [atomic writes]")
-	wantCountingHistory(t, []statemachine.On[*swapped]{statemachine.Atomic[*swapped]()}, "Count was field 1")
+	wantEchoHistory[original](t, nil, "deployed with the rules [atomic writes]")
+	wantEchoHistory(t, []statemachine.On[*swapped]{statemachine.Atomic[*swapped]()}, "Count was field 1")
 
 	unchanged := []statemachine.On[*original]{statemachine.Atomic[*original]()}
-	wantCountingHistory(t, unchanged, "Commit the file")
-	wantCountingHistory(t, unchanged)
+	wantEchoHistory(t, unchanged, "Commit the file")
+	wantEchoHistory(t, unchanged)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
+// Check reports elements that share a pointer, because they would behave differently with disk storage.
 // The pointer is shared only after the first command, so a snapshot at a random position is unlikely to reveal it.
 func TestCheckFindsAliasingThatBreaksOnDisk(t *testing.T) {
 	fulltest.Only(t)

@@ -105,7 +105,7 @@ func TestStrictVet(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dir + "/example/app/service")
-	smtest.Vet(t) // existing tests keep their scope and rules
+	smtest.Vet(t) // without Strict, Vet reports nothing here
 	r := &recorder{TB: t}
 	smtest.Strict(t)
 	smtest.Vet(r)

@@ -47,7 +47,7 @@ func TestReservedErrorCodeIsReported(t *testing.T) {
 	wantFailure(t, r, "buy (tally_test.go:", "error code CLOSED", "Choose another code")
 }
 
-// TestEarlier draws a token that no Draw could guess. The test fails unless redeem is applied.
+// TestEarlier uses Earlier to redeem a token from a previous response. Check fails unless redeem is applied.
 func TestEarlier(t *testing.T) {
 	fulltest.Only(t)
 	issue := statemachine.Write("issue", func(d *desk, m meta, _ struct{}) (string, error) {

@@ -125,12 +125,12 @@ func TestNewStateHasTheNewestVersion(t *testing.T) {
 	d, meta := smtest.NewState(t, newTerminal, byWeight, statemachine.Upgrade[*terminal](2, nil))
 	_ = d.Parcels.Put(1, &parcel{7})
 	if _, found, err := byWeight.Get(d, statemachine.NewKey(7)); meta.Version != 2 || !found || err != nil {
-		t.Errorf("got version %d, found %t, error %v", meta.Version, found, err)
+		t.Errorf("got version %d, found %t, error %v; want 2, true, nil", meta.Version, found, err)
 	}
 }
 
-// wantCountingHistory runs History for a service that ignores its state.
-func wantCountingHistory[S any](t *testing.T, rules []statemachine.On[*S], texts ...string) {
+// wantEchoHistory runs History for a service that ignores its state.
+func wantEchoHistory[S any](t *testing.T, rules []statemachine.On[*S], texts ...string) {
 	t.Helper()
 	echo := statemachine.Write("echo", func(_ *S, _ meta, n int) (int, error) { return n, nil })
 	draw := func(r *rand.Rand) (statemachine.Request, error) { return echo.With(r.IntN(9)) }
@@ -140,17 +140,17 @@ func wantCountingHistory[S any](t *testing.T, rules []statemachine.On[*S], texts
 func TestHistoryComparesTheStateType(t *testing.T) {
 	type original struct{ Count, Sum int }
 	t.Chdir(t.TempDir())
-	wantCountingHistory[original](t, nil, "Commit the file")
+	wantEchoHistory[original](t, nil, "Commit the file")
 	if err := os.Remove("testdata/" + t.Name() + "/types.json"); err != nil {
 		t.Fatal(err)
 	}
-	wantCountingHistory[original](t, nil) // as with the history of an earlier release
-	wantCountingHistory[struct{ Count, Note, Sum int }](t, nil, "Sum was field 2 and is now field 3")
-	wantCountingHistory[struct{ Sum, Count int }](t, nil, "Count was field 1")
-	wantCountingHistory[struct{ Count, Sum string }](t, nil, "was int and is now string")
-	wantCountingHistory(t, []statemachine.On[*original]{statemachine.Atomic[*original]()}, "declares [atomic writes]")
-	wantCountingHistory[struct{ Count, Sum, Last int }](t, nil)
-	wantCountingHistory[struct{ Count, Sum, Note, Last int }](t, nil, "Last was field 3")
+	wantEchoHistory[original](t, nil) // as with the history of an earlier release
+	wantEchoHistory[struct{ Count, Note, Sum int }](t, nil, "Sum was field 2 and is now field 3")
+	wantEchoHistory[struct{ Sum, Count int }](t, nil, "Count was field 1")
+	wantEchoHistory[struct{ Count, Sum string }](t, nil, "was int and is now string")
+	wantEchoHistory(t, []statemachine.On[*original]{statemachine.Atomic[*original]()}, "declares [atomic writes]")
+	wantEchoHistory[struct{ Count, Sum, Last int }](t, nil)
+	wantEchoHistory[struct{ Count, Sum, Note, Last int }](t, nil, "Last was field 3")
 }
 
 func TestDiskDifferenceVariants(t *testing.T) {

@@ -35,6 +35,7 @@ func settle() { time.Sleep(5 * time.Second) }
 
 func hold(c *config.Config) { c.Upgrade.Hold = true }
 
+// deploy restarts node i with the given service, and waits for the cluster to settle.
 func deploy(c *servertest.Cluster, i int, service server.Service, configure ...func(*config.Config)) {
 	c.Kill(i)
 	c.RestartWith(i, service, configure...)
@@ -47,7 +48,7 @@ func post(t *testing.T, s *server.Server, group uint64, text, want string) {
 	_, err := board.Post.Call(t.Context(), s.Group(group), text)
 	must(t, err)
 	if got, err := board.List.Call(t.Context(), s.Group(group), struct{}{}); got != want {
-		t.Fatalf("group %d has %q, %v: want %q", group, got, err, want)
+		t.Fatalf("group %d: List = %q, %v; want %q", group, got, err, want)
 	}
 }
 
@@ -62,7 +63,8 @@ func finalize(t *testing.T, s *server.Server) string {
 	return string(body)
 }
 
-// Group 1 gets no write here, which must not make the cluster count as new.
+// A new version is activated only when every member supports it and the hold is lifted. Group 1 gets no writes, which must not make
+// the cluster count as new.
 func TestActivationWaitsForEveryMemberAndTheHold(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		old, next := board.Service("memory", 1, 1), board.Service("memory", 1, 3)
@@ -70,7 +72,7 @@ func TestActivationWaitsForEveryMemberAndTheHold(t *testing.T) {
 		must(t, c.Servers[0].Node().CreateGroup(t.Context(), 2))
 		deploy(c, 0, next)
 		deploy(c, 2, next)
-		c.Kill(2) // its announcement no longer counts
+		c.Kill(2) // the versions that a stopped member announced no longer count
 		deploy(c, 1, next)
 		wantText(t, finalize(t, c.Servers[0]), "member 3 is not connected")
 		deploy(c, 2, old)
@@ -90,7 +92,7 @@ func TestActivationWaitsForEveryMemberAndTheHold(t *testing.T) {
 	})
 }
 
-func TestNewGroupsAdvanceBeforeTheirFirstWrite(t *testing.T) {
+func TestNewGroupsActivateNewestVersionBeforeFirstWrite(t *testing.T) {
 	for _, service := range []server.Service{board.Service("memory", 1, 3), board.Service("disk", 3, 3)} {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := servertest.Start(t, service, 3, hold)

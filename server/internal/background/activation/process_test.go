@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
 )
 
-func TestRuleChangesUnderLoad(t *testing.T) {
+func TestServiceUpgradeUnderLoad(t *testing.T) {
 	proctest.Long(t)
 	build := func(version string) string {
 		path := filepath.Join(t.TempDir(), "board")
@@ -39,7 +39,7 @@ func TestRuleChangesUnderLoad(t *testing.T) {
 			r.wantVersion1()
 			r.deploy(next, r.Nodes[2])
 			want := r.finish()
-			r.rollBackLate(old, next)
+			r.rollBackAfterActivation(old, next)
 			r.wantState(want)
 		})
 		t.Run(kind+"/rollback", func(t *testing.T) {
@@ -130,7 +130,7 @@ func (r *rollout) wantVersion1() {
 	}
 }
 
-// finish waits for the new rule, stops the load, checks every response against the state, and returns the state.
+// finish waits until version 2 rejects spam, stops the load, checks every response against the state, and returns the state.
 func (r *rollout) finish() string {
 	r.Await("rejected spam", func() bool { return r.rejected.Load() >= 20 })
 	r.stopLoad()
@@ -179,8 +179,8 @@ func (r *rollout) wantState(want string) {
 	}
 }
 
-// rollBackLate starts the old binary on the data of version 2, before and after a snapshot.
-func (r *rollout) rollBackLate(old, next string) {
+// rollBackAfterActivation starts the old binary on the data of version 2, before and after a snapshot.
+func (r *rollout) rollBackAfterActivation(old, next string) {
 	n := r.Nodes[0]
 	for range 2 {
 		must(r.t, os.Truncate(n.Log, 0))
@@ -198,7 +198,7 @@ func (r *rollout) rollBackLate(old, next string) {
 	}
 }
 
-// restoreAndRecover checks that both operations preserve the version. The hold keeps the cluster from activating it again.
+// restoreAndRecover checks that a restore and a recovery preserve the service version. The hold rules out a second activation.
 func (r *rollout) restoreAndRecover(want string) {
 	backup := filepath.Join(r.Dir, "backup")
 	r.connect("snapshot 1 2 3")

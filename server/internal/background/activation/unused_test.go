@@ -12,7 +12,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The last member replays its log and considers the cluster new. The leader starts from a snapshot, and does not.
+// Writes must succeed even if members disagree on whether the cluster is new. The last member replays its log and considers the
+// cluster new, while the leader starts from a snapshot and does not.
 func TestUnusedClusterWithAHoldAcceptsWrites(t *testing.T) {
 	type state struct{ Unused int }
 	newState := func() *state { return new(state) }

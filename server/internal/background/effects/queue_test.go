@@ -33,7 +33,7 @@ func TestKeysAndTenantsAreScheduledRoundRobin(t *testing.T) {
 	}
 }
 
-// Closing the queue of the previous term does not wake the new worker, so that worker must not wait for it.
+// A new term's queue must have capacity while the previous term's queue is full. Closing the old queue does not wake the new worker.
 func TestTasksOfThePreviousTermDoNotPreventLoading(t *testing.T) {
 	s := newScheduler(typed.EffectPolicy{Concurrency: 1})
 	previous, current := newQueue(s, 1), newQueue(s, 1)
@@ -96,7 +96,7 @@ func TestSchedulerAgainstModel(t *testing.T) {
 						used[name]++
 					}
 					if used[name] > limit {
-						t.Fatalf("seed %d, step %d: the slots in use are %v", seed, step, used)
+						t.Fatalf("seed %d, step %d: slots in use = %v, want all within their limits", seed, step, used)
 					}
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// A node with a stale membership lists a member that only its peers report as unknown, and does not query it.
+// A member that appears only in a peer's newer membership is listed as unknown, and is not queried.
 func TestUnknownMembersFromPeerResponses(t *testing.T) {
 	t.Parallel()
 	status := func(id uint64, version uint64, voters ...uint64) overview.Response {

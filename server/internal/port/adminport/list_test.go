@@ -205,10 +205,10 @@ func TestInspectionAcrossShards(t *testing.T) {
 		time.Sleep(15 * time.Second) // virtual time, for the elections
 		want := slices.DeleteFunc(effects, func(e listed) bool { return slices.Contains(lost, e.Group) })
 		if got, unavailable := node(victims[2]).list(listing.Effects, 1000); !slices.Equal(got, want) || !slices.Equal(unavailable, lost) {
-			t.Errorf("got %v without groups %v, want %v without %v", got, unavailable, want, lost)
+			t.Errorf("effects = %v, unavailable groups = %v; want %v, %v", got, unavailable, want, lost)
 		}
 		if got, unavailable := node(victims[2]).list(listing.State, 1000); len(got) == 0 || !slices.Equal(unavailable, lost) {
-			t.Errorf("got the state %v without groups %v, want all but %v", got, unavailable, lost)
+			t.Errorf("state = %v, unavailable groups = %v; want some rows, %v", got, unavailable, lost)
 		}
 	})
 }

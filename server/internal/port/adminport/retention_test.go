@@ -35,7 +35,7 @@ type mailer struct {
 func (s *mailer) NextWake() time.Time    { return s.WakeAt }
 func (s *mailer) Wake(statemachine.Meta) { s.WakeAt, s.Fired = time.Time{}, s.Fired+1 }
 
-// mailing adds mails, and an event, a timer and optionally a call of Wake that are due in mailerAge.
+// mailing holds the arguments of startMailing, which adds mails, an event, a timer and optionally a wake-up, all due in mailerAge.
 type mailing struct {
 	Key, Mails int
 	Wakes      bool
@@ -129,7 +129,7 @@ func TestCancelOrderKey(t *testing.T) {
 	})
 }
 
-// Each virtual clock starts at the same time, so a node that restarts on a new one finds its wall clock set back.
+// Ages and deadlines stay correct after the wall clock is set back. Each run has a new virtual clock, which starts at the same time.
 func TestDurationsAfterClocksAreSetBack(t *testing.T) {
 	dir := t.TempDir()
 	run := func(ahead time.Duration, step func(*mailerCluster)) {

@@ -15,7 +15,7 @@ func TestParseWatchOptions(t *testing.T) {
 	id := responseID{index: 7, digest: "0123456789abcdef"}
 	later := responseID{index: 9, digest: id.digest, generation: "20260102030405-00ff00ff00ff00ff"}
 	if id.String() != text || later.String() != restored {
-		t.Errorf("the IDs are %v and %v", id, later)
+		t.Errorf("response IDs = %v and %v, want index-digest and index-digest-generation", id, later)
 	}
 	stream := watchOptions{isStream: true, wait: waitDefault}
 	for _, test := range []struct {

@@ -19,7 +19,7 @@ func (failingMachine) Apply(statemachine.Meta, []byte) ([]byte, error) {
 	return nil, errors.New("injected")
 }
 
-// The first attempt is committed, and the stopped group rejects the second. A restart may still apply the write.
+// The first attempt is committed, and the stopped group rejects the retry. The outcome is unknown, since a restart may apply the write.
 func TestRejectedRetryKeepsAnUnknownOutcome(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		l := nettest.Listen(t)

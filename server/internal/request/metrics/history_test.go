@@ -59,6 +59,6 @@ func TestHistoryTimeSeries(t *testing.T) {
 		f.Sample(now)
 	}
 	if n := len(f.TimeSeries().Writes); n != maxPoints || len(f.last) != minuteSamples+1 {
-		t.Errorf("%d points and %d samples are kept", n, len(f.last))
+		t.Errorf("got %d points and %d samples, want maxPoints and minuteSamples+1", n, len(f.last))
 	}
 }

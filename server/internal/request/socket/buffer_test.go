@@ -19,7 +19,7 @@ func TestBufferGrowsAsBytesArrive(t *testing.T) {
 	}
 	in.Use(300_000)
 	if err := in.Fill(bytes.NewReader([]byte("x"))); err != nil || len(in.b) > LargeBytes {
-		t.Fatalf("%d bytes kept, %v", len(in.b), err)
+		t.Fatalf("buffer size = %d, error %v; want at most LargeBytes and no error", len(in.b), err)
 	}
 	if !budget.TryAcquire(1 << 20) {
 		t.Fatal("the budget was not released")

@@ -21,7 +21,7 @@ func budgetOf(size int64) *atomic.Int64 {
 	return free
 }
 
-// The client and the server both write more than the network buffers before they read.
+// Read-ahead prevents a deadlock when the client and the server both write more than the network can buffer before they read.
 func TestBothSidesWriteFirst(t *testing.T) {
 	t.Parallel()
 	request := make([]byte, largeResponse)
@@ -33,7 +33,7 @@ func TestBothSidesWriteFirst(t *testing.T) {
 	}{
 		"enough memory":     {2 * largeResponse, slowPeriod / 4, nil},
 		"too little memory": {largeResponse / 4, slowPeriod / 4, os.ErrDeadlineExceeded},
-		"not allowed":       {2 * largeResponse, 0, os.ErrDeadlineExceeded},
+		"read-ahead is off": {2 * largeResponse, 0, os.ErrDeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestBothSidesWriteFirst(t *testing.T) {
 	}
 }
 
-// The client sends nothing while the write is blocked.
+// If the client sends nothing during a blocked write, the pending read-ahead uses no budget, and Read still honors its deadline.
 func TestReadDeadlineAppliesToPendingReadAhead(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestReadDeadlineAppliesToPendingReadAhead(t *testing.T) {
 	})
 }
 
-// One client sends more than the entire budget, and never reads.
+// A client that sends more than the entire budget and never reads must not starve other clients.
 func TestClientsShareTheBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/test/memnet"
 )
 
-// A load balancer reuses a connection after it has been idle for up to ten minutes.
+// The server must keep idle connections open, because a load balancer reuses them after up to ten minutes.
 func TestIdleTimeoutExceedsLoadBalancerTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Network

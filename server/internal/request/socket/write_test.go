@@ -47,12 +47,12 @@ func TestSlowReader(t *testing.T) {
 			time.Sleep(slowPeriod / 8) // simulates a slow reader
 		}
 		if err := <-written; err != nil || time.Since(start) < 2*slowPeriod {
-			t.Errorf("after %v: %v", time.Since(start), err)
+			t.Errorf("Write returned after %v with %v, want nil after at least twice the timeout", time.Since(start), err)
 		}
 	})
 }
 
-// The client reads nothing. The test uses a real socket, because Write queries the kernel's send queue.
+// Write times out if the client reads nothing. The test uses a real socket, because Write queries the kernel's send queue.
 func TestReaderThatHangs(t *testing.T) {
 	t.Parallel()
 	server, _ := pair(t)

@@ -44,7 +44,7 @@ func TestSlowReaderWithTLS(t *testing.T) {
 			time.Sleep(period / 8) // simulates a slow reader
 		}
 		if err := <-written; err != nil || time.Since(start) < 2*period {
-			t.Errorf("after %v: %v", time.Since(start), err)
+			t.Errorf("Write returned after %v with %v, want nil after at least twice the timeout", time.Since(start), err)
 		}
 	})
 }

@@ -273,7 +273,7 @@ func (o *observer) check(marks []mark) {
 			return 1
 		})
 		if want := marks[after-1]; u.Answer != want || u.Index < previous {
-			o.t.Fatalf("%s: %+v at index %d, after index %d; the state there is %+v", o.name, u.Answer, u.Index, previous, want)
+			o.t.Fatalf("%s: got %+v at index %d (previous %d), want %+v in index order", o.name, u.Answer, u.Index, previous, want)
 		}
 		previous = u.Index
 	}

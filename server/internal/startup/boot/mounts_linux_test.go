@@ -56,7 +56,7 @@ func TestCheckMounted(t *testing.T) {
 	}
 }
 
-// An fstab entry may be stale, and the operator may lack permission to edit it.
+// Disabling the startup wait also disables the mount check. An fstab entry may be stale, and the operator may be unable to edit it.
 func TestMountsAreIgnoredWithoutAWait(t *testing.T) {
 	top := resolve(t.TempDir())
 	machine := fstest.MapFS{

@@ -65,7 +65,7 @@ func TestCancellationStopsWaiterImmediately(t *testing.T) {
 		defer cancel()
 		w, start := Waiter{Limit: time.Hour, Logger: slog.New(slog.DiscardHandler)}, time.Now()
 		if err := w.Do(ctx, func() error { return wal.ErrLocked }); !errors.Is(err, ErrStopped) || time.Since(start) != stopAfter {
-			t.Errorf("Do = %v after %v", err, time.Since(start))
+			t.Errorf("Do = %v after %v, want ErrStopped at the context's deadline", err, time.Since(start))
 		}
 	})
 }

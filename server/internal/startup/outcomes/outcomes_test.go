@@ -76,6 +76,7 @@ func (n *fakeNode) apply(h *Hook, log string) uint64 {
 	return 0
 }
 
+// expect applies log as the given binary, and checks the index at which the hook stops. A stopsAt of 0 means that it must not stop.
 func (n *fakeNode) expect(t *testing.T, binary uint64, log string, stopsAt uint64) {
 	t.Helper()
 	r := n.open(binary)
@@ -128,7 +129,7 @@ func TestSnapshotsDoNotWaitForUncommittedEntries(t *testing.T) {
 	}
 }
 
-func TestAnotherHistoryIsNotChecked(t *testing.T) {
+func TestOutcomesFromDifferentHistoryAreIgnored(t *testing.T) {
 	n := &fakeNode{dir: t.TempDir()}
 	n.expect(t, 1, "+ +", 0)
 	n.history++
@@ -170,7 +171,7 @@ func TestBackgroundFlushAndCompaction(t *testing.T) {
 			synctest.Wait()
 		}
 		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 100 || len(r.hooks) != 1 {
-			t.Errorf("%d bytes and %d hooks remain: %v, %v", r.size, len(r.hooks), records, err)
+			t.Errorf("got %d bytes, %d hooks, %v, %v; want at most 100 bytes, 1 hook, 1 entry", r.size, len(r.hooks), records, err)
 		}
 	})
 }
@@ -183,7 +184,7 @@ func TestLimitsKeepNewestEntries(t *testing.T) {
 	records, err := decode(encode(map[uint64]record{1: all, 2: all}, 300), map[uint64]Range{1: {1, 99}})
 	must(t, err)
 	if r := records[1]; len(records) != 1 || len(r.entries) != 24 || r.entries[0].index != 76 || r.binaries[0] != 101-binariesMax {
-		t.Errorf("%+v", records)
+		t.Errorf("records = %+v, want only group 1, with entries 76 to 99 and the newest binaries", records)
 	}
 }
 

@@ -15,6 +15,6 @@ func TestAddressesInJSONAreText(t *testing.T) {
 	address := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7001}
 	slog.New(NewLogHandler(&out, config.Output{Format: "json"}, new(slog.LevelVar))).Info("serving", "client", address)
 	if !strings.Contains(out.String(), `"client":"127.0.0.1:7001"`) {
-		t.Errorf("logged %s", out.String())
+		t.Errorf("log = %s, want the address as a string", out.String())
 	}
 }

@@ -36,7 +36,7 @@ func (m *model) failAttempt(w *Waiter, keys ...string) {
 	}
 	m.remove(w)
 	m.add(w, seen)
-	m.pass()
+	m.processPending()
 }
 
 func (m *model) change(keys ...string) {
@@ -45,15 +45,15 @@ func (m *model) change(keys ...string) {
 		k := m.key(versionQuery(name))
 		k.watched, m.pending[k] = observation{after(m.index), m.index}, true
 	}
-	m.pass()
+	m.processPending()
 }
 
 func (m *model) leave(w *Waiter) {
 	m.remove(w)
-	m.pass()
+	m.processPending()
 }
 
-func (m *model) pass() {
+func (m *model) processPending() {
 	keys := slices.Collect(maps.Keys(m.pending))
 	m.pending = map[*key]bool{}
 	m.scheduleRetries(keys)

@@ -30,7 +30,7 @@ func (c hookedContext) Err() error {
 	return c.Context.Err()
 }
 
-// Matching a long pattern against a long name can take minutes, and closing the node waits for Count.
+// Count must be cancelable during a match: a long pattern can take minutes, and closing the node waits for Count.
 func TestCountIsCanceledDuringMatch(t *testing.T) {
 	h := subscribed(t, strings.Repeat("a", 1000)+"b")
 	query := pubsub.CountQuery{Pattern: "*" + strings.Repeat("a", 100) + "b"}
