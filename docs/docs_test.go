@@ -87,7 +87,7 @@ func TestGoCodeIsFromTheRepository(t *testing.T) {
 	for _, page := range pages(t) {
 		for _, code := range blocks(t, page, "go") {
 			if !slices.ContainsFunc(files, func(text string) bool { return strings.Contains(text, code) }) {
-				t.Errorf("%s: no file of the repository has\n%s", page, code)
+				t.Errorf("%s: snippet not found in any source file:\n%s", page, code)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func TestReadmeAndSeatsExampleLength(t *testing.T) {
 		lines += strings.Count(string(text), "\n")
 	}
 	if lines > 60 {
-		t.Errorf("%d lines, want at most 60", lines)
+		t.Errorf("example/seats has %d lines, want at most 60", lines)
 	}
 	readme, err := os.ReadFile("../README.md")
 	if err != nil {

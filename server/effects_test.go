@@ -51,7 +51,7 @@ type recipient struct {
 	total atomic.Int64
 }
 
-// courierService returns a service whose effect calls deliver with the number of the attempt. If deliver is nil, the effect is unbound.
+// courierService returns a service whose effect calls deliver with the attempt number. If deliver is nil, the effect is unbound.
 func courierService[R any](r *recipient, deliver func(ctx context.Context, parcel string, attempt int64) (R, error)) func() server.Service {
 	effect := statemachine.Effect("deliver", func(c *courier) *statemachine.Outbox[string] { return &c.Parcels },
 		func(c *courier, _ statemachine.Meta, parcel string, result R, err error) {
@@ -70,7 +70,7 @@ func courierService[R any](r *recipient, deliver func(ctx context.Context, parce
 	}
 }
 
-// deliverByName fails in the way that the parcel's name selects. The result is the number of the attempt.
+// deliverByName fails in the way that the parcel's name selects. The result is the attempt number.
 func deliverByName(ctx context.Context, parcel string, attempt int64) (string, error) {
 	switch {
 	case parcel == "hang", parcel == "timeout" && attempt == 1:
@@ -114,7 +114,7 @@ func awaitResults(t *testing.T, c statemachine.Caller, want ...string) {
 
 func leaderAmong(t *testing.T, nodes []*server.Server) (i int) {
 	t.Helper()
-	await(t, "a node leads", func() bool { i = slices.IndexFunc(nodes, (*server.Server).IsLeader); return i >= 0 })
+	await(t, "a leader is elected", func() bool { i = slices.IndexFunc(nodes, (*server.Server).IsLeader); return i >= 0 })
 	return i
 }
 
@@ -175,7 +175,7 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 			t.Errorf("status = %+v, want 5000 pending items and a timeout error", e)
 		}
 		if want := `connect_effects_pending{effect="deliver"} 5000`; !strings.Contains(metricsText(t, cfg, "/metrics"), want) {
-			t.Errorf("the metrics lack %s", want)
+			t.Errorf("missing metric %s", want)
 		}
 
 		before := r.total.Load()
@@ -214,7 +214,7 @@ func TestAttemptsThatIgnoreTheirContextAreAbandoned(t *testing.T) {
 				t.Errorf("status is %+v, want a key and %q", e, lastError)
 			}
 			if want := fmt.Sprintf("connect_effects_abandoned{effect=\"deliver\"} %d\n", abandoned); !strings.Contains(metricsText(t, cfg, "/metrics"), want) {
-				t.Errorf("the metrics lack %s", want)
+				t.Errorf("missing metric %s", want)
 			}
 		}
 
@@ -351,7 +351,7 @@ func TestEffectErrorsCanBeHidden(t *testing.T) {
 	})
 }
 
-func TestPlannedLeaderChangesRepeatNoEffect(t *testing.T) {
+func TestLeadershipTransferDoesNotRepeatEffects(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var r recipient
@@ -412,7 +412,7 @@ func TestLeaderWorkMovesWithLeadership(t *testing.T) {
 			t.Errorf("got %d running WhileLeader calls, want 1", n)
 		}
 		leaveAlone(t, nodes, next)
-		await(t, "the function ends without a quorum", func() bool { return running.Load() == 0 })
+		await(t, "the WhileLeader callback returns after quorum loss", func() bool { return running.Load() == 0 })
 	})
 }
 

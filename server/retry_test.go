@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// tail is a service with one log. "after n" returns the line that follows the first n, and "after now" the next line to be added.
+// tail is a service that stores an append-only list of lines. "after n" returns line n+1, and "after now" blocks until a line is appended.
 type tail struct {
 	answering[any]
 	lines []string
@@ -25,7 +25,7 @@ func (l *tail) Query(c server.Command) (any, error) {
 	switch seen, _ := strconv.Atoi(c.Arg(0)); {
 	case c.Arg(0) == "now":
 		return nil, server.RetryWith(wouldBlock, strconv.Itoa(len(l.lines)))
-	case c.Arg(0) == "unfit":
+	case c.Arg(0) == "bad-arity":
 		return nil, server.RetryWith(wouldBlock)
 	case seen < len(l.lines):
 		return server.Map{seen, server.Simple(l.lines[seen])}, nil
@@ -35,7 +35,7 @@ func (l *tail) Query(c server.Command) (any, error) {
 
 func (l *tail) Version(string) uint64 { return uint64(len(l.lines)) }
 
-func TestRetryWithOtherArguments(t *testing.T) {
+func TestRetryWithRewrittenArguments(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
@@ -48,6 +48,6 @@ func TestRetryWithOtherArguments(t *testing.T) {
 		c.expect("multi\r\nadd new\r\nadd newer\r\nafter now\r\nexec\r\n", "+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3", ":2", ":3", "$5", "never")
 		first.expect("", "*2", ":1", "+new")
 		second.expect("", "*2", ":1", "+new")
-		c.expect("after unfit\r\n", "-ERR the service would retry 'after' with 0 arguments, which its arity does not allow")
+		c.expect("after bad-arity\r\n", "-ERR the service would retry 'after' with 0 arguments, which its arity does not allow")
 	})
 }

@@ -23,9 +23,9 @@ type startingGroup struct {
 type outcome string
 
 const (
-	waiting    outcome = "the group waits"
-	hasStarted outcome = "the group has started"
-	isRetired  outcome = "the replica is retired"
+	waiting    outcome = "waiting"
+	hasStarted outcome = "started"
+	isRetired  outcome = "retired"
 )
 
 // elected is the response of a peer that has seen an election.
@@ -126,7 +126,7 @@ func TestStartOfGroupWithEmptyLog(t *testing.T) {
 			c.events(a)
 			got := a.wait(100)
 			if voters := a.group.RaftLog().Mark().ConfState.GetVoters(); got != c.want || !slices.Equal(voters, c.voters) {
-				t.Errorf("%s with voters %v; want: %s, %v", got, voters, c.want, c.voters)
+				t.Errorf("state = %s, voters = %v; want %s, %v", got, voters, c.want, c.voters)
 			}
 		})
 	}
@@ -137,7 +137,7 @@ func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
 	a := newStartingGroup(t, 1, 2, 3)
 	a.wait(1)
 	if got := a.requestPosition(2); !slices.Equal(got, []transport.Kind{KindTerm}) {
-		t.Errorf("sends %v, want only the position", got)
+		t.Errorf("sent frames = %v, want only the position", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestReplicaWithLostDataReportsNoPosition(t *testing.T) {
 	}
 	d.confIsLatest.Store(true)
 	for name, a := range map[string]*startingGroup{"is retired": retired,
-		"has a hole": startDeferred(newCorrupted(t, 4)), "is a new replica": {fake: f}} {
+		"has a log gap": startDeferred(newCorrupted(t, 4)), "is a new replica": {fake: f}} {
 		if sent := a.requestPosition(2); slices.Contains(sent, KindTerm) {
 			t.Errorf("a node that %s reported its position", name)
 		}
@@ -165,7 +165,7 @@ func TestGroupBootstrappedElsewhereStartsEmpty(t *testing.T) {
 	a.group.CreatedAtRuntime = true
 	a.receivePosition(elected, 2)
 	if got := a.wait(1); got != hasStarted || !a.inbox.Close().start.Status().Empty {
-		t.Errorf("got %s, want it to start with an empty replica", got)
+		t.Errorf("state = %s, want started with an empty replica", got)
 	}
 }
 
@@ -209,7 +209,7 @@ func votesFor(t *testing.T, candidate uint64, initial []uint64, positions map[ui
 func TestInitialMemberThatLostItsVoteDoesNotVoteAgain(t *testing.T) {
 	five, bootstrapped := []uint64{1, 2, 3, 4, 5}, PeerPosition{Term: bootstrapTerm, Last: 1}
 	if !votesFor(t, 5, five, map[uint64]PeerPosition{2: {}, 3: {}, 4: {}, 5: {}}) {
-		t.Error("a member of a new cluster does not vote")
+		t.Error("a member of a new cluster did not grant its vote")
 	}
 	for _, initial := range [][]uint64{five, five[:4]} {
 		positions := map[uint64]PeerPosition{}

@@ -27,16 +27,16 @@ import (
 const (
 	forever          = "forever"
 	once             = "once"
-	onceWithoutRetry = "once without retry" // with the option that docs/redis.md names
+	onceWithoutRetry = "once without retry" // retries are disabled as in docs/redis.md
 )
 
-const clusterKey = "[redis]\ncluster = true\n"
+const clusterModeConfig = "[redis]\ncluster = true\n"
 
 // mode is a row of the table in docs/redis.md: a way to give several addresses to a library.
 type mode struct {
 	name          string
-	needsKey      bool   // requires clusterKey
-	program       string // interpreter for several.js or several.py; if empty, see connectInGo
+	needsCluster  bool   // requires clusterModeConfig
+	program       string // interpreter for several.js or several.py; if empty, see newGoClient
 	retries       bool   // retries an INCR whose reply was lost
 	alwaysRetries bool   // retries cannot be disabled
 	noFailover    bool   // the tested release cannot fail over, with any server
@@ -45,7 +45,7 @@ type mode struct {
 var modes = []mode{
 	{name: "go-redis Addrs", retries: true},
 	{name: "go-redis MasterName", retries: true},
-	{name: "rueidis InitAddress", needsKey: true},
+	{name: "rueidis InitAddress", needsCluster: true},
 	{name: "rueidis PreferClusterShards"},
 	{name: "rueidis MasterSet"},
 	{name: "ioredis Cluster", program: "node", retries: true},
@@ -53,22 +53,22 @@ var modes = []mode{
 	{name: "node-redis createCluster", program: "node"},
 	{name: "node-redis createSentinel", program: "node", retries: true},
 	{name: "redis-py Sentinel", program: python},
-	{name: "redis-py RedisCluster", program: python, needsKey: true, retries: true, alwaysRetries: true, noFailover: true},
+	{name: "redis-py RedisCluster", program: python, needsCluster: true, retries: true, alwaysRetries: true, noFailover: true},
 }
 
-// installedModes calls test for a cluster without clusterKey and for one with it, with the modes that apply to each.
-func installedModes(t *testing.T, test func(t *testing.T, configuration string, modes []mode)) {
+// forEachConfig calls test for a cluster without clusterModeConfig and for one with it, with the modes that apply to each.
+func forEachConfig(t *testing.T, test func(t *testing.T, configuration string, modes []mode)) {
 	isInstalled := map[string]bool{"": true,
 		"node": command(t, "node", "-e", "require('ioredis'), require('redis')").Run() == nil,
 		python: command(t, python, "-c", "import redis").Run() == nil}
-	for name, configuration := range map[string]string{"default": "", "cluster": clusterKey} {
+	for name, configuration := range map[string]string{"default": "", "cluster": clusterModeConfig} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, configuration, slices.DeleteFunc(slices.Clone(modes), func(m mode) bool {
 				if !isInstalled[m.program] {
 					t.Logf("skipped: %s is not installed", m.name)
 				}
-				return !isInstalled[m.program] || m.needsKey != (configuration == clusterKey)
+				return !isInstalled[m.program] || m.needsCluster != (configuration == clusterModeConfig)
 			}))
 		})
 	}
@@ -84,18 +84,18 @@ func (m mode) run(ctx context.Context, t *testing.T, task, key string, addresses
 		}
 		return
 	}
-	increment, end, err := m.connectInGo(task, addresses)
+	increment, closeClient, err := m.newGoClient(task, addresses)
 	if err != nil {
 		t.Errorf("%s: %v", m.name, err)
 		return
 	}
-	defer end()
+	defer closeClient()
 	for increment(ctx, key); task == forever && ctx.Err() == nil; increment(ctx, key) {
 		<-time.After(20 * time.Millisecond) // leaves CPU time for the nodes
 	}
 }
 
-func (m mode) connectInGo(task string, addresses []string) (increment func(context.Context, string), end func(), err error) {
+func (m mode) newGoClient(task string, addresses []string) (increment func(context.Context, string), closeClient func(), err error) {
 	if strings.HasPrefix(m.name, "go-redis") {
 		o := &redis.UniversalOptions{Addrs: slices.Clone(addresses), IsClusterMode: m.name == "go-redis Addrs" && len(addresses) == 1}
 		if m.name == "go-redis MasterName" {
@@ -130,11 +130,11 @@ func valueOf(n *proctest.Node, key string) (value int64) {
 	return value
 }
 
-// TestSeveralAddresses kills every node in turn, so each client loses its node at some point. All clients must fail over
+// TestClientFailover kills every node in turn, so each client loses its node at some point. All clients must fail over
 // before that node restarts.
-func TestSeveralAddresses(t *testing.T) {
+func TestClientFailover(t *testing.T) {
 	t.Parallel()
-	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
+	forEachConfig(t, func(t *testing.T, configuration string, modes []mode) {
 		modes = slices.DeleteFunc(modes, func(m mode) bool { return m.noFailover })
 		c := proctest.New(t, proctest.Build(t, "./example/kv"), 3, configuration)
 		c.StartAll()
@@ -163,7 +163,7 @@ func TestSeveralAddresses(t *testing.T) {
 				t.Logf("%s %s: %v", m.name, when, time.Since(started).Round(time.Millisecond))
 			}
 		}
-		awaitAll(leader, "at first")
+		awaitAll(leader, "before any failure")
 		for i, victim := range victims {
 			c.Kill(victim)
 			awaitAll(victims[(i+1)%3], fmt.Sprintf("without node %d", victim.ID))
@@ -177,12 +177,12 @@ func TestSeveralAddresses(t *testing.T) {
 // through a relay, as they do with NAT.
 func TestLostReply(t *testing.T) {
 	t.Parallel()
-	installedModes(t, func(t *testing.T, configuration string, modes []mode) {
+	forEachConfig(t, func(t *testing.T, configuration string, modes []mode) {
 		inner := nettest.Address(t)
 		c := proctest.New(t, proctest.Build(t, "./example/kv"), 1,
-			fmt.Sprintf("listen_client = %q\n[limits]\n%s", inner, configuration)) // continues the table of the member
+			fmt.Sprintf("listen_client = %q\n[limits]\n%s", inner, configuration)) // appended to the member's TOML table
 		n := c.Nodes[0]
-		losesReply := startRelay(t, n.Client, inner)
+		dropNextReply := startRelay(t, n.Client, inner)
 		c.StartAll()
 		c.Ready()
 		for i, m := range modes {
@@ -195,10 +195,10 @@ func TestLostReply(t *testing.T) {
 			}
 			for task, want := range tasks {
 				key := fmt.Sprint("n", i, "-", want)
-				losesReply.Store(true)
+				dropNextReply.Store(true)
 				ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 				m.run(ctx, t, task, key, n.Client)
-				if got := valueOf(n, key); got != want || losesReply.Load() || ctx.Err() != nil {
+				if got := valueOf(n, key); got != want || dropNextReply.Load() || ctx.Err() != nil {
 					t.Errorf("%s, %s: counter = %d, want %d; %v", m.name, task, got, want, ctx.Err())
 				}
 				cancel()
@@ -207,21 +207,21 @@ func TestLostReply(t *testing.T) {
 	})
 }
 
-// startRelay forwards connections. While losesReply is set, it drops the next ":1" reply, closes that connection, and
-// clears losesReply.
-func startRelay(t *testing.T, from, to string) (losesReply *atomic.Bool) {
-	losesReply = new(atomic.Bool)
+// startRelay forwards connections. While dropNextReply is set, it drops the next ":1" reply, closes that connection, and
+// clears dropNextReply.
+func startRelay(t *testing.T, from, to string) (dropNextReply *atomic.Bool) {
+	dropNextReply = new(atomic.Bool)
 	replies := func(_ context.Context, client io.Writer, node io.Reader) {
 		for b := make([]byte, 64<<10); ; {
 			n, err := node.Read(b)
-			if err != nil || bytes.Equal(b[:n], []byte(":1\r\n")) && losesReply.Swap(false) {
+			if err != nil || bytes.Equal(b[:n], []byte(":1\r\n")) && dropNextReply.Swap(false) {
 				return
 			}
-			_, _ = client.Write(b[:n]) // if the client has left, the other direction ends the connection
+			_, _ = client.Write(b[:n]) // if the client has disconnected, the other direction ends the connection
 		}
 	}
 	t.Cleanup(relay.Start(nettest.ListenAt(t, from), relay.To(nil, to, relay.Copy, replies)).Close)
-	return losesReply
+	return dropNextReply
 }
 
 // TestSingleAddressDisablesClusterMode checks that rueidis, which queries every server for slots, does not enter cluster mode under any

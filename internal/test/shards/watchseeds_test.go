@@ -92,7 +92,7 @@ func (w *watchTrial) decommission(i int, on bool) {
 	})
 }
 
-// write increments the counter a few times through random nodes. A new watch follows each write immediately.
+// write increments the counter a few times through random nodes. It starts a new watch after each write.
 func (w *watchTrial) write() {
 	for range 1 + w.random.IntN(3) {
 		time.Sleep(time.Duration(w.random.IntN(300)) * time.Millisecond)

@@ -99,14 +99,14 @@ func (w *harness[K]) newRead() *trackedRead {
 	r.query = must(w.read.With(r.accesses)).Command
 	r.OnStale = func() {
 		if r.isStale || r.isDropped.Load() {
-			w.t.Errorf("seed %d, step %d: OnStale of a read that is stale or dropped", w.seed, w.step)
+			w.t.Errorf("seed %d, step %d: OnStale called for a read that is stale or dropped", w.seed, w.step)
 		}
 		r.isStale = true
 	}
 	return r
 }
 
-// drop drops a read on another goroutine: before it runs once more, during that run, or at any time.
+// drop drops a read on another goroutine: before its next run, during that run, or at any time.
 func (w *harness[K]) drop(r *trackedRead) {
 	done := make(chan struct{})
 	begin := func() {
@@ -178,7 +178,7 @@ func (w *harness[K]) freeze() {
 	}
 }
 
-// checkCommand changes the state, and compares the reads that have become stale with the responses and with the model.
+// checkCommand changes the state, and checks invalidations against the responses and with the model.
 func (w *harness[K]) checkCommand() {
 	var fresh []*trackedRead
 	for _, r := range w.reads {
