@@ -185,11 +185,11 @@ integrations() {
 	prove_by "Helm chart on a Kubernetes control plane" helm_chart
 }
 
-# .ci/run explains -cpu 1.
+# Both steps have tests that use testing/synctest. .ci/run explains why those need -cpu 1.
 race_in_server() { prove "race detector, server" -race -cpu 1 ./server; }
 
 race_and_adapter() {
-	prove "race detector, slow packages" -race "${slow_under_race[@]}"
+	prove "race detector, slow packages" -race -cpu 1 "${slow_under_race[@]}"
 	lower_priority 10
 	prove_by "kubestore, adapter" trimmed kubestore_adapter
 }
