@@ -20,7 +20,7 @@ type BackgroundStore interface {
 // backgroundCommit is a commit that was started and not finished. The zero value means that there is none.
 type backgroundCommit struct {
 	index uint64
-	// isNextDue is set if a tick has requested another commit. A group that quiesces would not repeat the request.
+	// isNextDue is set if the driver has requested another commit. A group that quiesces would not repeat the request.
 	isNextDue bool
 }
 

@@ -106,6 +106,24 @@ func TestSupersededEntriesDoNotAdvanceTheClock(t *testing.T) {
 	}
 }
 
+// A group can quiesce before its next periodic commit is due, for example right after an election.
+func TestQuiescingCommitsTheState(t *testing.T) {
+	d, s := newFullStage(t, false)
+	s.index++
+	if err := d.Applier.recordApplied(1); err != nil || d.Applier.PersistedIndex() == s.index {
+		t.Fatalf("setup: recordApplied() = %v, want nil and an uncommitted entry", err)
+	}
+	f := d.Events.(*fake)
+	f.tasks = nil
+	d.quiesce()
+	for _, task := range f.tasks {
+		d.Applier.Do(task)
+	}
+	if got := d.Applier.PersistedIndex(); got != s.index {
+		t.Errorf("PersistedIndex() = %d, want %d", got, s.index)
+	}
+}
+
 // A group may quiesce during a slow commit. If the commit is postponed, it must wake the group so that it is retried.
 func TestPostponedCommitWakesTheGroup(t *testing.T) {
 	d, s := newFullStage(t, true)

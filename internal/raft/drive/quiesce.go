@@ -208,6 +208,7 @@ func (d *Driver) tryQuiesce() {
 }
 
 func (d *Driver) quiesce() {
+	d.commitBeforeQuiescing()
 	d.quiescedAt = d.Node.Peers.Ticks()
 	d.loop.removeAwake(d)
 	d.Quiesced.Store(true)

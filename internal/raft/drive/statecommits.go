@@ -301,6 +301,14 @@ func (d *Driver) tickDiskState() {
 	}
 }
 
+// commitBeforeQuiescing requests the commit that a later tick would have requested, because a quiescent group gets no ticks. A group
+// quiesces only after it has applied every entry, so a request that is already queued covers them all.
+func (d *Driver) commitBeforeQuiescing() {
+	if c := &d.Applier.stateCommits; c.first.Load() != 0 && c.requested.CompareAndSwap(false, true) {
+		d.ApplyStage.Enqueue(Task{commit: true})
+	}
+}
+
 // sinceCommitSlot returns the time since this member's last slot for a periodic commit. A large commit delays the fsyncs of the WAL, so the
 // slots of the voters, and of a node's groups, are spread over commitTime. Clock skew only makes slots overlap.
 func (d *Driver) sinceCommitSlot() time.Duration {
