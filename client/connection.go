@@ -235,7 +235,7 @@ func (f *flight) isExecuting() bool {
 
 // isExecutingLocked tolerates more silence than isUnresponsiveLocked, because an expensive read can itself make the node pause.
 func (c *connection) isExecutingLocked(id uint64) bool {
-	return slices.Contains(c.mu.lastView.Executing, id) && c.mu.silence < silenceMax
+	return slices.Contains(c.mu.lastView.Executing, id) && c.mu.silence < silenceMax+c.mu.grace
 }
 
 // abandon records that the caller no longer waits for the reply; the request still counts as unanswered. It reports

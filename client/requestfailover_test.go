@@ -32,18 +32,20 @@ func TestReadFailsOverUnlessExecuting(t *testing.T) {
 		executing.executing[id] = uint64(id)
 	}
 	healthy := mockState{term: 1, leader: 3}
-	pausing := executing
-	pausing.probeDelay = 800 * time.Millisecond
+	pausing, pausingLonger := executing, executing
+	pausing.probeDelay, pausingLonger.probeDelay = 800*time.Millisecond, 2*time.Second
 	for name, test := range map[string]struct {
 		first, firstLater, second mockState
+		queryBytes                int
 		received                  string
 		want                      error
 	}{
-		"executing":                    {executing, executing, healthy, "[1]", client.ErrUnavailable},
-		"queued behind another read":   {executingAnother, executingAnother, healthy, "[1 2]", nil},
-		"the node pauses":              {executing, pausing, healthy, "[1]", client.ErrUnavailable},
-		"unresponsive node":            {executing, mockState{isSilent: true}, healthy, "[1 2]", nil},
-		"the hedged copy is executing": {waiting, waiting, executing, "[1 2]", client.ErrUnavailable},
+		"executing":                     {executing, executing, healthy, 0, "[1]", client.ErrUnavailable},
+		"queued behind another read":    {executingAnother, executingAnother, healthy, 0, "[1 2]", nil},
+		"the node pauses":               {executing, pausing, healthy, 0, "[1]", client.ErrUnavailable},
+		"a large read allows more time": {executing, pausingLonger, healthy, 200_000, "[1]", client.ErrUnavailable},
+		"unresponsive node":             {executing, mockState{isSilent: true}, healthy, 0, "[1 2]", nil},
+		"the hedged copy is executing":  {waiting, waiting, executing, 0, "[1 2]", client.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
@@ -52,7 +54,8 @@ func TestReadFailsOverUnlessExecuting(t *testing.T) {
 				time.AfterFunc(time.Second, func() { m.change(func() { m.nodes[1] = test.firstLater }) })
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if _, err := m.open(m.addresses[:2]...).Read(ctx, nil); !errors.Is(err, test.want) || m.received() != test.received {
+				_, err := m.open(m.addresses[:2]...).Read(ctx, make([]byte, test.queryBytes))
+				if !errors.Is(err, test.want) || m.received() != test.received {
 					t.Errorf("got %v from nodes %s, want %v from %s", err, m.received(), test.want, test.received)
 				}
 			})
