@@ -131,6 +131,28 @@ func TestBacklogOfOneSlowCommandRejectsNothing(t *testing.T) {
 	})
 }
 
+// Each read counts as progress, so the group is not stalled, and no write finishes, so there is no write limit.
+func TestStatusReportsBacklogBehindSlowReads(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		_, groups := startSlowGroup(t, 1)
+		g := groups[1]
+		for range 90 {
+			g.GoRead([]byte(tick.String()), node.Linearizable)
+		}
+		time.Sleep(5 * tick)
+		write := proposeAsync(g, 1, "0s")
+		time.Sleep(backlogTimeout / 2)
+		if s := g.Status(); !s.Overloaded || g.Ready() != nil {
+			t.Errorf("Ready() = %v, status %+v, want a ready, overloaded group", g.Ready(), s)
+		}
+		allApplied(t, write)
+		time.Sleep(tick)
+		if s := g.Status(); s.Overloaded {
+			t.Errorf("status after the write = %+v, want no overload", s)
+		}
+	})
+}
+
 func TestReadyNamesHangingCommand(t *testing.T) {
 	for want, hang := range map[string]func(*node.Group){
 		"in a read (1h); a restart ends it": func(g *node.Group) { g.GoRead([]byte("1h"), node.Linearizable) },

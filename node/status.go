@@ -33,7 +33,8 @@ type Status struct {
 	Inflight int64 `json:"inflight"`
 	// ApplyBacklog is the estimated time to apply the committed entries, in seconds.
 	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
-	// Overloaded is set while that time exceeds a quarter of the server's request timeout. A leader then limits writes.
+	// Overloaded is set while that time exceeds a quarter of the server's request timeout. If writes are the cause, a
+	// leader limits them.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// Commands is the number of commands that this replica has committed as the leader since it started.
 	Commands uint64 `json:"commands,omitempty"`
@@ -90,7 +91,9 @@ func (g *Group) Status() Status {
 	}
 	stall, _ := d.CommitStall()
 	s.CommitStall = stall.Seconds()
-	s.ApplyBacklog, s.Overloaded = d.ApplyBacklog().Seconds(), d.WriteLimit() > 0
+	backlog, timeout := d.ApplyBacklog(), d.Node.RequestTimeout
+	s.ApplyBacklog = backlog.Seconds()
+	s.Overloaded = d.WriteLimit() > 0 || timeout > 0 && backlog > timeout/4
 	s.ServiceVersion, _ = d.Applier.ServiceVersion()
 	s.Differs = cmp.Or(private.Of(g).PartialRestore(), private.Of(g).IndexMismatch(), g.describeDivergences())
 	s.SnapshotError = g.snapshotHealth.describeFailures()

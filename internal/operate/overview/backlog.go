@@ -18,7 +18,7 @@ func backlogAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.member && r.overloaded && r.onlyDegraded {
 			list = append(list, Advice{Situation: ApplyBacklog, Member: r.ID, Text: fmt.Sprintf("Member %d receives writes faster than it "+
-				"applies them. Reduce the load, or check its CPU if the others keep up. A restart does not help.", r.ID)})
+				"applies them. Reduce the load. If the others keep up, check its CPU, and look for slow reads or snapshots.", r.ID)})
 		}
 	}
 	return list
