@@ -33,8 +33,8 @@ type Status struct {
 	Inflight int64 `json:"inflight"`
 	// ApplyBacklog is the estimated time to apply the committed entries, in seconds.
 	ApplyBacklog float64 `json:"apply_backlog_seconds,omitempty"`
-	// Overloaded is set while that time exceeds a quarter of the server's request timeout. If writes are the cause, a
-	// leader limits them.
+	// Overloaded is set while that time exceeds a quarter of the server's request timeout, and while the resulting
+	// limit on writes is in force.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// Commands is the number of commands that this replica has committed as the leader since it started.
 	Commands uint64 `json:"commands,omitempty"`

@@ -17,8 +17,8 @@ func markBacklogs(rows []Row) {
 func backlogAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.member && r.overloaded && r.onlyDegraded {
-			list = append(list, Advice{Situation: ApplyBacklog, Member: r.ID, Text: fmt.Sprintf("Member %d receives writes faster than it "+
-				"applies them. Reduce the load. If the others keep up, check its CPU, and look for slow reads or snapshots.", r.ID)})
+			list = append(list, Advice{Situation: ApplyBacklog, Member: r.ID, Text: fmt.Sprintf("Member %d applies writes late. "+
+				"Look for slow writes, reads or snapshots, or reduce the load. If the others keep up, check its CPU.", r.ID)})
 		}
 	}
 	return list

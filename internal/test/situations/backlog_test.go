@@ -7,7 +7,7 @@ import (
 )
 
 func backlogRows() []row {
-	return []row{{situation: overview.ApplyBacklog, advice: "Member 3 receives writes faster",
+	return []row{{situation: overview.ApplyBacklog, advice: "Member 3 applies writes late",
 		cause: func(d *drill) {
 			d.connect("transfer 1")
 			d.must(os.WriteFile(d.Nodes[2].Dir+lags, nil, 0o600))
