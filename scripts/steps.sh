@@ -113,7 +113,8 @@ export CONNECT_TESTS=full
 
 # releases has the commits of all releases, the oldest first.
 releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b09adde0c3193 b827db0d1d8cb669638f66cd39a98bf81434a085
-	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41 8c8170e76303a89d31056c8ad17207cf1228b928)
+	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41 8c8170e76303a89d31056c8ad17207cf1228b928
+	869de4af3fa73e25fb68a4adaa7b2258341a74c8)
 latest_release=${releases[${#releases[@]} - 1]}
 
 # slow_under_race has the packages that take minutes under the race detector.
@@ -131,8 +132,9 @@ tests() {
 }
 
 # count_tests COMMAND... runs a verbose go test, and adds its tests to the step's counts. A test that lacks a program is a failure.
+# The complete output goes to $test_log, if that is set.
 count_tests() {
-	local code=0 log=$step_log.tests good bad
+	local code=0 log=${test_log:-$step_log.tests} good bad
 	"$@" >"$log" 2>&1 || code=$?
 	if ((code == 0)); then
 		grep -E '^(ok|\?)[[:space:]]' "$log" || true
@@ -156,16 +158,32 @@ count_tests() {
 	return "$code"
 }
 
-# tests_using PATTERN DIRECTORY... prints the arguments of go test that select the Test functions whose code matches PATTERN.
-tests_using() {
+# matching_tests PATTERN DIRECTORY... prints the package and the name of each Test function whose code matches PATTERN.
+matching_tests() {
 	grep -rlE --include='*_test.go' "$1" "${@:2}" | xargs awk -v pattern="$1" '/^func / { name = $2; sub(/\(.*/, "", name) }
-		name ~ /^Test/ && $0 ~ pattern {
-			dir = FILENAME; sub("/[^/]*$", "", dir)
-			if (!seen[dir]++) print dir
-			if (!seen[name]++) names = names "|" name
-		}
+		name ~ /^Test/ && $0 ~ pattern { dir = FILENAME; sub("/[^/]*$", "", dir); print dir, name }'
+}
+
+# skipped_tests LOG prints the package and the name of each Test function in which fulltest.Only has skipped anything.
+# LOG is the output of go test -v, which names a package after its tests.
+skipped_tests() {
+	awk '/^=== (RUN|NAME|CONT) / { name = $3; sub("/.*", "", name) }
+		/: an expensive test: / { names[count++] = name }
+		/^(ok +|FAIL)\t/ { while (count > 0) print $2, names[--count] }' "$1"
+}
+
+# test_arguments reads lines with a package and a test's name, and prints the arguments of go test that select those tests.
+test_arguments() {
+	awk '!seen[$1]++ { print $1 }
+		!seen[$2]++ { names = names "|" $2 }
 		END { print "-run ^(" substr(names, 2) ")$" }'
 }
+
+# tests_using PATTERN DIRECTORY... selects the Test functions whose code matches PATTERN.
+tests_using() { matching_tests "$@" | test_arguments; }
+
+# expensive_tests LOG selects the tests that were skipped in LOG as expensive, and those that ran with reduced counts.
+expensive_tests() { { skipped_tests "$1" && matching_tests 'fulltest[.]Count' .; } | test_arguments; }
 
 # test_step NAME ARGUMENTS... is a step that runs go test.
 test_step() { step "$1" tests "${@:2}"; }

@@ -1,8 +1,8 @@
 // Package fulltest keeps go test ./... short. Expensive tests run fewer seeds, or are skipped, unless -run selects them or the
 // environment has CONNECT_TESTS=full.
 //
-// scripts/prove.sh always sets that variable. .ci/run selects the Test functions that mention this package, so call it from
-// those, not from their helpers.
+// scripts/prove.sh always sets that variable. .ci/run repeats the tests that Only has skipped, which it recognizes
+// by the message, and the Test functions that mention Count. Call Count from those, not from their helpers.
 package fulltest
 
 import (
