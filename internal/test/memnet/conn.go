@@ -16,8 +16,8 @@ type conn struct {
 	in, out       *stream
 }
 
-func newConns(a, b *net.TCPAddr, latency func() time.Duration) (*conn, *conn) {
-	aToB, bToA := newStream(latency), newStream(latency)
+func newConns(n *Network, header Packet, a, b *net.TCPAddr) (*conn, *conn) {
+	aToB, bToA := newStream(n, header), newStream(n, header.reverse())
 	return &conn{local: a, remote: b, in: bToA, out: aToB}, &conn{local: b, remote: a, in: aToB, out: bToA}
 }
 
@@ -33,17 +33,15 @@ func (c *conn) Write(p []byte) (int, error) {
 
 // CloseWrite shuts down the sending side of the connection.
 func (c *conn) CloseWrite() error {
-	c.out.update(func() { c.out.writer.close() })
+	c.out.close(&c.out.writer, c.out.header)
 	return nil
 }
 
 func (c *conn) Close() (err error) {
-	c.in.update(func() {
-		if !c.in.reader.close() {
-			err = net.ErrClosed
-		}
-	})
-	c.out.update(func() { c.out.writer.close() })
+	if wasOpen := c.in.close(&c.in.reader, c.out.header); !wasOpen {
+		err = net.ErrClosed
+	}
+	c.out.close(&c.out.writer, c.out.header)
 	return c.wrap("close", err)
 }
 
@@ -72,42 +70,37 @@ func (c *conn) wrap(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// stream is one direction of a connection. mu guards all fields.
+// stream is one direction of a connection.
 type stream struct {
-	latency        func() time.Duration
-	mu             sync.Mutex
+	network *Network
+	header  Packet // has no data
+
+	mu             sync.Mutex // guards the fields below
 	changed        sync.Cond
-	packets        []packet
+	packets        []*queuedPacket
 	buffered       int  // bytes in packets
 	writing        bool // a write is in progress; concurrent writes must not interleave
 	reader, writer side
 }
 
-type packet struct {
+type queuedPacket struct {
 	data    []byte
-	arrives time.Time
+	arrives time.Time // zero until the packet has passed the filter
 }
 
 // side is the reader or the writer of a stream.
 type side struct {
 	deadline time.Time
-	// closeArrives is the time at which the peer observes that this side has closed. It is zero while the side is open.
+	isClosed bool
+	// closeArrives is the time at which the peer observes that this side has closed. It is zero until the notification
+	// has passed the filter.
 	closeArrives time.Time
-}
-
-// close marks the side as closed, and reports whether it was open.
-func (s *side) close() bool {
-	open := s.closeArrives.IsZero()
-	if open {
-		s.closeArrives = time.Now().Add(Latency)
-	}
-	return open
 }
 
 // err returns an error if the side is closed or its deadline has passed.
 func (s *side) err() error {
 	switch {
-	case !s.closeArrives.IsZero():
+	case s.isClosed:
 		return net.ErrClosed
 	case reached(s.deadline):
 		return os.ErrDeadlineExceeded
@@ -117,10 +110,26 @@ func (s *side) err() error {
 
 func reached(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
 
-func newStream(latency func() time.Duration) *stream {
-	s := &stream{latency: latency}
+func newStream(n *Network, header Packet) *stream {
+	s := &stream{network: n, header: header}
 	s.changed.L = &s.mu
 	return s
+}
+
+// close closes one side of the stream, notifies the other, and reports whether the side was open.
+func (s *stream) close(closing *side, notification Packet) (wasOpen bool) {
+	s.update(func() { wasOpen, closing.isClosed = !closing.isClosed, true })
+	if wasOpen {
+		s.send(notification, &closing.closeArrives)
+	}
+	return wasOpen
+}
+
+// send sets a packet's arrival time once it has passed the filter. mu must not be held, because the filter may sleep.
+func (s *stream) send(p Packet, arrives *time.Time) {
+	s.network.transmit(p, func() {
+		s.update(func() { *arrives = time.Now().Add(s.network.latency(p)) })
+	})
 }
 
 func (s *stream) read(p []byte) (int, error) {
@@ -146,11 +155,11 @@ func (s *stream) read(p []byte) (int, error) {
 // takeLocked moves the bytes that have arrived into p.
 func (s *stream) takeLocked(p []byte) (n int) {
 	for n < len(p) && len(s.packets) > 0 && reached(s.packets[0].arrives) {
-		first := &s.packets[0]
+		first := s.packets[0]
 		copied := copy(p[n:], first.data)
 		n += copied
 		if first.data = first.data[copied:]; len(first.data) == 0 {
-			*first = packet{}
+			s.packets[0] = nil
 			s.packets = s.packets[1:]
 		}
 	}
@@ -178,16 +187,31 @@ func (s *stream) write(p []byte) (n int, err error) {
 			return n, syscall.EPIPE
 		}
 		if fits := min(len(p)-n, BufferBytes-s.buffered); fits > 0 {
-			s.packets = append(s.packets, packet{bytes.Clone(p[n : n+fits]), time.Now().Add(s.latency())})
-			s.buffered += fits
-			n += fits
-			s.changed.Broadcast()
+			n += s.enqueueLocked(p[n : n+fits])
+		} else if n < len(p) {
+			s.waitLocked(s.reader.closeArrives, s.writer.deadline)
 		}
 		if n == len(p) {
 			return n, nil
 		}
-		s.waitLocked(s.reader.closeArrives, s.writer.deadline)
 	}
+}
+
+// enqueueLocked sends the first packet of data, and returns its size. It releases mu meanwhile.
+func (s *stream) enqueueLocked(data []byte) int {
+	if s.network.filter.Load() != nil {
+		data = data[:min(len(data), MTU)]
+	}
+	p := s.header
+	p.Data = bytes.Clone(data)
+	queued := &queuedPacket{data: p.Data}
+	s.packets = append(s.packets, queued)
+	s.buffered += len(data)
+
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	s.send(p, &queued.arrives)
+	return len(data)
 }
 
 // waitLocked blocks until the stream changes or the earliest nonzero time is reached.

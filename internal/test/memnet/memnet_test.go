@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,16 +14,16 @@ import (
 	"github.com/connectraft/connect/internal/test/memnet"
 )
 
-// connect returns both ends of a connection.
-func connect(t *testing.T) (near, far net.Conn) {
+// connect returns both ends of a connection from host 1 to host 2.
+func connect(t *testing.T, network *memnet.Network) (near, far net.Conn) {
 	t.Helper()
-	var network memnet.Network
 	l, err := network.Listen(network.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if near, err = network.Dial(t.Context(), l.Addr().String()); err != nil {
+	network.Host(2, l.Addr().String())
+	if near, err = network.Host(1).DialContext(t.Context(), "tcp", l.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
 	if far, err = l.Accept(); err != nil {
@@ -33,7 +34,7 @@ func connect(t *testing.T) (near, far net.Conn) {
 
 func TestDataArrivesAfterLatencyAndBeforeEOF(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, far := connect(t)
+		near, far := connect(t, new(memnet.Network))
 		sent := time.Now()
 		if _, err := io.WriteString(near, "hello"); err != nil {
 			t.Fatal(err)
@@ -51,7 +52,7 @@ func TestDataArrivesAfterLatencyAndBeforeEOF(t *testing.T) {
 
 func TestWriteToFullBufferBlocksUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, _ := connect(t)
+		near, _ := connect(t, new(memnet.Network))
 		near.SetDeadline(time.Now().Add(time.Second))
 		n, err := near.Write(make([]byte, 2*memnet.BufferBytes))
 		if n != memnet.BufferBytes || !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -62,7 +63,7 @@ func TestWriteToFullBufferBlocksUntilDeadline(t *testing.T) {
 
 func TestCloseUnblocksRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, _ := connect(t)
+		near, _ := connect(t, new(memnet.Network))
 		time.AfterFunc(time.Second, func() { near.Close() })
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Read = %v, want ErrClosed", err)
@@ -85,6 +86,57 @@ func TestAddressIsExclusiveUntilListenerCloses(t *testing.T) {
 			l.Close()
 			if _, err := network.Dial(t.Context(), address); !errors.Is(err, syscall.ECONNREFUSED) {
 				t.Errorf("Dial without a listener = %v, want ECONNREFUSED", err)
+			}
+		}
+	})
+}
+
+func expectTimeout(t *testing.T, conn net.Conn, want string) {
+	t.Helper()
+	conn.SetReadDeadline(time.Now().Add(time.Second))
+	defer conn.SetReadDeadline(time.Time{})
+	if got, err := io.ReadAll(conn); string(got) != want || !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("ReadAll = %q, %v; want %q, ErrDeadlineExceeded", got, err, want)
+	}
+}
+
+func TestLostPacketBlocksItsDirectionUntilRetransmitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(memnet.Network)
+		near, far := connect(t, network)
+		large := strings.Repeat("x", 2*memnet.MTU)
+
+		network.Drop(func(p memnet.Packet) bool { return p.From == 1 && p.IsLarge() })
+		for _, data := range []string{"before", large, "after"} {
+			io.WriteString(near, data)
+		}
+		io.WriteString(far, large)
+		expectTimeout(t, far, "before")
+		expectTimeout(t, near, large)
+
+		network.Drop(func(p memnet.Packet) bool { return p.To == 2 })
+		near.Close()
+		expectTimeout(t, far, "")
+
+		network.Drop(func(p memnet.Packet) bool { return len(p.Data) == 0 })
+		expectTimeout(t, far, large+"after")
+
+		network.Drop(nil)
+		if _, err := far.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("Read = %v, want EOF", err)
+		}
+	})
+}
+
+func TestDialBlocksWhileEitherDirectionIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, sender := range []uint64{1, 2} {
+			network, start := new(memnet.Network), time.Now()
+			network.Drop(func(p memnet.Packet) bool { return p.From == sender })
+			time.AfterFunc(time.Second, func() { network.Drop(nil) })
+			connect(t, network)
+			if took := time.Since(start); took < time.Second {
+				t.Errorf("dial took %v, although host %d could not send for 1s", took, sender)
 			}
 		}
 	})

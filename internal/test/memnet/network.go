@@ -2,7 +2,7 @@
 // a goroutine is blocked on a real socket.
 //
 // Like TCP connections, its connections have bounded buffers and support deadlines and half-close. Delivery has a latency;
-// otherwise a client that writes in a loop would keep the clock from advancing.
+// otherwise a client that writes in a loop would keep the clock from advancing. [Network.Drop] injects faults.
 package memnet
 
 import (
@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -29,10 +30,16 @@ type Network struct {
 	// Jitter gives each write a random latency: none for half of them, up to four times Latency for the others. Without latency
 	// a message can overtake a goroutine that is still running, as on a busy machine. Set it before the first Dial.
 	Jitter bool
+	// PeerLatency is added to the latency of data between hosts other than ClientHost. Set it before the first Dial.
+	PeerLatency time.Duration
+
+	filter atomic.Pointer[filter]
 
 	mu        sync.Mutex
 	ports     uint32 // number of ports allocated
 	listeners map[string]*listener
+	hosts     map[string]uint64 // by address
+	dials     uint64
 }
 
 // Address allocates an unused address.
@@ -69,16 +76,24 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 // Dial connects to a listener. As with TCP, it returns before Accept is called, and fails with ECONNREFUSED if there is no
 // listener.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
-	select {
-	case <-time.After(Latency):
-	case <-ctx.Done():
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ctx.Err()}
+	return n.dial(ctx, ClientHost, address)
+}
+
+func (n *Network) dial(ctx context.Context, from uint64, address string) (net.Conn, error) {
+	n.mu.Lock()
+	n.dials++
+	header := Packet{From: from, To: n.hosts[address], Connection: n.dials}
+	n.mu.Unlock()
+
+	if err := n.handshake(ctx, header); err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
+
 	local := n.nextAddress()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if l := n.listeners[address]; l != nil {
-		client, server := newConns(local, l.address, n.latency)
+		client, server := newConns(n, header, local, l.address)
 		select {
 		case l.pending <- server:
 			return client, nil
@@ -89,11 +104,36 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(parsed), Err: syscall.ECONNREFUSED}
 }
 
-func (n *Network) latency() time.Duration {
-	if n.Jitter {
-		return max(0, rand.N(8*Latency)-4*Latency)
+// handshake waits until a packet has passed the filter in each direction, and then for Latency.
+func (n *Network) handshake(ctx context.Context, header Packet) error {
+	done := make(chan struct{})
+	n.transmit(header, func() {
+		n.transmit(header.reverse(), func() {
+			time.AfterFunc(Latency, func() { close(done) })
+		})
+	})
+
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	return Latency
+}
+
+func (n *Network) latency(p Packet) time.Duration {
+	if len(p.Data) == 0 {
+		return Latency
+	}
+
+	latency := Latency
+	if n.Jitter {
+		latency = max(0, rand.N(8*Latency)-4*Latency)
+	}
+	if p.IsPeer() {
+		latency += n.PeerLatency
+	}
+	return latency
 }
 
 // DialContext is Dial with the signature of [net.Dialer.DialContext].

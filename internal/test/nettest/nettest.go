@@ -26,6 +26,7 @@ func Virtual(t *testing.T, test func(t *testing.T)) {
 		t.Cleanup(func() {
 			// The clock stops when the test returns, and goroutines that are still blocked count as leaks. Let pending close
 			// notifications arrive first.
+			Network(t).Drop(nil)
 			time.Sleep(time.Second)
 			networks.Delete(t)
 		})
@@ -33,19 +34,20 @@ func Virtual(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-func networkOf(t testing.TB) *memnet.Network {
+// Network returns the network of a test that runs inside [Virtual], and nil otherwise.
+func Network(t testing.TB) *memnet.Network {
 	n, _ := networks.Load(t)
 	network, _ := n.(*memnet.Network)
 	return network
 }
 
 // IsVirtual reports whether a test runs inside [Virtual].
-func IsVirtual(t testing.TB) bool { return networkOf(t) != nil }
+func IsVirtual(t testing.TB) bool { return Network(t) != nil }
 
 // Address reserves an address for the test. Dialing it fails until the test listens on it.
 func Address(t testing.TB) string {
 	t.Helper()
-	if n := networkOf(t); n != nil {
+	if n := Network(t); n != nil {
 		return n.Address()
 	}
 	return porttest.Address(t)
@@ -61,7 +63,7 @@ func Listen(t testing.TB) net.Listener {
 func ListenAt(t testing.TB, address string) net.Listener {
 	t.Helper()
 	listen := func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-	if n := networkOf(t); n != nil {
+	if n := Network(t); n != nil {
 		listen = n.Listen
 	}
 	l, err := listen(address)
@@ -73,7 +75,7 @@ func ListenAt(t testing.TB, address string) net.Listener {
 
 // Dialer returns the dialer for the test's network. For loopback it returns nil, which selects the default dialer.
 func Dialer(t testing.TB) dial.Dialer {
-	if n := networkOf(t); n != nil {
+	if n := Network(t); n != nil {
 		return n
 	}
 	return nil

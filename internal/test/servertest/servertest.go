@@ -18,6 +18,7 @@ import (
 var printLogs = flag.Bool("servertest.log", false, "print the logs of all nodes")
 
 // Cluster is a cluster that runs until the test ends. Call its methods only from the test's goroutine.
+// In the packets of nettest.Network, the host of a node is its ID.
 type Cluster struct {
 	// Servers holds the nodes, indexed by ID minus one. The entry of a stopped node is nil.
 	Servers []*server.Server
@@ -86,10 +87,13 @@ func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*c
 	for _, change := range configure {
 		change(cfg)
 	}
-	options := server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
+	options := server.Options{PeerListener: nettest.ListenAt(t, self.Peer),
 		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)}
 	if address := cfg.Self().HTTP; address != "" {
 		options.HTTPListener = nettest.ListenAt(t, address)
+	}
+	if network := nettest.Network(t); network != nil {
+		options.Dialer = network.Host(self.ID, self.Peer, self.Client, self.Admin, cfg.Self().HTTP)
 	}
 	if c.DialerOf != nil {
 		options.Dialer = c.DialerOf(i)
