@@ -42,6 +42,7 @@ type options struct {
 	pages       []string      // Markdown files to update
 	from        string        // if set, render these saved results instead of measuring
 	paired      []string      // if set, compare these two commits instead of systems
+	profiles    string        // if set, the output directory for CPU profiles and traces
 }
 
 func main() {
@@ -88,6 +89,7 @@ func parse() (*options, error) {
 	flag.StringVar(&o.directory, "dir", os.TempDir(), "a directory on the disk that is measured")
 	flag.StringVar(&o.out, "out", "", "`directory` for charts and JSON (default: benchmarks, next to the first page)")
 	flag.StringVar(&o.from, "from", "", "render the results in this JSON `file` instead of measuring; for several studies, a directory")
+	flag.StringVar(&o.profiles, "profile", "", "also write CPU profiles and execution traces of each row to this `directory`")
 	flag.Func("paired", "compare two commits `A,B` of Connect on the chosen rows; . is the working tree", func(commits string) error {
 		o.paired = strings.Split(commits, ",")
 		return nil

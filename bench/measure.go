@@ -90,7 +90,7 @@ func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info
 				continue
 			}
 			running.Go(func() error {
-				runs, err := j.measure(ctx, duration, binDir, fmt.Sprint(directory, offset))
+				runs, err := j.measure(ctx, duration, binDir, fmt.Sprint(directory, offset), o.profiles)
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil && ctx.Err() == nil { // the other runs are still valid
@@ -151,7 +151,7 @@ const warmUp = 500 * time.Millisecond
 
 // measure runs the job once, in a directory that it removes afterwards. It discards all results on an error, because the replicas
 // may have diverged.
-func (j *job) measure(ctx context.Context, duration time.Duration, binDir, directory string) (_ []report.Run, err error) {
+func (j *job) measure(ctx context.Context, duration time.Duration, binDir, directory, profiles string) (_ []report.Run, err error) {
 	if err := os.Mkdir(directory, 0o755); err != nil {
 		return nil, err
 	}
@@ -160,6 +160,9 @@ func (j *job) measure(ctx context.Context, duration time.Duration, binDir, direc
 		binDir = filepath.Join(binDir, j.Name) // see buildCommit
 	}
 	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Rows: j.rows}
+	if profiles != "" {
+		task.Profiles = filepath.Join(profiles, j.Name)
+	}
 	command, err := j.command(ctx, binDir, task)
 	if err != nil {
 		return nil, err

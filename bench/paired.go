@@ -21,8 +21,8 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 		return errors.New("-paired: want two commits, such as main,HEAD")
 	case o.repetitions < 2:
 		return errors.New("-paired: a confidence interval needs -repetitions 2 or more")
-	case o.out != "" || o.from != "":
-		return errors.New("-paired only prints a table: omit -update, -out and -from")
+	case o.out != "" || o.from != "" || o.profiles != "":
+		return errors.New("-paired only prints a table: omit -update, -out, -from and -profile")
 	case len(jobs) == 0:
 		return errors.New("-paired: none of the chosen rows measures the throughput of Connect")
 	}

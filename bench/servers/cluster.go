@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/test/harness"
@@ -77,4 +78,9 @@ func findLeader(ctx context.Context, nodes []Node) error {
 // AdminClient returns a client for the node's admin port. It reuses connections, so that polling costs the node little.
 func (n Node) AdminClient() harness.AdminClient {
 	return harness.AdminClient{Address: n.Admin, Transport: http.DefaultTransport}
+}
+
+// Profile is the node's [trial.Profiler].
+func (n Node) Profile(ctx context.Context, kind string, duration time.Duration) ([]byte, error) {
+	return n.AdminClient().Get(ctx, fmt.Sprintf("/debug/pprof/%s?seconds=%f", kind, duration.Seconds()))
 }

@@ -5,7 +5,11 @@ const (
 	JoinTime     = "join at an unlimited rate, in s"
 	SizeWhenFull = "file size / data"
 	SizeAfter    = "file size / data after deleting 90 %"
+	WriteP99     = "p99 without a join, in ms"
 )
+
+// WriteRate is the number of writes per second for WriteP99.
+const WriteRate = 1000
 
 // KeptEvery is the distance between the keys that the disk study does not delete.
 const KeptEvery = 10

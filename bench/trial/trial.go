@@ -52,6 +52,8 @@ type Task struct {
 	Rows      []Row         `json:"rows"`
 	// Sliced measures one short time slice for each line on standard input, and ignores Duration.
 	Sliced bool `json:"sliced,omitzero"`
+	// Profiles, if set, is the directory for [Row.Profile].
+	Profiles string `json:"profiles,omitzero"`
 }
 
 // Outcome is the result of a system running a row.
@@ -138,6 +140,9 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 				return err
 			}
 			written += outcome.Overload.Writes.Count
+		}
+		if err := row.Profile(ctx, system.Dial, t.Profiles, profilersOf(system)); err != nil {
+			return err
 		}
 		if err := json.NewEncoder(out).Encode(outcome); err != nil {
 			return err

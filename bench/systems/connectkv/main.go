@@ -91,6 +91,11 @@ func (c *cluster) Dial(ctx context.Context, number int) (load.Conn, error) {
 	return c.dial(ctx, number)
 }
 
+// Profilers implements [trial.Profiled].
+func (c *cluster) Profilers() map[string]trial.Profiler {
+	return map[string]trial.Profiler{"leader": c.nodes[0].Profile, "follower": c.nodes[1].Profile}
+}
+
 // Check waits until all members have the same applied index and none reports a diverged state.
 func (c *cluster) Check(ctx context.Context, _ uint64) error {
 	return trial.Await(ctx, "the members differ", func(ctx context.Context) error {

@@ -27,17 +27,18 @@ type resizing struct {
 	members []string // the started members, as etcd's initial cluster lists them
 }
 
-// resize fills one member, adds a learner, and deletes 90 % of the keys.
+// resize fills one member, adds a learner, writes at a fixed rate, and deletes 90 % of the keys.
 func resize(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 	a, err := servers.Addresses(4)
 	if err != nil {
 		return err
 	}
 	r := &resizing{row: task.Rows[0], outcome: trial.Outcome{Row: task.Rows[0].Name, Result: new(load.Result)}}
+	r.row.WarmUp, r.row.Duration = task.WarmUp, task.Duration
 	r.Group = servers.New(task.Directory)
 	r.urls, r.peers = []string{"http://" + a[0], "http://" + a[1]}, []string{"http://" + a[2], "http://" + a[3]}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	for _, phase := range []func(context.Context) error{r.bootstrap, r.fill, r.join, r.deleteMost} {
+	for _, phase := range []func(context.Context) error{r.bootstrap, r.fill, r.join, r.write, r.deleteMost} {
 		if err := phase(ctx); err != nil {
 			return err
 		}
@@ -119,6 +120,20 @@ func (r *resizing) join(ctx context.Context) error {
 	}
 	r.outcome.Record(trial.JoinTime, time.Since(start).Seconds())
 	_, err := r.Fail(1, trial.Killed)
+	return err
+}
+
+// write measures the latency of writes to random keys.
+func (r *resizing) write(ctx context.Context) error {
+	put := func(ctx context.Context, request load.Request) error {
+		_, err := r.client.Put(ctx, keyOf(request.Key), string(request.Value))
+		return err
+	}
+
+	writers := r.row
+	writers.Rate = trial.WriteRate
+	result, err := writers.Run(ctx, func(context.Context, int) (load.Conn, error) { return &trial.Caller{Do: put}, nil })
+	r.outcome.Record(trial.WriteP99, result.Writes.P99)
 	return err
 }
 

@@ -38,6 +38,7 @@ func main() {
 type benchmark struct {
 	group     *servers.Group
 	directory string
+	profiles  string // see trial.Task
 	node      servers.Node
 	client    *client.Client
 	row       trial.Row // writes to all keys
@@ -46,7 +47,7 @@ type benchmark struct {
 }
 
 func run(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
-	b := &benchmark{group: servers.New(task.Directory), directory: task.Directory, row: task.Rows[0]}
+	b := &benchmark{group: servers.New(task.Directory), directory: task.Directory, profiles: task.Profiles, row: task.Rows[0]}
 	defer func() { err = errors.Join(err, b.group.Close()) }()
 	b.row.WarmUp, b.row.Duration, b.outcome.Row = task.WarmUp, task.Duration, b.row.Name
 	self, err := os.Executable()

@@ -51,9 +51,12 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 // for every write that it delays.
 func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
 	writers := b.row
-	writers.Rate = 1000
+	writers.Rate = trial.WriteRate
 	alone, err := writers.Run(ctx, b.dial)
 	if err != nil {
+		return err
+	}
+	if err := writers.Profile(ctx, b.dial, b.profiles, map[string]trial.Profiler{"leader": b.node.Profile}); err != nil {
 		return err
 	}
 	writers.WarmUp, writers.Duration = 0, time.Hour
@@ -68,7 +71,7 @@ func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
 	}
 	b.outcome.Record("join at the default rate with 1,000 writes/s, in s", cost.seconds)
 	b.outcome.Record("p99 of those writes, in ms", during.Writes.P99)
-	b.outcome.Record("p99 without a join, in ms", alone.Writes.P99)
+	b.outcome.Record(trial.WriteP99, alone.Writes.P99)
 	b.recordPeaks("the join with writes", cost)
 	return err
 }
