@@ -30,6 +30,8 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 		"admin-api", "changing-a-service", "command-line", "errors", "incidents", "members", "undeclared-changes", "upgrades",
 		// Release 0.5 also names this one.
 		"object-stores",
+		// Release 0.7 also names these.
+		"state-machine", "tables",
 	} {
 		mustExist(t, page+".md", "")
 	}
@@ -46,6 +48,7 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
 		"security":           {"Locked out", "Replace the CA"},
 		"services":           {"Nodes that differ"},
+		"tables":             {"Replace an index"},
 		"undeclared-changes": {"Divergence during a rollout", "The replay check"},
 		"upgrades":           {"Stored types"},
 	} {

@@ -163,6 +163,8 @@ mutants() {
 real_processes() {
 	prove "torture with everything on, from 0.5" ./internal/test/torture/everything -run '^TestEverything$' \
 		-everything.release=af1f6804 -everything.rounds=$((2 * times))
+	prove "torture with everything on, from 0.6" ./internal/test/torture/everything -run '^TestEverything$' \
+		-everything.release=8c8170e7 -everything.rounds="$times"
 	prove_by "torture, fault schedule" torture -duration $((45 * times))s
 	prove_by "torture, rounds of accidents" torture -rounds $((8 * times))
 	# shellcheck disable=SC2046
