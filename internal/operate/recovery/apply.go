@@ -23,10 +23,11 @@ import (
 type Result struct {
 	Generation generation.ID
 	Archived   map[string]string // maps each archived data directory to its new path
+	SavedWAL   string            // directory with a copy of a sole voter's corrupt WAL, if it was repaired
 }
 
 // Apply makes the target the only member of a new generation, and renames the directories of the others. All survivors
-// of the verdict must be directories of stopped nodes.
+// of the verdict must be directories of stopped nodes. The corrupt WAL of a sole voter is copied before these steps:
 //
 //  1. The target's WAL is locked and the new generation is prepared, which prevents a node from starting on it. A
 //     repeated recovery recognizes the target by the prepared generation.
@@ -41,6 +42,13 @@ func (v *Verdict) Apply() (*Result, error) {
 	r := &Result{Generation: v.Target.Generation, Archived: map[string]string{}}
 	if !v.Done {
 		r.Generation = generation.New(v.Target.Generation)
+		if v.repairsLog {
+			r.SavedWAL = datadir.WALPath(v.Target.Dir) + archiveInfix + string(r.Generation)
+			if err := saveWAL(v.Target.Dir, r.SavedWAL); err != nil {
+				_ = os.RemoveAll(r.SavedWAL) // a partial copy only takes space
+				return nil, fmt.Errorf("nothing was changed: copy the corrupt WAL: %w", err)
+			}
+		}
 		if err := v.rewrite(r.Generation); err != nil {
 			return nil, err
 		}

@@ -103,7 +103,7 @@ func (r *reader) read() error {
 	state := r.log.State()
 	r.Term, r.Commit, r.storedCommit = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
 	if d := r.log.Corruption(); d != nil {
-		r.Corruption = d.Error()
+		r.Corruption, r.isLogCorrupt = d.Error(), true
 	}
 	mark := r.log.Mark()
 	r.State, r.at = mark.ConfState, mark.Index
@@ -159,12 +159,13 @@ func (r *reader) findBase(mark wal.Mark) error {
 			ConfState: at.Members, Time: at.Clock}) {
 			covered = true
 			if r.ahead != before { // entries are in the log before they are applied
+				r.isLogCorrupt = true
 				r.Corruption = cmp.Or(r.Corruption, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
 			}
 		}
 	default:
 		if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
-			covered = true // a custom state format, which only the service can read
+			covered, r.hasCustomState = true, true
 		}
 	}
 	if !covered {

@@ -85,6 +85,10 @@ type Group struct {
 	ahead        *snap.Meta     // snapshot or on-disk state that is ahead of the log, which must be reset to it
 	// before maps the index of each configuration change in the log to the configuration that it replaces.
 	before map[uint64]*pb.ConfState
+	// isLogCorrupt is set if the log has lost data. Corruption also covers snapshots and states that a node can rebuild.
+	isLogCorrupt bool
+	// hasCustomState is set if only the service can read the on-disk state, so that its applied index is unknown.
+	hasCustomState bool
 }
 
 // termAt returns the term of an entry, 0 when it is not known.

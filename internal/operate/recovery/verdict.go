@@ -44,6 +44,11 @@ type Verdict struct {
 	Objections []string
 	// Done is set if the target is already recovered, and only the other directories remain to be archived.
 	Done bool
+
+	// repairsLog is set if the target is already the only voter, but its log is corrupt.
+	repairsLog bool
+	// lostGroupErr is set if the target is already the only voter, but has lost all usable data of one of its groups.
+	lostGroupErr error
 }
 
 // Assess compares the survivors and plans a recovery. It returns an error if they are inconsistent with each other.
@@ -245,6 +250,9 @@ func (v *Verdict) chooseTarget(current []*Survivor) {
 		state := c.Best.Groups[c.Group].State
 		v.Done = v.Done && c.Best == v.Target && len(c.Voters) == 1 && slices.Equal(state.GetVoters(), []uint64{c.Best.ReplicaID})
 	}
+	if v.Done {
+		v.checkSoleVoter()
+	}
 	if v.Done { // members that have joined since the recovery keep their directories
 		v.Sources = slices.DeleteFunc(v.Sources, func(s *Survivor) bool {
 			return slices.ContainsFunc(v.Groups, func(c Choice) bool {
@@ -269,7 +277,8 @@ func (v *Verdict) findObjections(current []*Survivor) {
 		}
 	}
 	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.HasQuorum })
-	if interrupted := v.Target != nil && v.Target.Interrupted; !lacksQuorum && !interrupted && len(v.Groups) > 0 {
+	interrupted := v.Target != nil && v.Target.Interrupted
+	if !lacksQuorum && !interrupted && !v.repairsLog && len(v.Groups) > 0 {
 		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
 			"and no data is lost", overview.IDs(v.Groups[0].Present)))
 	}
@@ -298,5 +307,5 @@ func (v *Verdict) Err() error {
 	case v.Target == nil:
 		return errors.New("no data directory of a stopped member was found: stop the member with the newest log and pass its directory")
 	}
-	return nil
+	return v.lostGroupErr
 }

@@ -48,8 +48,8 @@ var (
 
 // OnlyVoterError is the startup error of a node whose log is corrupt and cannot be repaired from a peer.
 func OnlyVoterError(damage error) error {
-	return fmt.Errorf("this node is the only voter, so its log cannot be repaired from a peer; see "+
-		"\"What to do about damage\" in docs/incidents.md: %w", damage)
+	return fmt.Errorf("this node is the only voter, so its log cannot be repaired from a peer; run connect recover on its "+
+		"data directory to see what a repair would lose, and see \"What to do about damage\" in docs/incidents.md: %w", damage)
 }
 
 // NotLeaderError says that a request for the leader reached another node. The request was not applied.

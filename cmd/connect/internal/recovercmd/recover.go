@@ -42,6 +42,9 @@ With --apply, that survivor becomes the only member of a new generation of the c
 are rejected, even if they return. The other directories are renamed, and their nodes must rejoin with empty directories.
 Acknowledged writes may be lost. If the directories of a quorum are still available, start those nodes instead.
 
+The command also repairs the corrupt WAL of a single voter. It keeps a copy of the WAL, and discards the entries from the
+corruption onward.
+
 A sharded cluster is recovered with --output instead of --apply. Stop all nodes and clients first. The command reports
 the possible loss in each shard, and writes a backup for connect restore. It takes each group from its most advanced
 replica, or from --backup if that is newer or no replica has survived.

@@ -87,6 +87,8 @@ func (r *recoverRun) printChoice(c *recovery.Choice) {
 		cmp.Or(overview.IDs(c.Present), "none"))
 	if !g.Until.IsZero() && !c.HasQuorum {
 		r.Printf("  writes that were acknowledged after %s may be missing\n", timeText(g.Until))
+	} else if g.Corruption != "" && !c.HasQuorum {
+		r.Printf("  writes after index %d may be missing\n", g.Last.Index)
 	}
 	if c.Uncertain > 0 && !c.HasQuorum {
 		r.Printf("  possibly uncommitted entries at the end of the log, which recovery will commit: %d\n", c.Uncertain)
@@ -133,15 +135,26 @@ func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error {
 	if r.JSON {
 		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
-			"renamed": result.Archived})
+			"renamed": result.Archived, "saved_wal": result.SavedWAL})
 	}
 	r.Printf("member %d is now the only member, in generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
+	if v.Done {
+		r.Printf("it was already the only voter, and its log was not changed\n")
+	}
 	for _, dir := range slices.Sorted(maps.Keys(result.Archived)) {
 		r.Printf("%s was renamed to %s\n", dir, result.Archived[dir])
 	}
-	r.Printf("next:\n  start member %d on %s\n  start each other node with an empty directory, and run:\n    %s\n"+
+	if result.SavedWAL != "" {
+		r.Printf("the log was repaired; the corrupt files are kept in %s\n", result.SavedWAL)
+	}
+
+	r.Printf("next:\n  start member %d on %s\n", v.Target.ID, v.Target.Dir)
+	if result.SavedWAL != "" && len(r.Configured) == 1 {
+		return nil // there are no other nodes to add
+	}
+	r.Printf("  start each other node with an empty directory, and run:\n    %s\n"+
 		"  omit the addresses of lost machines; to add a new machine, see \"Recover without the majority\" in docs/incidents.md\n",
-		v.Target.ID, v.Target.Dir, r.addCommand(v.Target.ID))
+		r.addCommand(v.Target.ID))
 	return nil
 }
 

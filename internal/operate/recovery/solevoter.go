@@ -1,0 +1,58 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// checkSoleVoter distinguishes a finished recovery from a sole voter with corrupt data. Both have the same membership.
+func (v *Verdict) checkSoleVoter() {
+	for _, id := range groupsOf([]*Survivor{v.Target}) {
+		switch g := v.Target.Groups[id]; {
+		case g.Unusable != "":
+			// A finished recovery leaves the groups that it could not recover with their former voters.
+			if slices.Equal(g.State.GetVoters(), []uint64{v.Target.ReplicaID}) {
+				v.lostGroupErr = fmt.Errorf("group %d cannot be recovered from its only voter: restore a backup", id)
+			}
+		case g.isLogCorrupt:
+			v.Done, v.repairsLog = false, true
+			if g.hasCustomState {
+				v.Objections = append(v.Objections, fmt.Sprintf("the store in %s may be ahead of the corrupt log: "+
+					"see \"Repair a single voter\" in docs/incidents.md", datadir.StatePath(v.Target.Dir, id)))
+			}
+		}
+	}
+}
+
+// saveWAL durably copies the WAL of the data directory dir to a new subdirectory, whose path is to. The repair discards the
+// intact entries after a gap, and a sole voter may have their only copy.
+func saveWAL(dir, to string) error {
+	files, from := vfs.OS{}, datadir.WALPath(dir)
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	if err := files.MkdirAll(to); err != nil {
+		return err
+	}
+
+	for _, entry := range entries {
+		if entry.IsDir() { // such as lost+found, which the node's user cannot read
+			continue
+		}
+		data, err := os.ReadFile(filepath.Join(from, entry.Name()))
+		if err == nil {
+			err = os.WriteFile(filepath.Join(to, entry.Name()), data, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return errors.Join(files.SyncTree(to), files.SyncName(to))
+}

@@ -1,0 +1,62 @@
+package recovery_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// soleVoter writes the directory of a single node with two groups. The log of group 2 starts after a snapshot.
+func soleVoter(t *testing.T) *disk {
+	return (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 6, voters: []uint64{1}},
+		2: {terms: []uint64{1, 1, 1}, commit: 4, voters: []uint64{1}, snap: 3},
+	}}).write()
+}
+
+func TestSoleVoterIsRepaired(t *testing.T) {
+	t.Parallel()
+	d := soleVoter(t)
+	d.corrupt()
+	walDir := filepath.Join(d.dir, "wal")
+	corrupt := content(t, walDir)
+
+	v := read(t, d)
+	if v.Done || len(v.Objections) > 0 {
+		t.Fatalf("verdict = %+v, want a repair", v)
+	}
+	result, err := v.Apply()
+	d.must(err)
+	if strings.ReplaceAll(content(t, result.SavedWAL), result.SavedWAL, walDir) != corrupt {
+		t.Errorf("%s differs from the corrupt WAL", result.SavedWAL)
+	}
+
+	repaired := content(t, d.dir)
+	_, err = read(t, d).Apply()
+	d.must(err)
+	if content(t, d.dir) != repaired {
+		t.Error("repeating the recovery changed the directory")
+	}
+	d.checkServes(map[uint64]string{1: entries(1, 1, 1), 2: entries(2, 1, 1, 1)})
+}
+
+func TestSoleVoterWithLostSnapshotIsRejected(t *testing.T) {
+	t.Parallel()
+	d := soleVoter(t)
+	d.must(os.RemoveAll(filepath.Join(d.dir, "snap")))
+	if _, err := read(t, d).Apply(); !strings.Contains(fmt.Sprint(err), "group 2 cannot be recovered") {
+		t.Errorf("Apply = %v, want an error about group 2", err)
+	}
+}
+
+func TestSoleVoterWithCustomStoreIsRejected(t *testing.T) {
+	t.Parallel()
+	d := soleVoter(t)
+	d.must(os.MkdirAll(filepath.Join(d.dir, "state", "1", "store"), 0o700))
+	d.corrupt()
+	if v := read(t, d); !strings.Contains(fmt.Sprint(v.Objections), "may be ahead of the corrupt log") {
+		t.Errorf("objections = %q, want one about the store", v.Objections)
+	}
+}
