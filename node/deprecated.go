@@ -11,65 +11,88 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Deprecated: Use [DiskOK].
-//
-//go:fix inline
-const DiskAmple = DiskOK
+// These constants are former names, which go fix replaces.
+const (
+	// Deprecated: Use [DiskOK].
+	//
+	//go:fix inline
+	DiskAmple = DiskOK
 
-// Deprecated: Use [DiskLow].
-//
-//go:fix inline
-const DiskTight = DiskLow
+	// Deprecated: Use [DiskLow].
+	//
+	//go:fix inline
+	DiskTight = DiskLow
 
-// Deprecated: Use [DiskSmallWritesOnly].
-//
-//go:fix inline
-const DiskOnlySmall = DiskSmallWritesOnly
+	// Deprecated: Use [DiskSmallWritesOnly].
+	//
+	//go:fix inline
+	DiskOnlySmall = DiskSmallWritesOnly
 
-// Deprecated: Use [DiskReadOnly].
-//
-//go:fix inline
-const DiskNoCommands = DiskReadOnly
+	// Deprecated: Use [DiskReadOnly].
+	//
+	//go:fix inline
+	DiskNoCommands = DiskReadOnly
 
-// Deprecated: Use [SnapshotCreated].
-//
-//go:fix inline
-const SnapshotCut = SnapshotCreated
+	// Deprecated: Use [SnapshotCreated].
+	//
+	//go:fix inline
+	SnapshotCut = SnapshotCreated
 
-// Deprecated: Use [SnapshotDeferred].
-//
-//go:fix inline
-const SnapshotPutOff = SnapshotDeferred
+	// Deprecated: Use [SnapshotDeferred].
+	//
+	//go:fix inline
+	SnapshotPutOff = SnapshotDeferred
 
-// Deprecated: Use [CorruptionDetected].
-//
-//go:fix inline
-const DamageFound = CorruptionDetected
+	// Deprecated: Use [CorruptionDetected].
+	//
+	//go:fix inline
+	DamageFound = CorruptionDetected
 
-// Deprecated: Use [CorruptionRepaired].
-//
-//go:fix inline
-const DamageMended = CorruptionRepaired
+	// Deprecated: Use [CorruptionRepaired].
+	//
+	//go:fix inline
+	DamageMended = CorruptionRepaired
 
-// Deprecated: Use [DiskSpaceAvailable].
-//
-//go:fix inline
-const DiskRoom = DiskSpaceAvailable
+	// Deprecated: Use [DiskSpaceAvailable].
+	//
+	//go:fix inline
+	DiskRoom = DiskSpaceAvailable
 
-// Deprecated: Use [DiskRecovered].
-//
-//go:fix inline
-const DiskReturned = DiskRecovered
+	// Deprecated: Use [DiskRecovered].
+	//
+	//go:fix inline
+	DiskReturned = DiskRecovered
 
-// Deprecated: Use [ReplicasDiverged].
-//
-//go:fix inline
-const ReplicasDiffer = ReplicasDiverged
+	// Deprecated: Use [ReplicasDiverged].
+	//
+	//go:fix inline
+	ReplicasDiffer = ReplicasDiverged
 
-// Deprecated: Use [LogReset].
-//
-//go:fix inline
-const LogRenewed = LogReset
+	// Deprecated: Use [LogReset].
+	//
+	//go:fix inline
+	LogRenewed = LogReset
+
+	// Deprecated: Use [RetryNowhere].
+	//
+	//go:fix inline
+	AskNobody = RetryNowhere
+
+	// Deprecated: Use [RetryOnAnyNode].
+	//
+	//go:fix inline
+	AskAnyone = RetryOnAnyNode
+
+	// Deprecated: Use [RetryOnAnotherNode].
+	//
+	//go:fix inline
+	AskAnother = RetryOnAnotherNode
+
+	// Deprecated: Use [RetryOnLeader].
+	//
+	//go:fix inline
+	AskLeader = RetryOnLeader
+)
 
 // Deprecated: Use [ErrRejoining].
 var ErrNewDisk = ErrRejoining
@@ -142,26 +165,6 @@ func (n *Node) Unstarted() map[uint64]error { return n.StartErrors() }
 //
 //go:fix inline
 type Ask = RetryTarget
-
-// Deprecated: Use [RetryNowhere].
-//
-//go:fix inline
-const AskNobody = RetryNowhere
-
-// Deprecated: Use [RetryOnAnyNode].
-//
-//go:fix inline
-const AskAnyone = RetryOnAnyNode
-
-// Deprecated: Use [RetryOnAnotherNode].
-//
-//go:fix inline
-const AskAnother = RetryOnAnotherNode
-
-// Deprecated: Use [RetryOnLeader].
-//
-//go:fix inline
-const AskLeader = RetryOnLeader
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {

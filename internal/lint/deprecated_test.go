@@ -23,7 +23,7 @@ func TestDeprecatedNamesForwardToTheirReplacements(t *testing.T) {
 		if filepath.Base(s.set.Position(s.ast.Pos()).Filename) != "deprecated.go" {
 			continue
 		}
-		for _, decl := range s.ast.Decls {
+		for _, decl := range ungroup(s.ast.Decls) {
 			var doc *ast.CommentGroup
 			isVariable := false // go fix cannot inline variables
 			switch d := decl.(type) {
@@ -49,6 +49,23 @@ func TestDeprecatedNamesForwardToTheirReplacements(t *testing.T) {
 	if checked == 0 {
 		t.Error("found no deprecated names")
 	}
+}
+
+// ungroup returns decls, and a separate declaration for each documented constant or variable in a group.
+func ungroup(decls []ast.Decl) []ast.Decl {
+	all := slices.Clone(decls)
+	for _, decl := range decls {
+		group, ok := decl.(*ast.GenDecl)
+		if !ok {
+			continue
+		}
+		for _, spec := range group.Specs {
+			if value, ok := spec.(*ast.ValueSpec); ok && value.Doc != nil {
+				all = append(all, &ast.GenDecl{Doc: value.Doc, TokPos: value.Pos(), Tok: group.Tok, Specs: []ast.Spec{value}})
+			}
+		}
+	}
+	return all
 }
 
 // forwardsTo reports whether decl is an alias of name, or a function that only calls name with its own parameters.
