@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -82,6 +83,9 @@ func TestRejoinedMemberIsNotRejoiningDuringReplay(t *testing.T) {
 		}
 		if err := g.Ready(); err == nil || errors.Is(err, node.ErrRejoining) || errors.Is(err, node.ErrNotAdded) {
 			t.Errorf("Ready = %v, want an error other than ErrRejoining and ErrNotAdded", err)
+		}
+		if err := g.Ready(); errcode.Of(err) != errcode.Replaying || !errors.Is(err, node.ErrNoLeader) {
+			t.Errorf("Ready = %v, want an ErrNoLeader that names the replay", err)
 		}
 	})
 }

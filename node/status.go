@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 )
 
@@ -179,14 +180,31 @@ func (g *Group) Ready() error {
 	if private.Of(g).BlockedBySnapshot() {
 		return fmt.Errorf("group %d: %w", g.id, errBlockedBySnapshot)
 	}
-	if d.Leaderless() {
-		return fmt.Errorf("group %d: %w", g.id, g.node.noLeaderError())
-	}
-	if !d.CaughtUp.Load() {
-		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())
+	if err := g.catchUpError(); err != nil {
+		return fmt.Errorf("group %d: %w", g.id, err)
 	}
 	if g.isAwaitingServiceVersion() {
 		return fmt.Errorf("group %d: %w", g.id, errAwaitingVersion)
 	}
 	return d.Node.CatalogError()
+}
+
+// catchUpError returns an error if the group has no leader, or has not caught up with one since it started.
+func (g *Group) catchUpError() error {
+	d := g.drive
+	isLeaderless := d.Leaderless()
+	if !isLeaderless && d.CaughtUp.Load() {
+		return nil
+	}
+
+	progress := fmt.Sprintf("applied %d of at least %d", d.Applier.Applied(), d.Commit.Load())
+	switch isReplaying := d.Startup.IsRecoveringState(); {
+	case isReplaying && isLeaderless: // Raft does not campaign before it has applied the committed membership changes
+		return errcode.Replaying.Errorf("replaying the WAL: %s; %w", progress, g.node.noLeaderError())
+	case isReplaying:
+		return errcode.Replaying.Errorf("replaying the WAL: %w: %s", errCatchingUp, progress)
+	case isLeaderless:
+		return g.node.noLeaderError()
+	}
+	return fmt.Errorf("%w: %s", errCatchingUp, progress)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // NoResponse is the situation in which no member responds.
@@ -186,6 +187,10 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	}
 	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(adminArg), r.peerCAAdvice()); a != nil {
 		return a
+	}
+	if r.hasCode(errcode.Replaying) {
+		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is replaying its WAL; its status shows the progress. "+
+			"To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	}
 	if r.isPartitioned {
 		return &Advice{Situation: Partitioned, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+

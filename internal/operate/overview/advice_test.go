@@ -159,8 +159,11 @@ func TestNext(t *testing.T) {
 		{"a member is starting", func(a []overview.Response) { start(a, 3) },
 			[]string{"Member 3 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"two of three members are starting", func(a []overview.Response) { start(a, 1, 2); leaderless(a) },
-			[]string{"A quorum is reachable", "connect status --wait",
-				"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
+			[]string{"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
+		{"a replay delays the election", func(a []overview.Response) {
+			leaderless(a)
+			a[0].Status.NotReady, a[0].Status.NotReadyCode = "replaying the WAL", errcode.Replaying
+		}, []string{"Member 1 is replaying its WAL", "connect status --wait"}},
 		{"no quorum", func(a []overview.Response) { setDown(a, 1, 2); leaderless(a) },
 			[]string{"at least 2 of the voters (1 2 3) must be available", ""}},
 		{"no member responds", func(a []overview.Response) { setDown(a, 1, 2, 3) },

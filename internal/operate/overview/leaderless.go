@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Situations in which a group has no serving leader.
@@ -31,7 +32,7 @@ func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adm
 		return mixedGenerationsAdvice(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 	case len(stoppedMembers(rows)) > 0, hasUnreachableLeader(rows), hasElectedLeader(rows, m):
 		return nil, rows
-	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull || r.hasConflict) }):
+	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.isStarting() || r.logFull || r.hasConflict) }):
 		return nil, rows // a more likely cause than the network
 	}
 	return &Advice{Situation: NoLeader, Text: "A quorum is reachable, but there is no leader yet. An election takes about a second. " +
@@ -49,6 +50,11 @@ func otherGroupsAdvice(rows []Row) []Advice {
 	}
 	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d has no leader in %d of its groups. If this persists, "+
 		"run connect group list to find the groups, and connect status --group ID for advice. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
+}
+
+// isStarting reports whether the member has yet to open its data or to replay its log.
+func (r *Row) isStarting() bool {
+	return r.cause == causeStarting || r.hasCode(errcode.Replaying)
 }
 
 // isUnknown reports whether the member's status is unavailable although the member may be running.

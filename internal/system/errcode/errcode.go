@@ -26,6 +26,7 @@ const (
 	RejectsPeers       Code = "rejects_peers"
 	AheadOfLeader      Code = "ahead_of_leader"
 	IncompatibleBinary Code = "incompatible_binary"
+	Replaying          Code = "replaying"
 )
 
 // These codes are never sent. The client detects TLS mismatches itself, and current nodes report the others through admin.Stop.
