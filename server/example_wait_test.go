@@ -39,7 +39,7 @@ func (d *doors) Version(name string) uint64 {
 func (d *doors) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(d) }
 
 func (d *doors) Restore(r io.Reader) error {
-	clear(d.Holders)
+	*d = doors{} // gob skips zero fields and merges maps
 	return gob.NewDecoder(r).Decode(d)
 }
 

@@ -18,7 +18,8 @@ import (
 type Snapshotter interface {
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore loads the snapshot in r. It is called on a newly created state.
+	// Restore replaces the whole state with the snapshot in r. It is called on a newly created state, whose initial values
+	// it must clear first; [StateMachine] explains why.
 	Restore(r io.Reader) error
 }
 

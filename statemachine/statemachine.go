@@ -114,8 +114,12 @@ type StateMachine[C, R any] interface {
 	Apply(meta Meta, command C) (R, error)
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore replaces the whole state with the snapshot in r. Release any existing state before reading, or the node
-	// needs memory for both states. With server.New, Restore is called on a new machine, unless that is a [Store].
+	// Restore replaces the whole state with the snapshot in r. With server.New, it is called on a new machine, unless
+	// that is a [Store].
+	//
+	// Clear the state before decoding, including the values that the constructor has set. Gob omits zero fields, and gob
+	// and JSON merge into existing maps, so a counter that had reached zero would regain its initial value, and a deleted
+	// key would return. Clearing first also avoids holding two states in memory.
 	Restore(r io.Reader) error
 }
 
