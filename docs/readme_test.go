@@ -16,7 +16,7 @@ curl() { command curl -fsS --retry 8 -H "Idempotency-Key: $BASHPID" "$@"; }
 expect() { [[ $1 == "$2" ]] || { echo "got $1, want $2"; exit 1; }; }
 `
 
-// TestReadme follows the numbered sections of the README in a module outside the checkout.
+// TestReadme follows the numbered sections of the README in a module outside the checkout, with each form of its machine.
 func TestReadme(t *testing.T) {
 	if !*tutorial {
 		t.Skip("only with -docs.tutorial: it needs the default ports")
@@ -30,13 +30,26 @@ func TestReadme(t *testing.T) {
 	if !hasStart || !hasEnd {
 		t.Fatal("the headings of README.md have changed")
 	}
+	t.Run("StateMachine", func(t *testing.T) { followReadme(t, sections, false) })
+	t.Run("Typed", func(t *testing.T) { followReadme(t, sections, true) })
+}
+
+// removeSnapshotCode makes the edits that the README describes before its second main function.
+const removeSnapshotCode = `sed -i.old -e 's/votes/Votes/g' -e '/"encoding\/gob"/d' -e '/"io"/d' -e '/^\/\/ Snapshot/,$d' main.go`
+
+// followReadme runs the code blocks of sections. If isTyped is set, it includes the switch to server.Typed.
+func followReadme(t *testing.T, sections string, isTyped bool) {
 	dir := t.TempDir()
 	steps := []string{readmePrelude}
 	responses := []string{"1", "2", "2"} // to the curl commands, in order
 	for _, block := range codeBlock.FindAllStringSubmatch(sections, -1) {
 		language, code := block[1], block[2]
 		if language == "go" {
-			steps = append(steps, "printf %s "+quote(code)+" > main.go")
+			if strings.HasPrefix(code, "package ") {
+				steps = append(steps, "printf %s "+quote(code)+" > main.go")
+			} else if isTyped {
+				steps = append(steps, removeSnapshotCode, "printf %s "+quote(code)+" >> main.go")
+			}
 			continue
 		}
 		for line := range strings.Lines(strings.ReplaceAll(code, "../tally", quote(filepath.Join(dir, "tally")))) {

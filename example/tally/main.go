@@ -26,10 +26,13 @@ func (t *Tally) Apply(_ statemachine.Meta, v Vote) (int, error) {
 // Query serves linearizable reads. It is optional, and uses Apply's types.
 func (t *Tally) Query(v Vote) (int, error) { return t.votes[v.Name], nil }
 
-// Snapshot writes the state.
+// Snapshot writes the whole state. It must include every field that you add.
 func (t *Tally) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(t.votes) }
 
-// Restore loads a snapshot into a new Tally.
-func (t *Tally) Restore(r io.Reader) error { return gob.NewDecoder(r).Decode(&t.votes) }
+// Restore replaces the whole state, including what newTally has set.
+func (t *Tally) Restore(r io.Reader) error {
+	*t = Tally{} // gob skips zero fields and merges maps
+	return gob.NewDecoder(r).Decode(&t.votes)
+}
 
 func main() { server.Main(server.New(newTally)) }

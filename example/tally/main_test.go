@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -25,6 +26,17 @@ func TestDeterminism(t *testing.T) {
 	smtest.Check(t, newTally, func(r *rand.Rand) (statemachine.Request, error) {
 		return apply.With(Vote{Name: fmt.Sprint(r.IntN(5))})
 	})
+}
+
+func TestRestoreReplacesInitialValues(t *testing.T) {
+	var snapshot bytes.Buffer
+	if err := newTally().Snapshot(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	tally := &Tally{votes: map[string]int{"ann": 1}}
+	if err := tally.Restore(&snapshot); err != nil || tally.votes == nil || len(tally.votes) > 0 {
+		t.Errorf("Restore returned %v and left %#v, want an empty map", err, tally.votes)
+	}
 }
 
 // vote casts a vote, and checks the count that the write and a following read return.
