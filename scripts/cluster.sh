@@ -11,7 +11,7 @@
 #   leave N    removes node N from the cluster and stops it
 #   connect …  runs the connect CLI against the cluster, for example: connect status
 #   demo       demonstrates failover and crash recovery on a temporary cluster
-#   clean      stops the nodes and removes the directory with all data
+#   clean      stops the nodes and removes their data and the other files that this script has created
 #
 # Environment variables (start saves the cluster's settings for later commands):
 #
@@ -23,17 +23,29 @@
 #   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200, HTTP port +300 (7000)
 set -euo pipefail
 export LC_ALL=C
+unset CDPATH # it makes cd print, and search other directories
 
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# Follow symbolic links to this file. Older versions of macOS have no readlink -f.
+self=${BASH_SOURCE[0]}
+while [[ -L $self ]]; do
+	target=$(readlink "$self")
+	[[ $target == /* ]] || target=$(dirname "$self")/$target
+	self=$target
+done
+
+root=$(cd -P "$(dirname "$self")/.." && pwd)
 dir=${CLUSTER_DIR:-$root/.cluster}
 nodes=${CLUSTER_NODES:-3}
 app=${CLUSTER_APP:-counter}
 base=${CLUSTER_BASE:-7000}
 shards=${CLUSTER_SHARDS:-0}
+keep=: # paths that existed before the cluster, between colons; see created_paths
 patience=20 # seconds for which nothing may move before a wait fails
 
 # Make the path absolute, so that later commands work from any directory.
-[[ $app != . && $app != ./ ]] || app=$PWD
+case /${app%/} in
+*/. | */..) app=$(cd "$app" 2>/dev/null && pwd) || app=$CLUSTER_APP ;;
+esac
 if [[ $app == */* && -e $app ]]; then
 	app=$(cd "$(dirname "$app")" && pwd -P)/$(basename "$app")
 	CLUSTER_APP=$app
@@ -84,30 +96,42 @@ check_settings() {
 	[[ $shards =~ ^(0|[1-9][0-9]{0,2})$ && $shards -le 256 ]] || fail "CLUSTER_SHARDS is $shards: want 0 to 256"
 	[[ $base =~ ^[0-9]{4,5}$ && $base -ge 1024 && $base -le 65300 ]] ||
 		fail "CLUSTER_BASE is $base: want a port from 1024 to 65300"
+}
+
+check_app() {
 	if [[ $app == */* ]]; then
-		[[ -e $app && $(basename "$app") =~ ^[A-Za-z0-9_.-]+$ ]] || fail "CLUSTER_APP is $app: no such program"
+		[[ -e $app ]] || fail "CLUSTER_APP is $app: no such program"
 	else
 		[[ $app =~ ^[a-z0-9_-]+$ && -d $root/example/$app ]] ||
 			fail "CLUSTER_APP is $app: want a directory in $root/example, or a path with a slash"
 	fi
 }
 
-# load_settings takes the settings the cluster was started with. Its directory is the proof that a
-# cluster is there, and that the directory is ours to remove.
+# settings_file prints the path of the cluster's settings. It avoids a file or directory of the user that has the usual name.
+settings_file() {
+	if [[ -e $dir/.cluster-settings ]] || { [[ -e $dir/settings ]] && ! grep -qs '^nodes=[0-9]' "$dir/settings"; }; then
+		echo "$dir/.cluster-settings"
+	else
+		echo "$dir/settings"
+	fi
+}
+
+# load_settings reads the settings that the cluster was started with, and fails if there is no cluster.
 load_settings() {
-	[[ -f $dir/settings ]] || return 1
+	[[ -f $(settings_file) ]] || return 1
 	local key value wanted
 	while IFS== read -r key value; do
+		wanted=$value
 		case $key in
 		nodes) wanted=${CLUSTER_NODES:-$value} nodes=$value ;;
 		app) wanted=${CLUSTER_APP:-$value} app=$value ;;
 		base) wanted=${CLUSTER_BASE:-$value} base=$value ;;
 		shards) wanted=${CLUSTER_SHARDS:-$value} shards=$value ;;
-		*) continue ;;
+		keep) keep=$value ;;
 		esac
 		[[ $wanted == "$value" ]] ||
 			fail "the cluster in $dir has $key=$value, not $wanted; 'cluster.sh clean' removes it"
-	done <"$dir/settings"
+	done <"$(settings_file)"
 	check_settings
 }
 
@@ -119,9 +143,24 @@ need_node() {
 	[[ ! -e $dir/$1.left ]] || fail "node $1 has left the cluster"
 }
 
-# create writes the settings of a new cluster.
+# created_paths prints the paths, relative to $dir, that this script creates for a cluster of $1 nodes.
+created_paths() {
+	local n
+	printf '%s\n' "bin/${app##*/}" bin/connect certs/{ca,client,operator}.{crt,key}
+	for n in $(seq 1 "$1"); do
+		printf '%s\n' "$n" "$n".{log,pid,origin,joins,left} "certs/node-$n".{crt,key}
+	done
+	echo cluster.toml
+}
+
+# create writes the settings of a new cluster. They list the user's files that clean would mistake for its own.
 create() {
 	check_settings
+	check_app
+	local path
+	while IFS= read -r path; do
+		[[ ! -e $dir/$path ]] || keep+=$path:
+	done <<<"$(created_paths 32)"
 	mkdir -p "$dir/bin"
 	one_name
 	save_settings
@@ -147,9 +186,11 @@ describe() {
 	if serves_http; then printf 'http = "127.0.0.1:%d"\n' "$(http_port "$1")"; fi
 }
 
-save_settings() { printf 'nodes=%s\napp=%s\nbase=%s\nshards=%s\n' "$nodes" "$app" "$base" "$shards" >"$dir/settings"; }
+save_settings() {
+	printf '%s\n' "nodes=$nodes" "app=$app" "base=$base" "shards=$shards" "keep=$keep" >"$(settings_file)"
+}
 
-build() {
+build_service() {
 	if [[ $app != */* ]]; then
 		(cd "$root/example/$app" && go build -o "$dir/bin/$app" .) || fail "example/$app does not build"
 	elif [[ -d $app ]]; then
@@ -157,6 +198,9 @@ build() {
 	else
 		cp "$app" "$dir/bin/${app##*/}.new" && mv "$dir/bin/${app##*/}.new" "$dir/bin/${app##*/}" # it may be running
 	fi
+}
+
+build_cli() {
 	(cd "$root" && go build -o "$dir/bin/connect" ./cmd/connect) || fail "cmd/connect does not build"
 }
 
@@ -165,8 +209,13 @@ connect() { CONNECT_CONFIG=$dir/cluster.toml "$dir/bin/connect" "$@"; }
 # pid_of prints the process id of a running node, and fails when it does not run. A number in a pid
 # file proves nothing after a reboot: the process must have been started by the very command line.
 pid_of() {
-	local pid args want="$dir/bin/${app##*/} -config $dir/cluster.toml -id $1 -data $dir/$1"
+	local pid args origin=$dir
 	[[ -f $dir/$1.pid ]] && read -r pid <"$dir/$1.pid" && [[ $pid =~ ^[0-9]+$ ]] || return 1
+	# If the directory has moved, the command line has its former path. If it was copied, the node belongs to the original.
+	[[ ! -f $dir/$1.origin ]] || IFS= read -r origin <"$dir/$1.origin"
+	[[ ! -e $origin/$1.pid || $origin -ef $dir ]] || return 1
+
+	local want="$origin/bin/${app##*/} -config $origin/cluster.toml -id $1 -data $origin/$1"
 	if [[ -d /proc/self ]]; then
 		args=$({ tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null) && [[ ${args% } == "$want" ]] || return 1
 	else
@@ -196,6 +245,7 @@ launch() {
 		exec "$dir/bin/${app##*/}" -config "$dir/cluster.toml" -id "$1" -data "$dir/$1"
 	) >>"$dir/$1.log" 2>&1 </dev/null &
 	local pid=$! deadline=$((SECONDS + 10))
+	echo "$dir" >"$dir/$1.origin"
 	echo "$pid" >"$dir/$1.pid"
 	disown "$pid" # or bash reports the end of a killed node
 	until pid_of "$1" >/dev/null || ! kill -0 "$pid" 2>/dev/null || ((SECONDS >= deadline)); do
@@ -242,10 +292,10 @@ ask() {
 	) 2>/dev/null
 }
 
-# http prints the answer of a node's admin port, headers and all.
+# http prints node $1's response to a GET of path $2, with its headers. The port is $3, or the node's admin port.
 http() {
 	(
-		exec 3<>"/dev/tcp/127.0.0.1/$(admin_port "$1")" || exit 1
+		exec 3<>"/dev/tcp/127.0.0.1/${3:-$(admin_port "$1")}" || exit 1
 		printf 'GET %s HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n' "$2" >&3
 		while IFS= read -r -t 3 line <&3; do printf '%s\n' "${line%$'\r'}"; done
 		[[ -z $line ]] || printf '%s\n' "$line"
@@ -339,32 +389,37 @@ show_logs() {
 
 # secure makes the certificates that the cluster does not have yet. This script itself asks without TLS.
 secure() {
-	connect cert --dir "$dir/certs" >"$dir/tls" 2>/dev/null || fail "failed to create certificates: see connect cert"
-	[[ ! -s $dir/tls ]] || { cat "$dir/tls" && printf 'clients = "optional"\noperators = "optional"\n'; } >>"$dir/cluster.toml"
-	rm "$dir/tls"
+	local table
+	table=$(connect cert --dir "$dir/certs" 2>/dev/null) || fail "failed to create certificates: see connect cert"
+	[[ -z $table ]] || printf '%s\nclients = "optional"\noperators = "optional"\n' "$table" >>"$dir/cluster.toml"
 }
+
+# uses_certs succeeds if the cluster uses the certificates that secure creates.
+uses_certs() { [[ -d $dir/certs ]] && grep -qs '^\[tls]' "$dir/cluster.toml"; }
 
 start() {
 	load_settings || create
-	build
+	check_app
+	echo "building ${app##*/} and the CLI; the first build takes minutes"
+	build_service
+	build_cli
 	if [[ ! -f $dir/cluster.toml ]]; then
 		configure
 		[[ ${CLUSTER_TLS:-0} != 1 ]] || secure
 	fi
-	local n started=()
+	local n
 	for n in $(every_node); do
 		if pid_of "$n" >/dev/null; then
 			echo "node $n is already running"
 		else
 			launch "$n"
-			started+=("$n")
 		fi
 	done
 	if ! wait_serving; then
-		local why="no leader is ready after $((SECONDS - wait_began)) s; stopped the nodes"
+		local why="no leader is ready after $((SECONDS - wait_began)) s; the nodes keep running: "
+		why+="see 'cluster.sh connect status', or run 'cluster.sh stop'"
 		some_run || why="all nodes have exited"
 		show_logs $(every_node)
-		for n in ${started[@]+"${started[@]}"}; do end "$n" TERM; done
 		! tail -qn 1 "$dir"/*.log | grep -q 'address already in use' ||
 			why+="; run 'cluster.sh clean', then set CLUSTER_BASE=$((base + 1000)) to use other ports"
 		fail "$why"
@@ -373,23 +428,37 @@ start() {
 	for n in $(every_node); do
 		pid_of "$n" >/dev/null || show_logs "$n"
 	done
-	local incr=ping
-	[[ $app != counter ]] || incr=incr
-	[[ $app != kv ]] || incr='incr hits'
-	[[ $app != bank ]] || incr='deposit ann 100'
-	local first last
-	first=$(every_node | head -n 1) last=$(every_node | tail -n 1)
-	cat <<-TEXT
 
-		Send requests to any node:
-		  printf '$incr\r\n' | nc -w1 127.0.0.1 $(client_port "$first")
-		  redis-cli -p $(client_port "$last") $incr
-		Monitor it:       http://127.0.0.1:$(admin_port "$first")/status and /metrics
-		Try to break it:  $0 kill $first; $0 restart $first
-	TEXT
+	local first
+	first=$(every_node | sed -n 1p)
+	printf '\nSend requests to any node:\n'
+	suggest_calls "$first"
+	echo "Monitor it:       http://127.0.0.1:$(admin_port "$first")/status and /metrics"
+	printf 'Try to break it:  %q kill %d; %q restart %d\n' "$0" "$first" "$0" "$first"
+}
+
+# suggest_calls prints example requests to node $1. An HTTP service's commands come from its OpenAPI document.
+suggest_calls() {
+	local request= api= url
+	case $app in
+	counter) request=incr ;;
+	kv) request='incr hits' ;;
+	bank) request='deposit ann 100' ;;
+	esac
 	if grep -q '^http = ' "$dir/cluster.toml"; then
-		echo "HTTP commands:    http://127.0.0.1:$(http_port "$first")/openapi.json"
+		api=$(http "$1" /openapi.json "$(http_port "$1")") || true
 	fi
+
+	url=http://127.0.0.1:$(http_port "$1")
+	if [[ -z $request && $api == *'"paths"'* ]]; then
+		local write='"(/[^"]+)":[{]"post"' query='"(/[^"]+)":[{]"get"' # a read lists "get" before "post"
+		if [[ $api =~ $write ]]; then echo "  curl -d 'JSON_ARGUMENTS' $url${BASH_REMATCH[1]}"; fi
+		if [[ $api =~ $query ]]; then echo "  curl $url${BASH_REMATCH[1]}"; fi
+	else
+		printf '  %s\n' "printf '${request:-ping}\r\n' | nc -w1 127.0.0.1 $(client_port "$1")" \
+			"redis-cli -p $(client_port "$1") ${request:-ping}"
+	fi
+	[[ -z $api ]] || echo "HTTP commands:    $url/openapi.json"
 }
 
 status() {
@@ -447,7 +516,7 @@ join() {
 		save_settings
 		touch "$dir/$nodes.joins"
 	fi
-	[[ ! -d $dir/certs ]] || secure
+	if uses_certs; then secure; fi
 	pid_of "$nodes" >/dev/null || launch "$nodes"
 	connect member add "127.0.0.1:$(admin_port "$nodes")"
 	rm -f "$dir/$nodes.joins"
@@ -468,12 +537,20 @@ leave() {
 }
 
 clean() {
-	if load_settings; then
-		end_all TERM
-		rm -rf "$dir"
-	elif [[ -e $dir ]]; then
-		fail "$dir is not a cluster directory; not removing it"
-	fi
+	[[ -e $dir ]] || return 0
+	load_settings || fail "$dir is not a cluster directory; not removing it"
+	end_all TERM
+
+	local path
+	while IFS= read -r path; do
+		if [[ $keep == *":$path:"* ]]; then
+			echo "keeping $dir/$path, which existed before the cluster"
+		elif [[ $path != certs/* ]] || uses_certs; then
+			rm -rf "${dir:?}/$path"
+		fi
+	done <<<"$(created_paths "$nodes")"
+	rm "$(settings_file)"
+	rmdir "$dir/bin" "$dir/certs" "$dir" 2>/dev/null || true # only those that are empty
 }
 
 # A word too many is a mistake: "kill 1 2" must not kill only one of the two.
@@ -487,6 +564,11 @@ if (($# > words)); then
 	echo "cluster.sh: too many arguments: $*; see 'cluster.sh help'" >&2
 	exit 2
 fi
+
+# These commands need only the cluster's directory, whatever has happened to the service's source.
+case ${1:-} in
+stop | status | kill | logs | clean) unset CLUSTER_NODES CLUSTER_APP CLUSTER_BASE CLUSTER_SHARDS ;;
+esac
 
 one_name
 case ${1:-} in

@@ -15,9 +15,9 @@ demo() {
 	trap 'exit 130' INT
 	trap 'exit 143' TERM
 
-	step "building example/$app and the CLI; the first build takes minutes"
+	step "building example/$app; the first build takes minutes"
 	mkdir "$dir/bin"
-	build
+	build_service
 	done_in
 
 	step "starting $nodes nodes"
