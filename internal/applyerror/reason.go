@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
 )
 
 // The causes of a stop.
@@ -79,10 +78,5 @@ func line(text string) string {
 	if len(text) > messageBytes {
 		text = strings.ToValidUTF8(text[:messageBytes], "") + "…"
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
+	return printable(text)
 }

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/codec"
@@ -65,7 +66,7 @@ func (s *State) IsDurable() bool { return s.durable != nil }
 func (s *State) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
 	if err != nil || len(records) == 0 {
-		return false, err
+		return false, applyerror.Printable(err)
 	}
 	opened := s.emptyAt(Position{})
 	if err := opened.readRecords(records); errors.Is(err, ErrOtherVersion) {

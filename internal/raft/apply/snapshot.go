@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -30,7 +31,7 @@ func (s *State) Snapshot(w io.Writer) error {
 	if err := writeTagged(w, tagged); err != nil {
 		return err
 	}
-	return s.machine.Snapshot(w)
+	return applyerror.Printable(s.machine.Snapshot(w))
 }
 
 // Freeze captures a point-in-time view of the state, and returns a function that writes the view in the format of
@@ -56,7 +57,7 @@ func (s *State) Freeze() (write func(w io.Writer) error) {
 			_ = writeMachine(failingWriter{err})
 			return err
 		}
-		return writeMachine(w)
+		return applyerror.Printable(writeMachine(w))
 	}
 }
 
@@ -122,7 +123,7 @@ func (s *State) Restore(at Position, r io.Reader) error {
 		return fmt.Errorf("apply: restore snapshot %d: %w", at.Index, err)
 	}
 	if err := s.machine.Restore(r); err != nil {
-		return err
+		return applyerror.Printable(err)
 	}
 	*s = *restored
 	return nil
