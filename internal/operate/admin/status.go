@@ -61,6 +61,8 @@ type Status struct {
 	Slow *Slow `json:"slow,omitempty"`
 	// CertificateLacks is the host of the node's client address if its certificate, made by connect cert, is not valid for it.
 	CertificateLacks string `json:"certificate_lacks,omitempty"`
+	// CertificatesRejected is set while the node cannot load its certificate files, and uses the previous certificates.
+	CertificatesRejected bool `json:"certificates_rejected,omitempty"`
 	// UsersRejected says that the node cannot use its file of users, and keeps those that it had.
 	UsersRejected bool `json:"users_rejected,omitempty"`
 	// ClientsRefused is nil while the client port takes new connections.

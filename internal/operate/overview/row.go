@@ -106,6 +106,7 @@ type Row struct {
 
 	otherCA          uint64 // see untrustedPeer
 	certificateLacks string // as in admin.Status
+	certsRejected    bool
 	usersRejected    bool
 	overloaded       bool
 	portFull         *admin.PortFull
@@ -250,10 +251,11 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.hasConflict, r.needsReplace, r.dir = s.Conflict != "" || s.Namesake, s.Manual, s.Disk.Directory
 	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
+	r.certsRejected = s.CertificatesRejected
 	r.TimeOffset = s.TimeOffset
 	r.ApplyBacklog, r.overloaded = s.ApplyBacklog, s.Overloaded
 	r.Indexes, r.indexMismatch = s.Indexes, s.IndexMismatch
-	r.snapshotError, r.partialRestore = s.SnapshotError, s.PartialRestore
+	r.snapshotError, r.partialRestore = Line(s.SnapshotError), s.PartialRestore
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0

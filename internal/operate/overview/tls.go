@@ -17,6 +17,7 @@ import (
 const (
 	CertificateExpired      Situation = "certificate-expired"
 	CertificateLacksAddress Situation = "certificate-lacks-address"
+	CertificatesRejected    Situation = "certificates-rejected"
 	CAMismatch              Situation = "ca-differs"
 	TLSFailed               Situation = "tls-fails"
 )
@@ -76,10 +77,15 @@ func (r *Row) peerCAAdvice() *Advice {
 		"the other's CA. %s", r.ID, r.otherCA, alignCAs)}
 }
 
-// certificateAdvice reports members whose certificate does not cover their client address. They count as healthy, because clients
-// may dial another name.
+// certificateAdvice reports members that have rejected their certificate files, or whose certificate does not cover their client
+// address. They count as healthy, because the previous certificates still work, and clients may dial another name.
 func certificateAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
+		if r.certsRejected {
+			list = append(list, Advice{Situation: CertificatesRejected, Member: r.ID, Text: fmt.Sprintf("Member %d has rejected its "+
+				"certificate files and is using the previous certificates. Do not restart it: startup would fail. "+
+				"Fix the error shown in its log output; the files are reloaded automatically.", r.ID)})
+		}
 		if r.certificateLacks != "" && r.member {
 			list = append(list, Advice{Situation: CertificateLacksAddress, Member: r.ID, Text: fmt.Sprintf("The certificate of member %d "+
 				"is not valid for %s, so clients that dial this "+

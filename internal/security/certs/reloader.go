@@ -24,6 +24,8 @@ type Reloader struct {
 	name    string
 	logger  *slog.Logger
 	current atomic.Pointer[Set]
+	// rejected is set while the files are unusable.
+	rejected atomic.Bool
 
 	cancel  context.CancelFunc
 	polling sync.WaitGroup
@@ -67,6 +69,9 @@ func (r *Reloader) Set() *Set { return r.current.Load() }
 // Config returns the configuration for the next connection; see [Set.Config].
 func (r *Reloader) Config() *tls.Config { return r.Set().Config() }
 
+// HasRejectedFiles reports whether the files are unusable, so that the previous certificates remain in use and Open would fail.
+func (r *Reloader) HasRejectedFiles() bool { return r.rejected.Load() }
+
 // Close stops polling the files.
 func (r *Reloader) Close() {
 	r.cancel()
@@ -103,12 +108,14 @@ func (r *Reloader) poll() {
 	}
 	if now == r.loaded {
 		r.logged = content{}
+		r.rejected.Store(false)
 		return
 	}
 	var set *Set
 	if err == nil {
 		set, err = r.files.parse(now, r.name)
 	}
+	r.rejected.Store(err != nil)
 	if err != nil {
 		if now != r.logged {
 			r.logged = now

@@ -77,6 +77,9 @@ func TestInvalidCertificatesAreIgnored(t *testing.T) {
 		if k.Set() != before {
 			t.Fatal("invalid certificates were loaded")
 		}
+		if !k.HasRejectedFiles() {
+			t.Error("invalid files are not reported")
+		}
 		if n := strings.Count(log.String(), "failed to reload certificates"); n != 1 {
 			t.Errorf("logged %d times, want once:\n%s", n, log)
 		}
@@ -87,6 +90,9 @@ func TestInvalidCertificatesAreIgnored(t *testing.T) {
 	k.poll()
 	if k.Set() == before {
 		t.Error("valid certificates were not loaded after invalid ones")
+	}
+	if k.HasRejectedFiles() {
+		t.Error("valid files are reported as rejected")
 	}
 }
 

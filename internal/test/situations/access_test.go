@@ -40,6 +40,12 @@ func accessRows() []row {
 		}},
 		{situation: overview.CertificateLacksAddress, secure: true, advice: "member 3 is not valid for 127.0.0.1", cause: dropAddress,
 			command: "connect cert --renew"},
+		{situation: overview.CertificatesRejected, secure: true, advice: "Member 3 has rejected its certificate files",
+			cause: func(d *drill) { d.must(os.Rename(d.file("node-3.key"), d.file("key.away"))) },
+			manualFix: func(d *drill) {
+				d.await("connect status succeeds despite the warning", func() bool { return d.try("connect status"+d.flags) == 0 })
+				d.must(os.Rename(d.file("key.away"), d.file("node-3.key")))
+			}},
 		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", advice: `8 of them from "127.0.0.1"`,
 			cause: func(d *drill) {
 				d.beforePoll = func() {

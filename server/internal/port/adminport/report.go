@@ -89,6 +89,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.ClientsRefused = a.options.Clients().Full()
 	}
 	st.CertificateLacks = a.backend.TLS.UncoveredHost(st.Self.Client)
+	st.CertificatesRejected = a.backend.TLS.Certs != nil && a.backend.TLS.Certs.HasRejectedFiles()
 	if s := a.backend.Node.Slowness(); s != nil {
 		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}
 	}
