@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -65,6 +66,7 @@ func TestManualListsEveryMetric(t *testing.T) {
 func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 	t.Parallel()
 	listed := documentedMetrics(t)
+	listed["connect_backup_age_seconds"] = metricInfo{kind: "gauge"} // exported by connect backup, not by nodes
 	name := regexp.MustCompile(`\bconnect_[a-z_]+`)
 	for _, file := range []string{"alerts.yml", "alerts_test.yml", "dashboard.json"} {
 		named := name.FindAllString(monitoringFile(t, file), -1)
@@ -150,6 +152,26 @@ func TestRecoveringNodeExportsMetrics(t *testing.T) {
 	if !strings.Contains(served, "\nconnect_raft_ready{group=\"1\"} 0\n") {
 		t.Errorf("want connect_raft_ready 0 in:\n%s", served)
 	}
+}
+
+func TestReadyMetricIsZeroWithoutTheWAL(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("a directory with open files cannot be renamed")
+	}
+	nettest.Virtual(t, func(t *testing.T) {
+		s, cfg := open(t, counterService, "")
+		awaitReady(t, s)
+
+		wal := filepath.Join(cfg.Node.Data, "wal")
+		for _, step := range []struct{ from, to, want string }{{wal, wal + ".away", "0"}, {wal + ".away", wal, "1"}} {
+			if err := os.Rename(step.from, step.to); err != nil {
+				t.Fatal(err)
+			}
+			want := `connect_raft_ready{group="1"} ` + step.want
+			proctest.Within(t, waitMax, want, func() bool { return strings.Contains(metricsText(t, cfg, "/metrics"), want) })
+		}
+	})
 }
 
 // Prometheus accepts the rules and the expressions of the dashboard, and each alert fires when it should.

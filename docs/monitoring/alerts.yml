@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. docs/monitoring.md says what to do about each.
 #
 # Use one Prometheus job per cluster, with a name that starts with "connect".
+# Give each continuous backup its own job, with a name that starts with "backup-connect".
 groups:
   - name: connect
     rules:
@@ -41,6 +42,18 @@ groups:
         annotations:
           summary: "{{ $value }} groups of {{ $labels.job }} have no leader"
           description: "These groups cannot accept writes. Run connect status for the cause and the next steps."
+
+      # An unready leader hands over if another member can serve. Nodes with many groups export only sums, so the second part
+      # checks whether every node has an unready group.
+      - alert: ConnectNotServing
+        expr: >
+          max by (job, group) (connect_raft_ready and connect_raft_is_leader > 0) == 0
+          or min by (job, group) (connect_groups - ignoring (group) group_right () connect_raft_ready{group="all"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has a group that is not serving (group={{ $labels.group }})"
+          description: "Run connect status before you restart any node: if the WALs were deleted, the last copy of the data is in memory."
 
       - alert: ConnectCommitsStalled
         expr: connect_raft_commit_stall_seconds > 10
@@ -299,3 +312,16 @@ groups:
         annotations:
           summary: "Effects are paused after a restore or recovery"
           description: "Check the pending items, then run connect effects resume."
+
+      # A standby reports an infinite age. The second part covers a backup that is down, or that service discovery has dropped
+      # within the last day. The Helm chart sets alerted_by if it installs a rule with its own threshold.
+      - alert: ConnectBackupStale
+        expr: >
+          min by (job) (connect_backup_age_seconds{alerted_by=""}) > 300
+          or (count by (job) (up{job=~"backup-connect.*", alerted_by=""} or last_over_time(connect_backup_age_seconds{alerted_by=""}[1d]))
+          unless count by (job) (connect_backup_age_seconds))
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The continuous backup {{ $labels.job }} is behind, or does not report its age"
+          description: "Check that connect backup --follow is running, and read its log."

@@ -263,3 +263,51 @@ tests:
         exp_samples:
           - {labels: '{alertname="ConnectEffectsStuck", effect="charge"}', value: 1}
           - {labels: '{alertname="ConnectEffectsPaused"}', value: 1}
+
+  - name: an unready leader is critical, but an unready follower is not
+    interval: 1m
+    input_series:
+      - {series: 'connect_raft_is_leader{job="outage", instance="a", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_ready{job="outage", instance="a", group="1"}', values: "0x5"}
+      - {series: 'connect_raft_ready{job="outage", instance="b", group="1"}', values: "0x5"}
+      - {series: 'connect_raft_is_leader{job="leader", instance="a", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_ready{job="leader", instance="a", group="1"}', values: "0x5"}
+      - {series: 'connect_raft_ready{job="leader", instance="b", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_is_leader{job="follower", instance="a", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_ready{job="follower", instance="a", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_ready{job="follower", instance="b", group="1"}', values: "0x5"}
+      - {series: 'connect_raft_is_leader{job="brief", instance="a", group="1"}', values: "1x5"}
+      - {series: 'connect_raft_ready{job="brief", instance="a", group="1"}', values: "1x4 0"}
+      - {series: 'connect_raft_ready{job="brief", instance="b", group="1"}', values: "1x4 0"}
+      - {series: 'connect_groups{job="sum-outage", instance="a"}', values: "200x5"}
+      - {series: 'connect_raft_ready{job="sum-outage", instance="a", group="all"}', values: "199x5"}
+      - {series: 'connect_groups{job="sum-outage", instance="b"}', values: "200x5"}
+      - {series: 'connect_raft_ready{job="sum-outage", instance="b", group="all"}', values: "199x5"}
+      - {series: 'connect_groups{job="sum-one-node", instance="a"}', values: "200x5"}
+      - {series: 'connect_raft_ready{job="sum-one-node", instance="a", group="all"}', values: "199x5"}
+      - {series: 'connect_groups{job="sum-one-node", instance="b"}', values: "200x5"}
+      - {series: 'connect_raft_ready{job="sum-one-node", instance="b", group="all"}', values: "200x5"}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="ConnectNotServing", alertstate="firing", severity="critical"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="outage"}', value: 1}
+          - {labels: '{job="leader"}', value: 1}
+          - {labels: '{job="sum-outage"}', value: 1}
+
+  - name: a backup is stale if it is behind or gone
+    interval: 1m
+    input_series:
+      - {series: 'connect_backup_age_seconds{job="current", instance="a"}', values: "1x20"}
+      - {series: 'connect_backup_age_seconds{job="current", instance="standby"}', values: "9999x20"}
+      - {series: 'connect_backup_age_seconds{job="behind", instance="a"}', values: "0+60x20"}
+      - {series: 'connect_backup_age_seconds{job="dropped", instance="a"}', values: "1 stale"}
+      - {series: 'connect_backup_age_seconds{job="chart", instance="a", alerted_by="chart"}', values: "9999x20"}
+      - {series: 'up{job="backup-connect-down", instance="a"}', values: "0x20"}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="ConnectBackupStale", alertstate="firing", severity="critical"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{job="behind"}', value: 1}
+          - {labels: '{job="dropped"}', value: 1}
+          - {labels: '{job="backup-connect-down"}', value: 1}

@@ -11,10 +11,13 @@ spec:
   selector: {matchLabels: {{ include "connect.labels" (list . "backup") }}}
   podMetricsEndpoints:
     - port: metrics
-      relabelings: [{action: replace, targetLabel: job, replacement: {{ $job }}}]
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $job }}}
 {{- /* Some collectors define only PodMonitor. helm template reports neither kind. */}}
 {{- $kinds := .Capabilities.APIVersions }}
 {{- if or ($kinds.Has "monitoring.coreos.com/v1/PrometheusRule") (not ($kinds.Has "monitoring.coreos.com/v1/PodMonitor")) }}
+        # The rule below replaces the one in docs/monitoring/alerts.yml.
+        - {action: replace, targetLabel: alerted_by, replacement: chart}
 {{- $age := printf "connect_backup_age_seconds{job=%q}" $job }}
 ---
 apiVersion: monitoring.coreos.com/v1

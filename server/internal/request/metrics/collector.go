@@ -85,12 +85,13 @@ func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	plain.send("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
 	// Sums cannot be compared between nodes that store different shards.
 	apart := len(groups) <= groupSeriesMax || c.Groups != nil || shards > 0
+	hasLog := private.Of(c.Node).LogDeleted() == nil
 	var sum []groupMetric
 	for _, g := range groups {
 		if c.Groups != nil && !slices.Contains(c.Groups, g.ID()) {
 			continue
 		}
-		figures := groupMetrics(g)
+		figures := groupMetrics(g, hasLog)
 		switch {
 		case apart:
 			send(figures, strconv.FormatUint(g.ID(), 10), metrics)
@@ -128,8 +129,8 @@ func send(figures []groupMetric, group string, metrics chan<- prometheus.Metric)
 	}
 }
 
-// groupMetrics returns the same metrics in the same order for every group.
-func groupMetrics(g *node.Group) []groupMetric {
+// groupMetrics returns the same metrics in the same order for every group. hasLog is false if the node's WAL was deleted.
+func groupMetrics(g *node.Group, hasLog bool) []groupMetric {
 	s, membership := g.Status(), g.Membership()
 	sending, receiving := transferred(g.SnapshotTransfers())
 	return []groupMetric{
@@ -171,7 +172,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 		{"connect_raft_learners", "Number of learners in this node's view of the membership.",
 			float64(len(membership.Learners))},
 		{"connect_raft_ready", "1 if the group is ready on this node; otherwise see /readyz for the reason.",
-			zeroOrOne(g.Ready() == nil)},
+			zeroOrOne(hasLog && g.Ready() == nil)},
 	}
 }
 
