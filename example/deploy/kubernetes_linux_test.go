@@ -38,6 +38,7 @@ func TestKubernetes(t *testing.T) {
 	c := startCluster(t, dir)
 	t.Run("invalid values", c.testInvalidValues)
 	t.Run("nested config", c.testNestedConfig)
+	t.Run("reused values", c.testReusedValues)
 	t.Run("permissions", c.testPermissions)
 	t.Run("guide", c.testGuide)
 	t.Run("defaults", c.testDefaults)
@@ -105,6 +106,33 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 	}
 	if roles := cfg.Access.OIDC.Roles; !slices.Equal(roles["R&D.ops"], []string{"admin"}) {
 		t.Errorf("roles = %v, want R&D.ops mapped to admin", roles)
+	}
+}
+
+// testReusedValues replaces the chart's defaults with those of a release, as helm upgrade --reuse-values does.
+func (c *cluster) testReusedValues(t *testing.T) {
+	const release05, release06, release07 = "af1f6804", "8c8170e7", "869de4af"
+	c.run(t, `cp -r "$CHART" reused`)
+	for _, test := range []struct {
+		release, values string
+		policies        int
+	}{
+		{release05, "image=x", 1},
+		{release05, "image=x,podGuard=true", 3},
+		{release06, "image=x", 3},
+		{release06, "image=x,podGuard=false", 1},
+		{release06, "image=x,scaleGuard=false", 0},
+		{release07, "image=x", 1},
+	} {
+		c.run(t, `git -C "$ROOT" show `+test.release+`:example/deploy/chart/values.yaml >reused/values.yaml`)
+		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set "+test.values)
+
+		if got := strings.Count(objects, "kind: ValidatingAdmissionPolicy\n"); got != test.policies {
+			t.Errorf("%+v: got %d policies", test, got)
+		}
+		if want := fmt.Sprintf(`scaleGuard: "%t"`, test.policies == 3); !strings.Contains(objects, want) {
+			t.Errorf("%+v: the hook's ConfigMap lacks %s", test, want)
+		}
 	}
 }
 

@@ -44,7 +44,7 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
-{{- if .Values.podGuard }}
+{{- if include "connect.podGuard" . }}
 ---
 # Evaluated for each member's pod. A removed member is unready, but so is a voter that waits for its first startup probe.
 apiVersion: admissionregistration.k8s.io/v1
