@@ -69,26 +69,20 @@ func (h *historyTest) run() error {
 	// Replay every version before recording any, so that an undeclared change is never recorded.
 	recorded := map[int][]step{}
 	for version := supported.Oldest; version <= supported.Newest; version++ {
-		runs, err := readHistory(h.path(version))
-		if err != nil {
+		if recorded[version], err = h.replayVersion(version); err != nil {
 			return err
 		}
-		for i, run := range runs {
-			if run[0].Version < supported.Oldest {
-				continue
-			}
-			if err := h.replay(h.path(version), i, run); err != nil {
-				return err
-			}
-			recorded[version] = append(recorded[version], run...)
-		}
 	}
+
+	// A new run may have the number of a run in a deleted file, so its keys are not compared.
+	storedKeys := h.recordedKeys
+	h.recordedKeys = nil
 	for version := supported.Oldest; version <= supported.Newest; version++ {
 		if version == supported.Newest || len(recorded[version]) == 0 {
 			err = errors.Join(err, h.extend(version, recorded[version]))
 		}
 	}
-	if areTypesOutdated || !maps.Equal(h.keys, h.recordedKeys) { // the keys of new runs follow at their first replay
+	if areTypesOutdated || !maps.Equal(h.keys, storedKeys) {
 		h.recordTypes()
 	}
 	return err
@@ -124,6 +118,24 @@ func readHistory(path string) (runs [][]step, err error) {
 		runs[len(runs)-1] = append(runs[len(runs)-1], s)
 	}
 	return slices.DeleteFunc(runs, func(run []step) bool { return len(run) == 0 }), nil
+}
+
+// replayVersion replays the runs in the file of a version that start in a supported version, and returns their steps.
+func (h *historyTest) replayVersion(version int) (steps []step, err error) {
+	runs, err := readHistory(h.path(version))
+	if err != nil {
+		return nil, err
+	}
+	for i, run := range runs {
+		if run[0].Version < typed.VersionsOf(h.declared).Oldest {
+			continue
+		}
+		if err := h.replay(h.path(version), i, run); err != nil {
+			return nil, err
+		}
+		steps = append(steps, run...)
+	}
+	return steps, nil
 }
 
 // replay applies a run to a new replica, and returns an error for the first outcome that has changed.
@@ -189,7 +201,9 @@ func (h *historyTest) extend(version int, recorded []step) error {
 	if err := appendRuns(h.path(version), text.Bytes()); err != nil {
 		return err
 	}
-	return fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version))
+
+	_, err := h.replayVersion(version) // adds the index keys of the new runs to h.keys
+	return errors.Join(fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version)), err)
 }
 
 // appendRuns adds lines, of which the first is blank, to a history file.

@@ -70,6 +70,11 @@ func TestHistoryFindsEditedKeyFunction(t *testing.T) {
 		wantHistory(t, server.Typed(newBadgeTable, putBadge, expireBadge, index), drawBadge, want...)
 	}
 	run(badgeIndex("id", 0), "Commit the file")
+	run(badgeIndex("id", 1), "the keys of the index id have changed")
+
+	if err := os.Remove("testdata/" + t.Name() + "/types.json"); err != nil {
+		t.Fatal(err)
+	}
 	run(badgeIndex("id", 0)) // like a history of release 0.6, this one has no keys yet
 	run(badgeIndex("id", 1), "the keys of the index id have changed")
 	run(badgeIndex("id", 0))
@@ -78,6 +83,7 @@ func TestHistoryFindsEditedKeyFunction(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(badgeIndex("id", 1), "Commit the file")
+	run(badgeIndex("id", 0), "the keys of the index id have changed")
 	run(badgeIndex("id", 1))
 	run(badgeIndex("id", 1).Until(2), "v2.jsonl. Commit the file")
 	run(badgeIndex("id", 1).Until(2))
