@@ -23,6 +23,15 @@ func (x *boundIndex) isHeldOpen() bool {
 	return c.audit.HoldsBuilds
 }
 
+// auditRemoved records a query of the index if the active version has removed it.
+func (x *boundIndex) auditRemoved() {
+	c, d := x.set.commands, x.declaration
+	isRemoved := d.Until != 0 && c.version >= d.Until
+	if c.audit != nil && isRemoved {
+		c.audit.QueriedRemoved.Store(d)
+	}
+}
+
 // auditScanned monitors an element that Scan yields, unless the write has stored it and may thus still modify it.
 func (u *mapUndo) auditScanned(key any, elem unsafe.Pointer) {
 	u.log.mu.Lock()

@@ -21,7 +21,8 @@ var (
 
 // IndexOf is an index of a [Table] with keys of type K and rows of type V. Rows with equal index keys are ordered by their table keys.
 //
-// Its queries fail only with [ErrIndexing], and only if it was added with [IndexOf.Since] or its table was replaced as a whole.
+// Its queries fail only with [ErrIndexing], and only if it has [IndexOf.Since] or [IndexOf.Until], or its table was
+// replaced as a whole.
 type IndexOf[S any, K cmp.Ordered, V any] struct {
 	rule    *rule
 	table   func(S) *Table[K, V]
@@ -139,7 +140,7 @@ func (x *IndexOf[S, K, V]) PageRange(state S, from, to Key, paging Paging) (page
 		return page, err
 	}
 	index, err := x.table(state).indexes.complete(x.rule)
-	limitsBytes := err == nil && index.set.isQuerying
+	limitsBytes := err == nil && index.set.isQuerying && index.set.isPaged
 	var last string
 	var encoded []byte
 	size := 0
@@ -194,6 +195,7 @@ func (t *tableIndexes) complete(r *rule) (*boundIndex, error) {
 			continue
 		}
 		if !x.isActive() || x.isIncomplete() || x.isHeldOpen() {
+			x.auditRemoved()
 			return nil, x.set.commands.audit.Record(
 				fmt.Errorf("%s: %w; connect status shows whether it is being built or has duplicates", r.declaration.Name, ErrIndexing))
 		}

@@ -35,6 +35,8 @@ type indexSet struct {
 	all      []*boundIndex
 	// isQuerying is set during a read that is not part of a log entry.
 	isQuerying bool
+	// isPaged is the typed.Declaration.IsPaged of the latest read. Only callers of a paged read expect short pages.
+	isPaged bool
 
 	// builds summarizes the pending entries, so that it can be read between commands. isChanged is set while it may be outdated.
 	builds    []typed.IndexBuild

@@ -17,7 +17,8 @@ const (
 type Paging struct {
 	// Cursor is [Page.Next] of the previous page, or empty for the first.
 	Cursor string
-	// Limit is the number of rows, up to 1,000. Zero means 100. In a read, a page also ends with the row that reaches 4 MiB.
+	// Limit is the number of rows, up to 1,000. Zero means 100. In a read whose arguments contain Paging or whose result
+	// contains [Page], a page also ends with the row that reaches 4 MiB. Other reads, writes and transactions get all rows.
 	Limit int
 	// Backward selects descending order.
 	Backward bool

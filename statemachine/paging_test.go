@@ -42,3 +42,39 @@ func TestPageSizeIsLimitedOnlyOutsideTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestPageSizeIsLimitedOnlyInPagedReads(t *testing.T) {
+	type (
+		args   struct{ Paging statemachine.Paging }
+		result struct{ Pages []statemachine.Page[int] }
+	)
+	index := statemachine.Index("all", rosterNames, func(string) statemachine.Key { return nameKey("all") })
+	rows := 0
+	readPage := func(s *roster) error {
+		page, err := index.Page(s, nameKey("all"), statemachine.Paging{})
+		rows = len(page.Rows)
+		return err
+	}
+	takesPaging := statemachine.Read("takes", func(s *roster, _ args) (bool, error) { return true, readPage(s) })
+	returnsPage := statemachine.Read("returns", func(s *roster, _ bool) (result, error) { return result{}, readPage(s) })
+	plain := statemachine.Read("plain", func(s *roster, _ bool) (bool, error) { return true, readPage(s) })
+
+	m, text := newRuleMachine(t, index, takesPaging, returnsPage, plain), strings.Repeat("x", 2<<20)
+	for id := range 3 {
+		_ = stateIn[roster](m).Names.Put(id, text) // the index is not unique
+	}
+
+	rowsOf := func(query statemachine.Request, err error) int {
+		if err == nil {
+			_, err = m.Query(query.Command)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return rows
+	}
+	got := []int{rowsOf(takesPaging.With(args{})), rowsOf(plain.With(true)), rowsOf(returnsPage.With(true))}
+	if want := []int{2, 3, 2}; !slices.Equal(got, want) {
+		t.Errorf("got pages of %v rows, want %v", got, want)
+	}
+}

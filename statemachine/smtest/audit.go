@@ -43,6 +43,8 @@ func (r *replica) applyAudited(i int) error {
 	if audit.QueriedAdded.Load() && !r.requests[i].IsRead {
 		r.queries = append(r.queries, i)
 	}
+
+	removed := audit.QueriedRemoved.Load()
 	switch {
 	case err != nil:
 		return err
@@ -50,6 +52,9 @@ func (r *replica) applyAudited(i int) error {
 		return fmt.Errorf("%s modifies a row that Scan has yielded, which a rollback would miss.\nCall Get, and modify its result", r.command(i))
 	case r.exempts(declaredName(r.requests[i])):
 		return nil
+	case removed != nil:
+		return r.pedantic("removed index", fmt.Errorf("%s queries the %s, which always fails from version %d.\n"+
+			"Query another index from that version, or call smtest.Exempt", r.command(i), removed.Name, removed.Until))
 	case ignored == nil && audit.Copied >= max(copiedRowsMin, copiesPerChange*audit.Changed):
 		return r.pedantic("copied rows", fmt.Errorf("%s copies the slices, maps and pointers of %d rows for a rollback, and changes %d.\n"+
 			"Loop with Scan, or call smtest.Exempt", r.command(i), audit.Copied, audit.Changed))

@@ -183,3 +183,20 @@ func TestMishandledErrIndexingIsReported(t *testing.T) {
 		}))
 	}
 }
+
+func TestQueryOfRemovedIndexIsReported(t *testing.T) {
+	fulltest.Only(t)
+	index, atomic := newNumberIndex().Until(2), statemachine.Atomic[*roster]()
+	queriesUpTo := func(version int) rosterWrite {
+		return func(r *roster, m statemachine.Meta, n int) error {
+			if m.Version <= version {
+				if _, err := index.List(r, statemachine.NewKey(n)); err != nil {
+					return err
+				}
+			}
+			return r.add(n)
+		}
+	}
+	wantRosterFinding(t, "removed", "index number, which always fails from version 2", queriesUpTo(2), index, atomic)
+	wantRosterFinding(t, "not removed yet", "", queriesUpTo(1), index, atomic)
+}
