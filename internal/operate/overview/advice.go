@@ -84,7 +84,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 	list = append(list, memoryAdvice(rows, adminArg)...)
 	list = append(list, otherGroupsAdvice(rows)...)
 	list = append(list, snapshotAdvice(rows)...)
-	list = append(list, indexAdvice(rows)...)
+	list = append(list, indexAdvice(rows, m)...)
 	hasKnownCause := slices.ContainsFunc(rows, Row.isPartlyRestored) || slices.ContainsFunc(rows, Row.hasIndexMismatch)
 	if !hasKnownCause { // otherwise the outvoted member may be the only intact one
 		list = append(list, divergenceAdvice(rows, group, adminArg)...)

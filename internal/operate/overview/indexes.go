@@ -20,13 +20,41 @@ func (r Row) blockedIndex() int {
 
 func (r Row) hasIndexMismatch() bool { return r.member && r.indexMismatch != "" }
 
-func indexAdvice(rows []Row) (list []Advice) {
-	if i := slices.IndexFunc(rows, Row.hasIndexMismatch); i >= 0 {
-		list = append(list, Advice{Situation: IndexMismatch, Member: rows[i].ID, Text: fmt.Sprintf("On member %d, %s, so queries can miss rows. "+
-			"If the function was edited, roll back. If all members run the edit, first stop writes and take a snapshot on each, or the replay "+
-			"can undo acknowledged writes. If rows were written meanwhile or the mismatch remains, also replace the index. Run \"connect "+
-			"status --wait --may-differ\" after each restart. See \"Replace an index\" in docs/tables.md.", rows[i].ID, rows[i].indexMismatch)})
+// isMismatchIsolated reports whether a single member has an index mismatch, and can rejoin from a healthy quorum.
+func isMismatchIsolated(rows []Row, m *admin.Membership) bool {
+	if m == nil || slices.ContainsFunc(rows, Row.isPartlyRestored) {
+		return false
 	}
+
+	mismatches, healthy := 0, voterSet{voters: idsOf(m.Voters)}
+	for _, r := range rows {
+		// A divergence in another group is reported for both sides, so it does not count against a member.
+		divergedElsewhere := r.onlyDiverged && r.divergedGroup != m.Group
+		if r.hasIndexMismatch() {
+			mismatches++
+		} else if r.Healthy || divergedElsewhere {
+			healthy.available = append(healthy.available, r.ID)
+		}
+	}
+	return mismatches == 1 && healthy.spare() >= 0
+}
+
+func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
+	if i := slices.IndexFunc(rows, Row.hasIndexMismatch); i >= 0 {
+		remedy := "If the function was edited, roll back. If all members run the edit, first stop writes and take a snapshot " +
+			"on each, or the replay can undo acknowledged writes. If rows were written meanwhile or the mismatch remains, " +
+			"also replace the index. Run \"connect status --wait --may-differ\" after each restart."
+		// A member that has replayed its whole log with the edit reports no mismatch, so the operator must rule that out.
+		if isMismatchIsolated(rows, m) {
+			remedy = "If other members have also run an edited function, keep all data directories and follow the manual. " +
+				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also stop it, " +
+				"move its data directory aside, and let it rejoin with an empty directory."
+		}
+		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/tables.md.",
+			rows[i].ID, rows[i].indexMismatch, remedy)
+		list = append(list, Advice{Situation: IndexMismatch, Member: rows[i].ID, Text: text})
+	}
+
 	for _, r := range rows {
 		if i := r.blockedIndex(); i >= 0 {
 			b, remedy := r.Indexes[i], "Change or delete the rows with duplicate keys"
