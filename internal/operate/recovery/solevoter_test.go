@@ -60,3 +60,11 @@ func TestSoleVoterWithCustomStoreIsRejected(t *testing.T) {
 		t.Errorf("objections = %q, want one about the store", v.Objections)
 	}
 }
+
+func TestLostMembershipIsNotReportedAsAQuorum(t *testing.T) {
+	t.Parallel()
+	d := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{1: {terms: []uint64{1}, commit: 2}}}).write()
+	if v := read(t, d); !strings.Contains(fmt.Sprint(v.Objections), "has lost its membership") {
+		t.Errorf("objections = %q, want one about the membership", v.Objections)
+	}
+}

@@ -279,8 +279,12 @@ func (v *Verdict) findObjections(current []*Survivor) {
 	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.HasQuorum })
 	interrupted := v.Target != nil && v.Target.Interrupted
 	if !lacksQuorum && !interrupted && !v.repairsLog && len(v.Groups) > 0 {
-		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
-			"and no data is lost", overview.IDs(v.Groups[0].Present)))
+		objection := fmt.Sprintf("a quorum has survived: start members %s with their data directories, and no data is lost",
+			overview.IDs(v.Groups[0].Present))
+		if i := slices.IndexFunc(v.Groups, func(c Choice) bool { return len(c.Voters) == 0 }); i >= 0 {
+			objection = fmt.Sprintf("the log of group %d has lost its membership: restore a backup", v.Groups[i].Group)
+		}
+		v.Objections = append(v.Objections, objection)
 	}
 	if len(v.Objections) > 0 {
 		return
