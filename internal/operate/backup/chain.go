@@ -80,7 +80,7 @@ func (f File) isForeign(store Store) bool {
 
 // List returns the oldest full backup in dir and all later files, in order.
 func List(store Store, dir string) ([]File, error) {
-	files, err := ListAll(store, dir)
+	files, err := listSettled(store, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +90,26 @@ func List(store Store, dir string) ([]File, error) {
 			"for a single backup, specify the file", ErrUnknownFormat, dir)
 	}
 	return files[first:], nil
+}
+
+// listSettled is like ListAll, but confirms any gap in the numbering. A listing is not atomic: of the files that are added
+// meanwhile, it may skip one and include the next. A later listing has all logs up to the newest file of an earlier one.
+func listSettled(store Store, dir string) ([]File, error) {
+	const repeatsMax = 3 // pruning may change every listing
+	files, err := ListAll(store, dir)
+
+	var previous []File
+	for i := 0; i < repeatsMax && err == nil && len(files) > 0; i++ {
+		newest := files[len(files)-1].Number
+		if hasGap := newest-files[0].Number >= uint64(len(files)); !hasGap || slices.Equal(files, previous) {
+			break
+		}
+
+		previous = files
+		files, err = ListAll(store, dir)
+		files = slices.DeleteFunc(files, func(f File) bool { return f.Number > newest && !f.IsFull })
+	}
+	return files, err
 }
 
 // ListAll is like List, but includes log backups that precede the oldest full backup and therefore cannot be restored.
