@@ -10,6 +10,8 @@ import (
 const (
 	// scrubRate is the number of bytes per second that the scrub reads, for all groups together.
 	scrubRate = 2 << 20
+	// scrubReadRate limits its disk reads per second. A small cloud volume allows about 100, which the WAL needs too.
+	scrubReadRate = 70
 	// scrubStepBytes bounds how long a commit waits for the scrub.
 	scrubStepBytes = 64 << 10
 	// scrubPause separates two passes over one state.
@@ -43,7 +45,10 @@ func (s *mapsState) scrub(g *Group) {
 		if isComplete {
 			s.scrubbedAt = time.Now()
 		}
-		if !s.node.awaitWakeup(time.After(time.Duration(size)*time.Second/scrubRate), nil) {
+
+		reads := s.maps.ScrubReads.Swap(0)
+		pause := max(time.Duration(size)*time.Second/scrubRate, time.Duration(reads)*time.Second/scrubReadRate)
+		if !s.node.awaitWakeup(time.After(pause), nil) {
 			return
 		}
 	}

@@ -41,6 +41,8 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		if _, err := os.Stat(filepath.Join(dir, other)); err == nil && other != name {
 			return nil, fmt.Errorf("bolt: %s contains %s instead of %s: a service cannot switch between server.OnDisk and server.Typed",
 				dir, other, name)
+		} else if vfs.IgnoreMissing(err) != nil {
+			return nil, fmt.Errorf("bolt: open database: %w", err)
 		}
 	}
 	path := filepath.Join(dir, name)
@@ -182,7 +184,7 @@ func check(db *bbolt.DB, path string, readAll func(*bbolt.Tx) error) error {
 		}
 		switch mark, err := os.Stat(marker); {
 		case err != nil:
-			return nil
+			return vfs.IgnoreMissing(err)
 		case mark.Size() > 0:
 			return corrupt(path, errors.New("an earlier run has marked the file as corrupt"))
 		}

@@ -2,6 +2,7 @@ package boltfile
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 )
 
@@ -65,15 +66,23 @@ func (c *Cursor) Next() (key, value []byte) { return c.move(forward) }
 // Prev moves to the previous key.
 func (c *Cursor) Prev() (key, value []byte) { return c.move(backward) }
 
-// All iterates over the bucket, and verifies all elements of its pages. A nil cursor has no entries.
-func (c *Cursor) All(yield func(key, value []byte) bool) {
-	if c == nil {
-		return
-	}
-	for key, value := c.Seek(nil); key != nil; key, value = c.Next() {
-		c.verifyPath(c.path)
-		if !yield(key, value) {
+// All is like From, for the entire bucket.
+func (c *Cursor) All(yield func(key, value []byte) bool) { c.From(nil)(yield) }
+
+// From iterates over the keys that are not less than start, and verifies everything in their pages that a write relies on.
+// A nil cursor has no entries.
+func (c *Cursor) From(start []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		if c == nil {
 			return
+		}
+
+		require(c.root.u64(0) == c.rootID, "wrong page ID") // bbolt asserts this of an inline page too
+		for key, value := c.Seek(start); key != nil; key, value = c.Next() {
+			c.verifyPath(c.path)
+			if !yield(key, value) {
+				return
+			}
 		}
 	}
 }

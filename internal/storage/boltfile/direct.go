@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 )
@@ -19,18 +20,20 @@ type directReader struct {
 	err error
 	// compares is set if each page must equal the mapped one.
 	compares bool
+	// reads counts the requests to the disk.
+	reads *atomic.Int64
 }
 
 // FromDisk runs access while new cursors read from the disk instead of the mapping, and returns the first read error. They continue
-// to use the mapping if direct I/O is unavailable.
-func (p *Pages) FromDisk(access func()) error {
+// to use the mapping if direct I/O is unavailable. Each request to the disk increments reads.
+func (p *Pages) FromDisk(reads *atomic.Int64, access func()) error {
 	file, err := openDirect(p.db.Path())
 	if err != nil {
 		access()
 		return nil
 	}
 	defer file.Close()
-	p.direct = &directReader{file: file, mapped: p.file}
+	p.direct = &directReader{file: file, mapped: p.file, reads: reads}
 	defer func() { p.direct = nil }()
 	access()
 	if errors.Is(p.direct.err, syscall.EINVAL) { // the device needs a larger alignment
@@ -81,6 +84,7 @@ func (d *directReader) read(offset, size int64) page {
 	if d.err != nil {
 		return mapped
 	}
+	d.reads.Add(1)
 	buffer := make([]byte, size+PageBytes)
 	aligned := buffer[-uintptr(unsafe.Pointer(&buffer[0]))%PageBytes:][:size]
 	if _, d.err = d.file.ReadAt(aligned, offset); d.err != nil {

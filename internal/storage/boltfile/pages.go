@@ -48,7 +48,7 @@ func ReadPages(tx *bbolt.Tx) *Pages {
 }
 
 func (p *Pages) directory() *Cursor {
-	return &Cursor{pages: p, tree: tree{root: p.page(p.directoryID), leafFlags: bucketFlag}}
+	return &Cursor{pages: p, tree: tree{root: p.page(p.directoryID), rootID: p.directoryID, leafFlags: bucketFlag}}
 }
 
 // mapping returns the first byte of the mapped file, which does not move while tx is open.
@@ -80,8 +80,14 @@ func (p *Pages) readFreelist(tx *bbolt.Tx) {
 	p.free = ids[:count*idBytes]
 }
 
-// VerifyFreelist checks that the free pages are distinct and within the file.
+// VerifyFreelist checks that the free pages are distinct and within the file, and that the list does not extend over other
+// pages, which the next commit would free.
 func (p *Pages) VerifyFreelist() {
+	// bbolt sizes the list before it takes the list's own pages out of it. A long list also stores its count.
+	list := p.page(p.freelistID)
+	neededBytesMax := headerBytes + len(p.free) + (list.span()+1)*idBytes
+	require(list.span() <= neededBytesMax/PageBytes+1, "wrong freelist size")
+
 	previous := uint64(1) // the second meta page
 	for at := 0; at < len(p.free); at += idBytes {
 		id := p.free.u64(at)
@@ -90,24 +96,25 @@ func (p *Pages) VerifyFreelist() {
 	}
 }
 
-// isFree is a binary search without unpredictable branches, because each step of a lookup calls it.
-func (p *Pages) isFree(id uint64) bool {
+// hasFree reports whether any page from first to last is free. It is a binary search without unpredictable branches, because
+// each step of a lookup calls it.
+func (p *Pages) hasFree(first, last uint64) bool {
 	index := 0
 	for count := len(p.free) / idBytes; count > 1; count -= count / 2 {
-		_, isBelow := bits.Sub64(id, p.free.u64((index+count/2)*idBytes), 0)
+		_, isBelow := bits.Sub64(last, p.free.u64((index+count/2)*idBytes), 0)
 		index += count / 2 * int(1-isBelow)
 	}
-	return len(p.free) > 0 && p.free.u64(index*idBytes) == id
+	return len(p.free) > 0 && first <= p.free.u64(index*idBytes) && p.free.u64(index*idBytes) <= last
 }
 
 // page returns a page that must be in use. A free page may hold an intact, but outdated version of the same entries.
 func (p *Pages) page(id uint64) page {
-	require(!p.isFree(id), "reference to a free page")
 	rest := p.file[id*PageBytes:]
 	if p.direct != nil {
 		rest = p.direct.page(int64(id) * PageBytes)
 	}
 	require(rest.u64(0) == id, "wrong page ID")
+	require(!p.hasFree(id, id+uint64(rest.span())-1), "reference to a free page")
 	size := int64(rest.span()) * PageBytes
 	return rest[:size:size]
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -28,8 +29,14 @@ func (c *Commit) Snapshot(w io.Writer) error {
 
 // Exists reports whether dir contains a file of this package, which may be incomplete.
 func Exists(dir string) bool {
+	found, _ := hasFile(dir)
+	return found
+}
+
+// hasFile is like Exists, but distinguishes an I/O error from a missing file.
+func hasFile(dir string) (bool, error) {
 	info, err := os.Stat(filepath.Join(dir, boltfile.MapsFile))
-	return err == nil && info.Size() > 0
+	return err == nil && info.Size() > 0, vfs.IgnoreMissing(err)
 }
 
 // Locate returns the directory with a group's state in the data directory of a stopped node, given the index at which its log starts.
@@ -43,8 +50,8 @@ func Locate(data string, group, logStart uint64) string {
 
 // ReadCommit calls read with the last commit in dir, if there is one. It does not modify the directory. The state must not be open.
 func ReadCommit(dir string, read func(*Commit) error) error {
-	if !Exists(dir) {
-		return nil
+	if found, err := hasFile(dir); !found {
+		return err
 	}
 	return boltfile.View(filepath.Join(dir, boltfile.MapsFile), func(tx *bbolt.Tx) error { return withCommit(tx, read) })
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// ReceiveFile stores the file of [Machine.SendFile] durably in the empty directory dir, verifies every checksum and digest, and returns
+// ReceiveFile stores the file of [Machine.SendFile] durably in the empty directory dir, verifies it as the scrub does, and returns
 // its records. It does not access the open state, and may be called from any goroutine.
 func (m *Machine) ReceiveFile(ctx context.Context, dir string, size int64, body io.Reader) (records []statemachine.Record, err error) {
 	files, path := vfs.OS{}, filepath.Join(dir, boltfile.MapsFile)
@@ -33,14 +33,12 @@ func (m *Machine) ReceiveFile(ctx context.Context, dir string, size int64, body 
 	var syncing errgroup.Group
 	syncing.Go(file.Sync)
 	err = boltfile.View(path, func(tx *bbolt.Tx) error {
-		v := newView(tx)
-		if tx.Size() != size || v.digests == nil {
+		if tx.Size() != size || newView(tx).digests == nil {
 			return errors.New("the file has the wrong size, or no digests")
 		}
-		v.VerifyFreelist()
 		return withCommit(tx, func(c *Commit) error {
 			records = c.Records
-			return c.Snapshot(discardUntil{ctx})
+			return verifyFile(ctx, tx)
 		})
 	})
 	if err != nil { // not wrapped, because statemachine.ErrCorrupt would refer to this node's state
@@ -78,11 +76,6 @@ func (m *Machine) copyToFile(file vfs.File, size int64, body io.Reader) (err err
 	}
 	return nil
 }
-
-// discardUntil is like io.Discard, but fails once its context is done.
-type discardUntil struct{ ctx context.Context }
-
-func (d discardUntil) Write(p []byte) (int, error) { return len(p), d.ctx.Err() }
 
 // Replace calls reopen, which must close the machine and open it with a later state.
 func (m *Machine) Replace(reopen func() error) error {

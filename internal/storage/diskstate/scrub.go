@@ -1,10 +1,15 @@
 package diskstate
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
 
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -45,7 +50,7 @@ func (m *Machine) Scrub(limit int) (size int, isComplete bool, err error) {
 	in := &s.integrity
 	if !in.isScrubbing.Load() { // the records may be large, so this does not hold the lock
 		err := s.inspect(func(v *view) error {
-			return in.fromDisk(v, func() { v.Compare(metadataBuckets...) })
+			return in.fromDisk(v, &m.ScrubReads, func() { v.Compare(metadataBuckets...) })
 		})
 		if err != nil {
 			return 0, false, err
@@ -56,7 +61,7 @@ func (m *Machine) Scrub(limit int) (size int, isComplete bool, err error) {
 	err = s.inspect(func(v *view) error {
 		next := in.scrub
 		next.found = maps.Clone(next.found)
-		err := in.fromDisk(v, func() {
+		err := in.fromDisk(v, &m.ScrubReads, func() {
 			v.CompareMeta()
 			size, isComplete = next.advance(v, limit, func(rawWrite) {})
 		})
@@ -75,8 +80,8 @@ func (m *Machine) Scrub(limit int) (size int, isComplete bool, err error) {
 }
 
 // fromDisk is like v.FromDisk, but reports a persistent read error as corruption.
-func (in *integrity) fromDisk(v *view, access func()) error {
-	err := v.FromDisk(access)
+func (in *integrity) fromDisk(v *view, reads *atomic.Int64, access func()) error {
+	err := v.FromDisk(reads, access)
 	if err != nil && in.readErrors.Add(1) >= scrubAttempts {
 		return fmt.Errorf("%w: %w", statemachine.ErrCorrupt, err)
 	}
@@ -98,7 +103,22 @@ func (s *store) verifyStart() error {
 	})
 }
 
-// advance verifies about limit bytes of entries, and passes each to visit.
+// verifyFile runs an entire pass in one transaction, for a received or suspect file. It must run under boltfile.Guard.
+// A file without a commit is unfinished, not corrupt.
+func verifyFile(ctx context.Context, tx *bbolt.Tx) error {
+	defer boltfile.ReadAhead(tx)()
+	v := newView(tx)
+	in := integrity{digests: v.digests}
+
+	for ctx.Err() == nil {
+		if _, isComplete := in.scrub.advance(v, stepBytes, func(rawWrite) {}); isComplete {
+			return in.finishScrub(v)
+		}
+	}
+	return ctx.Err()
+}
+
+// advance verifies about limit bytes of entries together with their pages, and passes each entry to visit.
 func (p *scrub) advance(v *view, limit int, visit func(rawWrite)) (size int, isComplete bool) {
 	if p.found == nil {
 		p.found = digests{}
@@ -112,7 +132,7 @@ func (p *scrub) advance(v *view, limit int, visit func(rawWrite)) (size int, isC
 		}
 		var previous []byte
 		raw := v.Cursor([]byte(name))
-		for key, stored := raw.Seek([]byte(p.key)); key != nil; key, stored = raw.Next() {
+		for key, stored := range raw.From([]byte(p.key)) {
 			verifyEntry(raw, key, stored)
 			verifyOrder(previous, key)
 			if size >= limit {
@@ -127,8 +147,9 @@ func (p *scrub) advance(v *view, limit int, visit func(rawWrite)) (size int, isC
 	return size, true
 }
 
-// finishScrub verifies the root, the records and the digests. It adopts the digests that it found if none were known.
+// finishScrub verifies the freelist, the root, the records and the digests. It adopts the digests that it found if none were known.
 func (in *integrity) finishScrub(v *view) error {
+	v.VerifyFreelist()
 	found := in.scrub.found
 	in.scrub = scrub{}
 	if in.digests != nil && !maps.Equal(in.digests, found) {

@@ -38,7 +38,7 @@ func (m hosted) setDisk(t *testing.T, content []byte) {
 
 func TestScrubFindsCorruptionBehindThePageCache(t *testing.T) {
 	const freelistIDAt = boltfile.PageBytes + 48
-	for _, place := range []string{"first entry", "large entry", "inline entry", "large record", "meta page", "freelist"} {
+	for _, place := range []string{"first entry", "large entry", "inline entry", "large record", "meta page", "freelist", "flags"} {
 		m := openForDirectIO(t)
 		content := m.usedBytes(t)
 		switch place {
@@ -46,6 +46,8 @@ func TestScrubFindsCorruptionBehindThePageCache(t *testing.T) {
 			content[freelistIDAt]++
 		case "freelist":
 			content[binary.NativeEndian.Uint64(content[freelistIDAt:])*boltfile.PageBytes+16]++
+		case "flags":
+			content[bytes.Index(content, []byte("first entry"))&-boltfile.PageBytes+16] ^= 0x10
 		default:
 			content[bytes.Index(content, []byte(place))]++
 		}
@@ -89,5 +91,13 @@ func TestScrubReadsCachedPagesFromTheDevice(t *testing.T) {
 	check(t, syscall.Getrusage(syscall.RUSAGE_SELF, &after))
 	if got := (after.Inblock - before.Inblock) * 512; got < 200*900 {
 		t.Errorf("Scrub read %d bytes from the device, want at least 180000", got)
+	}
+}
+
+func TestScrubCountsItsDiskReads(t *testing.T) {
+	m := openForDirectIO(t)
+	check(t, m.finishScrub())
+	if got, leaves := m.ScrubReads.Load(), int64(200*900/boltfile.PageBytes); got < leaves {
+		t.Errorf("ScrubReads = %d, want at least %d", got, leaves)
 	}
 }

@@ -99,7 +99,10 @@ func TestReceiveFileVerifies(t *testing.T) {
 	before, file := set("old value"), set("new value")
 	outdated := bytes.Clone(file)
 	copy(pageWith(outdated, "new value")[8:], pageWith(before, "old value")[8:]) // keeps the page's ID
+	flagged := bytes.Clone(file)
+	pageWith(flagged, "new value")[16] ^= 0x10 // the flags of the first element, which no read uses
 	for want, corrupt := range map[string][]byte{
+		"flags":    flagged,
 		"checksum": bytes.ReplaceAll(file, []byte("new value"), []byte("new valuE")),
 		"digest":   outdated,
 		"verify":   file[:len(file)/2],

@@ -37,9 +37,9 @@ type integrity struct {
 // readIntegrity must be called before the file is opened for writing, because bbolt then loads the freelist without any check.
 func (s *store) readIntegrity() error {
 	in := &s.integrity
-	if !Exists(s.dir) {
+	if found, err := hasFile(s.dir); !found {
 		in.digests = digests{}
-		return nil
+		return err
 	}
 	return boltfile.View(filepath.Join(s.dir, boltfile.MapsFile), func(tx *bbolt.Tx) error {
 		v := newView(tx)
