@@ -100,7 +100,7 @@ func (s *snapshots) send(to uint64, m *pb.Message) error {
 	} else if err = s.stream(g.node.ctx, to, m); err != nil {
 		s.checkCorruption(index, err)
 	}
-	if errors.Is(err, errNotOffered) {
+	if errors.Is(err, drive.ErrFileUnusable) && index == 0 { // no transfer has started, so none has failed
 		g.log.Info("falling back to a snapshot", "to", to, "reason", err)
 		return err
 	}

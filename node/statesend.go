@@ -18,12 +18,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/transport"
 )
 
 var _ drive.FileStore = (*mapsState)(nil)
-
-// errNotOffered means that the transfer of a state file has not started, so nothing has failed.
-var errNotOffered = errors.New("the state file cannot be used")
 
 // SetStateTypes lets a node with Maps on disk exchange state files with peers that have the same digest of their stored types.
 func (o privateOptions) SetStateTypes(digest string) {
@@ -41,7 +39,8 @@ func (s *mapsState) OfferedBytes() int64 {
 	return s.maps.SendableBytes()
 }
 
-// sendFile sends the current state file in place of the offer in m; see drive/statefile.go. It returns the index of the file.
+// sendFile sends the current state file in place of the offer in m; see drive/statefile.go. It returns the index of the file,
+// or 0 if the transfer has not started.
 func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Message) (index uint64, err error) {
 	n := s.node
 	send := func(records []statemachine.Record, size int64, file io.Reader) error {
@@ -62,7 +61,14 @@ func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Mes
 		index = at.Index
 		progress, finish := g.snapshots.beginSend(to, index, size)
 		defer finish()
-		return n.transport.SendSnapshot(ctx, to, g.id, m, size, countingReader{file, progress})
+
+		err = n.transport.SendSnapshot(ctx, to, g.id, m, size, countingReader{file, progress})
+		// A peer that shuts down also rejects the transfer, but before its end. No rejection casts doubt on this node's state,
+		// because the fault may be the peer's.
+		if errors.Is(err, transport.ErrSnapshotRefused) && progress.done.Load() == size {
+			return fmt.Errorf("%w: %w", drive.ErrFileUnusable, err)
+		}
+		return err
 	}
 	if err = s.checkRecipient(to); err == nil {
 		defer n.acquireFileSendSlot(to)()
@@ -72,7 +78,7 @@ func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Mes
 		err = s.maps.SendFile(ctx, send)
 	}
 	if err != nil && index == 0 {
-		err = fmt.Errorf("%w: %w", errNotOffered, err)
+		err = fmt.Errorf("%w: %w", drive.ErrFileUnusable, err)
 	}
 	return index, err
 }

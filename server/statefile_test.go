@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -55,6 +56,12 @@ func (c lagging) awaitTransfer() {
 	})
 }
 
+func (c lagging) interruptTransfer() {
+	c.restart()
+	c.awaitTransfer()
+	c.Kill(c.receiver)
+}
+
 // wantCaughtUp requires that the follower has the state, and that the leader has written a snapshot only if usesSnapshot is set.
 func (c lagging) wantCaughtUp(usesSnapshot bool) {
 	c.t.Helper()
@@ -102,10 +109,9 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 			}
 			c.restart()
 		},
-		"interrupted": func(c lagging) {
-			c.restart()
-			c.awaitTransfer()
-			c.Kill(c.receiver)
+		"interrupted twice": func(c lagging) {
+			c.interruptTransfer()
+			c.interruptTransfer()
 			c.restart()
 		},
 	} {
@@ -116,6 +122,38 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStateFileIsSentAgainAfterAnInterruption(t *testing.T) {
+	withLaggingFollower(t, func(_ *testing.T, c lagging) {
+		c.interruptTransfer()
+		c.restart()
+		c.wantCaughtUp(false)
+	})
+}
+
+func TestStateFileIsRejectedWithoutAffectingItsSender(t *testing.T) {
+	withLaggingFollower(t, func(t *testing.T, c lagging) {
+		time.Sleep(10 * time.Second) // in virtual time; the first pass of the scrub ends
+		path := filepath.Join(datadir.StatePath(c.Dirs[c.sender], 1), "maps.db")
+		content, readErr := os.ReadFile(path)
+		file, err := os.OpenFile(path, os.O_WRONLY, 0)
+		for at := 0; at < len(content); at += 4096 {
+			isLeaf := content[at+8] == 2
+			if isLeaf && bytes.Contains(content[at:at+4096], bytes.Repeat([]byte("0"), 3000)) && err == nil {
+				_, err = file.WriteAt([]byte{0x10}, int64(at+16)) // the flags of the first element, which no read uses
+			}
+		}
+		if err := errors.Join(readErr, err, file.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		c.restart()
+		c.wantCaughtUp(true)
+		if err := c.replica(c.sender).Ready(); err != nil || c.leader() != c.sender {
+			t.Errorf("the sender no longer leads: %v", err)
+		}
+	})
 }
 
 func TestStateFileOfAFormerLeaderIsAbandoned(t *testing.T) {

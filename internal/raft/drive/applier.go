@@ -430,11 +430,10 @@ func (a *Applier) installSnapshot(index uint64) error {
 	took := time.Duration(clock.Now().Mono - start)
 	a.group.Logger.Info("snapshot restored", "index", index, "took", took, "state_file", isFile)
 	a.group.Observer.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
-	if isFile {
-		return nil
-	}
-	if err := a.publishSnapshot(index); err != nil {
-		return err
+	if !isFile {
+		if err := a.publishSnapshot(index); err != nil {
+			return err
+		}
 	}
 	if a.group.DiskState != nil {
 		a.dropSnapshot()

@@ -43,6 +43,8 @@ type pin struct {
 	corrupt bool
 	// failures counts consecutive failed transfers to the follower.
 	failures int
+	// retriesFile is true if the only failure so far was an interrupted transfer of the state file.
+	retriesFile bool
 	// isRequested is true if the follower requested the snapshot before it started raft (repair.go), so raft is unaware of it.
 	isRequested bool
 }

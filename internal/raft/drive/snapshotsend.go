@@ -107,7 +107,7 @@ func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 		return
 	}
 	p := pin{state: pinSending, snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), failures: previous.failures,
-		isRequested: isRequested}
+		retriesFile: previous.retriesFile, isRequested: isRequested}
 	d.setPin(to, p)
 	d.SnapshotSender.SendSnapshot(to, m, func(err error) {
 		d.Do(func(r *replica.Replica) {
@@ -142,6 +142,7 @@ func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
 // second for a peer with a full disk. So repeated failures are reported with exponential backoff.
 func (d *Driver) failSend(r *replica.Replica, to uint64, p pin, err error) {
 	p.corrupt = p.snapshotIndex() == d.Snapshots.corruptIndex.Load() // copied because corruptIndex may be overwritten
+	p.retriesFile = p.failures == 0 && IsStateFile(p.snapshot) && !errors.Is(err, ErrFileUnusable)
 	delay := d.Node.backoffTicks(p.failures)
 	p.failures++
 	if delay == 0 {

@@ -48,11 +48,13 @@ type stateCommits struct {
 	background backgroundCommit
 }
 
-// resetCommits resets the bookkeeping for a state that is committed up to index.
+// resetCommits resets the bookkeeping for a state that is committed up to index. Every way of loading a state ends with it.
 func (a *Applier) resetCommits(index uint64) {
 	c, mark := &a.stateCommits, a.group.RaftLog().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
+	c.background = backgroundCommit{}
+	c.backlog.Store(a.backlog())
 	c.bytes, c.tail, a.entriesSince, a.bytesSince = 0, mark, 0, 0
 	// The counters start at 0 in each run, so without this a node that restarts often would never truncate its log.
 	if keep := a.group.Node.SnapshotEntries; index > mark+keep {

@@ -1,6 +1,8 @@
 package drive
 
 import (
+	"errors"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/snap"
@@ -8,13 +10,17 @@ import (
 
 // A leader may send the file of its on-disk state in place of a snapshot, which saves both nodes the conversion. Raft receives an offer:
 // a manifest without a file, at the index of the last commit. The SnapshotSender replaces it with the position of the commit that it
-// sends, or fails if the follower cannot use the file. After a failure, the follower gets a snapshot.
+// sends, or fails if the follower cannot use the file. The follower then gets a snapshot. An interrupted transfer is first
+// retried once, because a snapshot needs twice the space on the follower.
 //
 // The commit may be newer than the offer. That is safe, because the leader uses the offer's index only as the place to probe, and takes
 // the match index from the follower's response. The pin retains all entries after the offer.
 
 // StateFile is the snap.Meta.Machine of a manifest that describes a state file.
 const StateFile = "state file"
+
+// ErrFileUnusable is the error of a SnapshotSender if another attempt to send the state file would fail too.
+var ErrFileUnusable = errors.New("the state file cannot be used")
 
 // FileStore is a StateStore whose file can be transferred.
 type FileStore interface {
@@ -38,7 +44,7 @@ func (d *Driver) offerStateFile() *pb.Snapshot {
 		return nil
 	}
 	for to, p := range d.pins {
-		if p.failures == 0 || !d.Node.Peers.Alive(to) {
+		if p.failures == 0 || p.retriesFile || !d.Node.Peers.Alive(to) {
 			continue
 		}
 		if p.state == pinSendFailed { // remember the failure for as long as it takes to write the snapshot
@@ -64,7 +70,7 @@ func (a *Applier) installStateFile(index uint64) (found bool, err error) {
 	if found, err = store.InstallFile(index); !found || err != nil {
 		return found, err
 	}
-	a.stateCommits.background, a.stateCommits.installed = backgroundCommit{}, index
+	a.stateCommits.installed = index
 	a.group.Snapshots.stale.Store(true) // the log no longer continues from a snapshot of the previous state
 	a.publishLoaded()
 	a.resetCommits(index)
