@@ -183,7 +183,7 @@ func (k *groupReconciler) sweep(c *apply.Catalog) {
 	}
 	k.swept = k.caughtUp() && k.wanted.Load() == c
 	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), private.Of(k.node.snaps).PartialGroups(),
-		k.node.directory.statesOnDisk())
+		k.node.directory.Contents().States)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {

@@ -103,14 +103,14 @@ func (d dataDir) hasStates() bool {
 }
 
 // statesOnDisk returns the groups that have a state on disk, or one that was set aside.
-func (d dataDir) statesOnDisk() (groups []uint64) {
-	entries, _ := os.ReadDir(d.path(datadir.State)) // it is there once a group has a state
+func (d dataDir) statesOnDisk() (groups []uint64, err error) {
+	entries, err := os.ReadDir(d.path(datadir.State)) // it is there once a group has a state
 	for _, e := range entries {
 		if id, err := strconv.ParseUint(strings.TrimSuffix(e.Name(), datadir.SetAside), 10, 64); err == nil {
 			groups = append(groups, id)
 		}
 	}
-	return groups
+	return groups, vfs.IgnoreMissing(err)
 }
 
 // removeState removes the state of a group that was removed.

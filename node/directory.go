@@ -76,13 +76,20 @@ func (d *directory) unlock() (err error) {
 
 func (d *directory) Contents() drive.Contents {
 	sibling, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
-	return drive.Contents{Snapshots: d.node.snaps.Groups(), States: d.statesOnDisk(),
-		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + datadir.Moving}, exists)}
+	states, statesErr := d.statesOnDisk()
+	hasRetiredLog, err := anyExists(sibling, nested, nested+datadir.Moving)
+	return drive.Contents{Snapshots: d.node.snaps.Groups(), States: states, HasRetiredLog: hasRetiredLog,
+		Err: errors.Join(statesErr, err)}
 }
 
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
+// anyExists reports whether one of the paths exists.
+func anyExists(paths ...string) (bool, error) {
+	for _, path := range paths {
+		if _, err := os.Lstat(path); err == nil || vfs.IsIOError(err) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // RetireLog moves the closed WAL aside. It can be repeated after a crash.
@@ -97,8 +104,13 @@ func (d *directory) RetireLog() error {
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), datadir.Superblock) }
 	_, nested := datadir.RetiredPaths(string(d.dataDir), datadir.WAL)
 	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
-	isHalfMoved := exists(nested + datadir.Moving)
-	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
+	isHalfMoved, err := anyExists(nested + datadir.Moving)
+	contents := d.Contents()
+	if err := errors.Join(err, contents.Err); err != nil {
+		return err
+	}
+
+	if contents.HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
 		return d.removeFiles(datadir.WAL)
 	}

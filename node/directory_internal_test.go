@@ -72,7 +72,7 @@ func TestOpenLogFinishesAnInterruptedDeletion(t *testing.T) {
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if exists(deleted) {
+	if found, err := anyExists(deleted); found || err != nil {
 		t.Error("wal.deleted still exists")
 	}
 }

@@ -87,8 +87,10 @@ func (s *diskState) Replace() error {
 	s.aside = true
 	s.machine.Forget()
 	aside := s.dir + datadir.SetAside
-	switch {
-	case !exists(aside):
+	switch found, err := anyExists(aside); {
+	case err != nil:
+		return err
+	case !found:
 		return s.replace(aside)
 	case s.isUnfinished:
 		return s.clear()

@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/startup/outcomes"
 	"github.com/connectraft/connect/wal"
@@ -15,11 +16,12 @@ import (
 
 // startReplayCheck starts recording whether each write of a typed service succeeds, so that a replay by a later binary can be
 // checked against the record. No group may have started yet.
-func (s *Server) startReplayCheck(n *node.Node) {
+func (s *Server) startReplayCheck(n *node.Node) (err error) {
 	if s.types != nil {
-		s.outcomes = outcomes.Open(s.backend.Config.Node.Data, s.binaryID(), positions{n}, s.backend.Logger)
+		s.outcomes, err = outcomes.Open(s.backend.Config.Node.Data, s.binaryID(), positions{n}, s.backend.Logger)
 		s.backend.OnReady = s.outcomes.FlushReplays // an operator may restart the node as soon as it is ready
 	}
+	return err
 }
 
 func (s *Server) binaryID() uint64 { return cmp.Or(s.options.binaryID, executable.ID()) }
@@ -28,7 +30,11 @@ func (s *Server) binaryID() uint64 { return cmp.Or(s.options.binaryID, executabl
 // would commit before the check could stop it, and a rollback would keep that state. Commits cannot be postponed like snapshots,
 // because the node compacts the log after them.
 func (s *Server) rejectUncheckedSwitch(dir string, log *wal.Log) error {
-	if isOnDisk := rejectMapsOnDisk(dir) != nil; isOnDisk || outcomes.IsAccepted(dir, s.binaryID(), logRanges(log)) {
+	err := rejectMapsOnDisk(dir)
+	if vfs.IsIOError(err) {
+		return err
+	}
+	if isOnDisk := err != nil; isOnDisk || outcomes.IsAccepted(dir, s.binaryID(), logRanges(log)) {
 		return nil
 	}
 	return fmt.Errorf(`server: cannot change the binary and switch to state.storage = "disk" in one restart: `+

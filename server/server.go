@@ -243,7 +243,9 @@ func (s *Server) startNode(ctx context.Context) error {
 		return err
 	}
 	s.backend.Metrics.CountEvents(n)
-	s.startReplayCheck(n)
+	if err := s.startReplayCheck(n); err != nil {
+		return errors.Join(err, n.Close())
+	}
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
 	if r := s.options.Registry; r != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -89,19 +90,26 @@ func (s *Server) readOpenCommit(group uint64, read func(*diskstate.Commit) error
 // rejectMapsOnDisk returns an error if a group has committed its Maps to disk. Its log may have been compacted without a snapshot
 // since, so the state cannot be rebuilt in memory. The incomplete file of an interrupted switch is ignored.
 func rejectMapsOnDisk(data string) error {
-	groups, _ := os.ReadDir(filepath.Join(data, datadir.State)) // absent unless a group has had a state on disk
+	groups, listErr := os.ReadDir(filepath.Join(data, datadir.State)) // absent unless a group has had a state on disk
 	for _, group := range groups {
+		if group.Name() == "lost+found" { // only root can read it
+			continue
+		}
+
 		isCommitted := false
 		err := diskstate.ReadCommit(filepath.Join(data, datadir.State, group.Name()), func(*diskstate.Commit) error {
 			isCommitted = true
 			return nil
 		})
+		if vfs.IsIOError(err) {
+			return err
+		}
 		if isCommitted || err != nil {
 			return errors.Join(fmt.Errorf(`server: %s was written with state.storage = "disk", and cannot be converted in place: `+
 				"keep that setting, let this node rejoin with an empty data directory, or restore a backup", data), err)
 		}
 	}
-	return nil
+	return vfs.IgnoreMissing(listErr)
 }
 
 // warnOfUnusedStore reports the directory of a statemachine.Store that this program no longer implements. It is not an error,

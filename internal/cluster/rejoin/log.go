@@ -36,6 +36,10 @@ func (n *Node) OpenLog(hasPeers bool) error {
 // one the ID that the log reports.
 func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 	c := n.Directory.Contents()
+	if c.Err != nil {
+		return nil, c.Err
+	}
+
 	o := wal.Options{Identity: wal.Identity{ClusterID: n.ClusterName, NodeID: n.Member}, Repair: hasPeers}
 	// Do not create a log beside existing snapshots or on-disk state: a later run would wrongly assume that they belong together.
 	o.Existing = len(c.Snapshots) > 0 || len(c.States) > 0 || c.HasRetiredLog

@@ -20,7 +20,7 @@ type check struct {
 	removed map[string]bool              // commands that the binary lacks; true if found in a log
 	found   map[finding]string           // message for each finding
 	order   []finding
-	// readErr is the first read error. It is ignored at startup, because the node reports and repairs corruption when it starts
+	// readErr is the first read error. Corruption is ignored at startup, because the node reports and repairs it when it starts
 	// its groups.
 	readErr error
 	// verifySnapshots makes run read the snapshots even if no difference can affect them.

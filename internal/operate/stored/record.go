@@ -41,6 +41,8 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 	path := filepath.Join(dir, FileName)
 	before, err := Read(dir)
 	switch {
+	case vfs.IsIOError(err):
+		return nil, fmt.Errorf("read the stored type definitions: %w", err)
 	case err != nil:
 		log.Error("cannot read the stored type definitions; skipping the compatibility check and recording the current types", "error", err)
 		fallthrough
@@ -60,6 +62,9 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %s. Run the version that wrote "+
 			"the data. %s. If you are sure that this program reads the data correctly, remove %s",
 			dir, strings.Join(problems, "; "), c.advice(), path)
+	}
+	if vfs.IsIOError(c.readErr) { // with a new record, no later start would check the unread data
+		return nil, fmt.Errorf("check this program's types against the stored data: %w", c.readErr)
 	}
 	for _, text := range c.findings(doubtful) {
 		log.Warn("this binary and the previous binary decode older data differently; cannot determine which of them wrote the data",

@@ -160,4 +160,6 @@ func (n *Node) HandleLivenessFrame(from uint64, kind transport.Kind, payload []b
 type Contents struct {
 	Snapshots, States []uint64 // the groups that have some; a state may be empty
 	HasRetiredLog     bool
+	// Err is set if an I/O error may have hidden a state or a retired log.
+	Err error
 }

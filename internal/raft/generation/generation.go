@@ -122,24 +122,29 @@ var ErrUnfinished = errors.New("generation: the recovery of this data directory 
 var ErrRestoring = errors.New("generation: the restore of this data directory is incomplete: if it was interrupted, " +
 	"rerun the same connect restore command")
 
-func isRestoring(dir string) bool {
-	exists := func(path ...string) bool {
-		_, err := os.Stat(filepath.Join(append([]string{dir}, path...)...))
-		return err == nil
+// checkRestored fails if a restore of dir is incomplete, or if an I/O error leaves that open.
+func checkRestored(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, datadir.Restoring)); err != nil {
+		return vfs.IgnoreMissing(err)
 	}
-	return exists(datadir.Restoring) && (exists(datadir.Restoring, datadir.WAL) || lacksLog(dir))
-}
 
-// lacksLog reports whether the directory of the log is missing, or is an empty volume.
-func lacksLog(dir string) bool {
-	entries, err := os.ReadDir(datadir.WALPath(dir))
-	return errors.Is(err, fs.ErrNotExist) || err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == "lost+found")
+	_, stagedErr := os.Stat(filepath.Join(dir, datadir.Restoring, datadir.WAL))
+	entries, logErr := os.ReadDir(datadir.WALPath(dir))
+	if err := cmp.Or(vfs.IgnoreMissing(stagedErr), vfs.IgnoreMissing(logErr)); err != nil {
+		return err
+	}
+
+	isEmptyVolume := len(entries) == 1 && entries[0].Name() == "lost+found"
+	if stagedErr == nil || len(entries) == 0 || isEmptyVolume {
+		return fmt.Errorf("%w (%s)", ErrRestoring, dir)
+	}
+	return nil
 }
 
 // Read returns the generation of a data directory: zero if it has none, or does not exist.
 func Read(dir string) (ID, error) {
-	if isRestoring(dir) {
-		return "", fmt.Errorf("%w (%s)", ErrRestoring, dir)
+	if err := checkRestored(dir); err != nil {
+		return "", err
 	}
 	if _, err := os.Stat(filepath.Join(dir, nextName)); !errors.Is(err, fs.ErrNotExist) {
 		return "", cmp.Or(err, fmt.Errorf("%w (%s)", ErrUnfinished, dir))

@@ -56,7 +56,11 @@ func (n *fakeNode) Logs() map[uint64]Range              { return map[uint64]Rang
 
 func (n *fakeNode) open(binary uint64) *Recorder {
 	n.applied.Store(0)
-	return Open(n.dir, binary, n, slog.New(slog.DiscardHandler))
+	r, err := Open(n.dir, binary, n, slog.New(slog.DiscardHandler))
+	if err != nil {
+		panic(err)
+	}
+	return r
 }
 
 // apply applies entries that are separated by spaces, and returns the index at which the hook stopped, or 0. "!" is a panic.

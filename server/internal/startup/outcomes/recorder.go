@@ -76,15 +76,18 @@ type Recorder struct {
 
 // Open reads the record in a data directory and starts the background goroutine. binary identifies the running executable; if it is 0,
 // no group is stopped. The caller must hold the directory's lock until Stop has returned.
-func Open(dir string, binary uint64, node Node, log *slog.Logger) *Recorder {
+func Open(dir string, binary uint64, node Node, log *slog.Logger) (*Recorder, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Recorder{path: filepath.Join(dir, fileName), binary: binary, node: node, log: log, cancel: cancel, hooks: map[uint64]*Hook{}}
 	var err error
-	if r.loaded, err = r.read(node.Logs()); err != nil {
+	if r.loaded, err = r.read(node.Logs()); vfs.IsIOError(err) {
+		cancel()
+		return nil, fmt.Errorf("read the recorded outcomes of writes: %w", err)
+	} else if err != nil {
 		r.discard(err)
 	}
 	r.running.Go(func() { r.run(ctx) })
-	return r
+	return r, nil
 }
 
 // NewHook returns the hook for a group that is about to start. It returns nil if r is nil.
@@ -121,7 +124,7 @@ func (r *Recorder) isAccepted(recorded record) bool {
 // IsAccepted reports whether a binary can replay all logs of a data directory without being stopped by the check.
 func IsAccepted(dir string, binary uint64, logs map[uint64]Range) bool {
 	r := &Recorder{path: filepath.Join(dir, fileName), binary: binary}
-	records, _ := r.read(logs) // Open discards an unreadable file
+	records, _ := r.read(logs) // Open reports an unreadable file
 	for _, recorded := range records {
 		if len(recorded.entries) > 0 && !r.isAccepted(recorded) {
 			return false
