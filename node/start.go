@@ -25,6 +25,7 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/spans"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"
@@ -256,6 +257,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 		g.state = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: datadir.StatePath(n.options.Dir, id)}
 		g.queries = newQueries(n.pool)
 		shared.DiskState = g.state
+		shared.HasUserStore = typed.As[typed.StoreAdapter](machine) != nil
 		if maps, ok := apply.DurableOf(machine).(*diskstate.Machine); ok {
 			store := &mapsState{diskState: g.state, node: n, maps: maps}
 			maps.SetHost(store)

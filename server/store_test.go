@@ -363,3 +363,26 @@ func TestStoreRulesOutADowngrade(t *testing.T) {
 		t.Errorf("Formats.Used = %d, want at least 7, because earlier releases cannot open a Store", used)
 	}
 }
+
+func TestFatalReadOfStoreIsNotRetried(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		search := statemachine.Read("search", func(*storedJournal, string) (int, error) {
+			return 0, statemachine.Fatal(errors.New("invalid pattern"))
+		})
+		c := servertest.Start(t, server.New(func() *storedJournal { return new(storedJournal) }, search), 3)
+		remote := c.Client(nettest.Dialer(t))
+		if _, err := search.Call(t.Context(), remote, "("); err == nil || !strings.Contains(err.Error(), "stopped a replica") {
+			t.Fatalf("got %v, want the error of the fatal read", err)
+		}
+
+		// Other calls leave the stopped replica, and find a quorum.
+		journal := client.For[[]byte, []byte](remote)
+		if _, err := journal.Query(t.Context(), nil); err != nil {
+			t.Error(err)
+		}
+		if _, err := journal.Apply(t.Context(), []byte("x")); err != nil {
+			t.Error(err)
+		}
+	})
+}

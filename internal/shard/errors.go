@@ -9,7 +9,7 @@ import (
 var ErrNotOwner = errors.New("shard: the key belongs to another shard")
 
 // ErrFatalRead is the error of the read that caused a replica to fail. It is final, because a retry could stop the next replica.
-var ErrFatalRead = errors.New("shard: the read stopped a replica")
+var ErrFatalRead = errors.New("node: the read stopped a replica")
 
 // ErrResponseTooLarge is the error of a forwarded read whose response exceeds the limit of a reply between nodes.
 var ErrResponseTooLarge = errors.New("shard: the response is too large to forward")

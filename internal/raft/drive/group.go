@@ -51,6 +51,8 @@ type Group struct {
 	Rebuilder        Rebuilder
 	// DiskState stores the state of an on-disk state machine. It is nil for an in-memory state machine.
 	DiskState StateStore
+	// HasUserStore is set if the state machine is a statemachine.Store.
+	HasUserStore bool
 	// DeferredStart is nil if the group could start without querying its peers.
 	DeferredStart atomic.Pointer[DeferredStart]
 	raftLog       atomic.Pointer[wal.Group]

@@ -191,7 +191,8 @@ func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err err
 			return err
 		}
 		callErr := fmt.Errorf("%w: %w", ErrGroupFailed, err)
-		if a.group.Node.IsShard(a.group.ID) {
+		// A user's store may fail because of the read's arguments, so a retry would stop the next replica too.
+		if a.group.HasUserStore || a.group.Node.IsShard(a.group.ID) {
 			callErr = fmt.Errorf("%w: %v", shard.ErrFatalRead, err) // a wrapped cause could make the error retryable
 		}
 		call.Finish(Result{}, callErr)
