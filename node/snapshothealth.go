@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,6 +18,10 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 )
+
+// paddingBytesMax is the longest unread end of a snapshot that can count as padding. A tar archive ends with 1 KiB of zeros,
+// and may then be padded to a multiple of 10 KiB.
+const paddingBytesMax = 16 << 10
 
 // snapshotHealth wraps the state of a group, and records the mistakes of its Snapshot and Restore methods for the status. Any
 // goroutine may read the atomic fields.
@@ -91,14 +96,21 @@ func (h *snapshotHealth) Restore(at apply.Position, r io.Reader) error {
 		return err
 	}
 	h.failures.Store(0) // they concerned the previous state
-	rest := crc32.NewIEEE()
-	unread, err := io.Copy(rest, r)
+
+	rest, err := io.ReadAll(io.LimitReader(r, paddingBytesMax))
 	if err != nil {
 		return err
 	}
+	excess, err := io.Copy(io.Discard, r)
+	if err != nil {
+		return err
+	}
+	unread := int64(len(rest)) + excess
+	isPadding := excess == 0 && len(bytes.TrimRight(rest, "\x00")) <= apply.UnreadBytesMax
+
 	name := private.Of(h.group.node.snaps).FileName(snap.Meta{Group: h.group.id, Index: at.Index, Term: at.Term})
 	path, kept := filepath.Join(filepath.Dir(h.unreadDir), name), filepath.Join(h.unreadDir, name)
-	if unread == 0 || (unread <= apply.UnreadBytesMax && !h.ignoredState(rest.Sum32())) {
+	if unread == 0 || (isPadding && !h.ignoredState(crc32.ChecksumIEEE(rest))) {
 		_ = os.Remove(kept) // it exists only if a fixed binary has now read the same snapshot
 		return nil
 	}

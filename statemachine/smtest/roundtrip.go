@@ -89,6 +89,8 @@ func (r *replica) roundTrip(original *replica, meta statemachine.Meta, requests 
 	if err = cmp.Or(err, r.restoreFrom(reader)); err != nil {
 		return 0, err
 	}
+	unread = len(bytes.TrimRight(snapshot[len(snapshot)-reader.Len():], "\x00")) // without padding, as in a tar archive
+
 	for _, request := range requests {
 		query, d := request, private.Of(request).Declaration()
 		if d != nil && d.Query != nil { // the two names have the same length, and precede the arguments
@@ -106,10 +108,10 @@ func (r *replica) roundTrip(original *replica, meta statemachine.Meta, requests 
 			differs = ask(original) == want && ask(r) == got
 		}
 		if differs {
-			return reader.Len(), r.lossError(fmt.Sprintf("a read with the arguments of %s returns %.200s vs. %.200s", describe(request), want, got))
+			return unread, r.lossError(fmt.Sprintf("a read with the arguments of %s returns %.200s vs. %.200s", describe(request), want, got))
 		}
 	}
-	return reader.Len(), nil
+	return unread, nil
 }
 
 func (c *check) lossError(evidence string) error {
