@@ -35,6 +35,8 @@ type hookedMachine struct {
 	effects *effects.Hook
 	// outcomes records whether each write succeeded, and checks the record during replay.
 	outcomes *outcomes.Hook
+	// emptySnapshot warns of a Snapshot method that saves nothing.
+	emptySnapshot *emptySnapshotHook
 
 	// dropped lists the state fields that a newer version of the service added. After a rollback, Restore skips them if they are unset.
 	dropped value.Initial
@@ -60,6 +62,9 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}
+	if s.service.isStateMachine {
+		hooked.emptySnapshot = &emptySnapshotHook{log: s.backend.Logger.With("group", group)}
+	}
 	if store, ok := machine.(typed.StoreAdapter); ok {
 		store.AfterOpen(func() { hooked.afterLoad(nil) })
 		hooked.outcomes.IsOnDisk = true
@@ -84,6 +89,9 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 
 	if m.outcomes != nil && err == nil {
 		err = m.outcomes.AfterApply(meta, command, response)
+	}
+	if m.emptySnapshot != nil {
+		m.emptySnapshot.afterApply(command, response)
 	}
 	if m.pubsub != nil {
 		m.pubsub.AfterApply()
@@ -122,6 +130,10 @@ func (m *hookedMachine) query(query []byte) ([]byte, error) {
 		m.pubsub.BeforeCommand(query)
 	}
 	return m.Machine.Query(query)
+}
+
+func (m *hookedMachine) Snapshot(w io.Writer) error {
+	return m.emptySnapshot.wrap(m.Machine.Snapshot)(w)
 }
 
 func (m *hookedMachine) Restore(r io.Reader) error {
@@ -169,7 +181,7 @@ func (m *hookedMachine) Freeze() func(io.Writer) error {
 	if m.outcomes != nil && m.outcomes.MayStop() && apply.DurableOf(m.Machine) == nil {
 		return postponeSnapshot
 	}
-	return typed.FreezeOf(m.Machine)
+	return m.emptySnapshot.wrap(typed.FreezeOf(m.Machine))
 }
 
 // Hash forwards the optional [statemachine.Hasher] interface.

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -28,9 +30,12 @@ const (
 	initialStateFormat = 1
 )
 
+// usesInitialState reports whether the service's data directories have the file.
+func (s Service) usesInitialState() bool { return s.isStateMachine && !s.isDurable }
+
 // prepareInitialState saves the state of group 1 in a new data directory, and restores it if the whole log is about to be replayed.
 func (s *Server) prepareInitialState(machine statemachine.Machine) error {
-	if !s.service.isStateMachine || s.service.isDurable {
+	if !s.service.usesInitialState() {
 		return nil
 	}
 	wal, snapshots := private.Of(s.backend.Node).Storage()
@@ -50,7 +55,7 @@ func (s *Server) prepareInitialState(machine statemachine.Machine) error {
 			return r.Close()
 		}
 	}
-	return restoreInitialState(dir, machine)
+	return restoreInitialState(dir, machine, s.backend.Logger)
 }
 
 func saveInitialState(dir string, machine statemachine.Machine) error {
@@ -62,7 +67,7 @@ func saveInitialState(dir string, machine statemachine.Machine) error {
 	return vfs.ReplaceFile(vfs.OS{}, filepath.Join(dir, initialStateFile), binary.LittleEndian.AppendUint32(content.Bytes(), sum))
 }
 
-func restoreInitialState(dir string, machine statemachine.Machine) error {
+func restoreInitialState(dir string, machine statemachine.Machine, log *slog.Logger) error {
 	path := filepath.Join(dir, initialStateFile)
 	content, err := os.ReadFile(path)
 	end := len(content) - crc32.Size
@@ -75,7 +80,7 @@ func restoreInitialState(dir string, machine statemachine.Machine) error {
 	case content[0] != initialStateFormat:
 		err = fmt.Errorf("unsupported format %d", content[0])
 	default:
-		err = restoreIfChanged(machine, content[1:end])
+		err = restoreIfChanged(machine, content[1:end], log.With("file", path))
 	}
 	if err != nil {
 		return fmt.Errorf("server: restore the initial state from %s: %w; if the machine keeps all its state in memory, "+
@@ -86,7 +91,7 @@ func restoreInitialState(dir string, machine statemachine.Machine) error {
 
 // restoreIfChanged skips Restore if the machine already has the state. A program of an earlier release may never have continued from
 // an empty snapshot, after which it might have a nil map.
-func restoreIfChanged(machine statemachine.Machine, snapshot []byte) (err error) {
+func restoreIfChanged(machine statemachine.Machine, snapshot []byte, log *slog.Logger) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil { // the file may have the format of an earlier version of the program
 			err = fmt.Errorf("panic: %v", cause)
@@ -96,5 +101,18 @@ func restoreIfChanged(machine statemachine.Machine, snapshot []byte) (err error)
 	if err := machine.Snapshot(&current); err == nil && bytes.Equal(current.Bytes(), snapshot) {
 		return nil
 	}
-	return machine.Restore(bytes.NewReader(snapshot))
+
+	// An empty snapshot may be valid, and Restore must then delete the external data. If it comes from a stub Snapshot method
+	// instead, the failed Restore leaves the constructor's state.
+	err = machine.Restore(bytes.NewReader(snapshot))
+	isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if len(snapshot) == 0 && isEOF {
+		log.Warn("Restore cannot read the empty initial state of the first start; using the constructor's state", "error", err)
+		return nil
+	}
+	if err == nil {
+		log.Warn("restored the initial state of the first start, which may override the constructor's state; " +
+			"to use the constructor of an in-memory machine instead, delete the file on every member")
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"strconv"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -63,8 +65,14 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		}
 		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(scratch)) }() // only a temporary copy is affected
 	}
-	state, err := replay.Run(replay.Options{Dir: dir, Group: group, To: to, Machine: machine, Scratch: scratch,
-		Versions: typed.VersionsOf(service.internal)})
+
+	options := replay.Options{Dir: dir, Group: group, To: to, Machine: machine, Scratch: scratch,
+		Versions: typed.VersionsOf(service.internal)}
+	if group == backend.FirstGroup && service.usesInitialState() {
+		log := slog.New(slog.NewTextHandler(warnings, nil))
+		options.Initialize = func() error { return restoreInitialState(dir, machine, log) }
+	}
+	state, err := replay.Run(options)
 	if err != nil {
 		return err
 	}

@@ -196,15 +196,17 @@ func (m *machine) SnapshotHeader() []byte {
 	return typed.StateHeader{IsSuspended: s.isSuspended, PausesIndexes: s.pausesIndexes, Grace: s.encodeGraces()}.Encode()
 }
 
+// Restore replaces the state with a snapshot. An error leaves the initial state, never a partly restored one.
 func (m *machine) Restore(r io.Reader) error {
 	if err := m.reset(); err != nil {
 		return err
 	}
-	if err := m.ReadState(r); err != nil {
-		return err // do not call NextWake on a partly restored state
+	err := m.ReadState(r)
+	if err != nil {
+		_ = m.reset() // it has just succeeded
 	}
 	m.Reschedule()
-	return nil
+	return err
 }
 
 // reset replaces the state with the initial state.

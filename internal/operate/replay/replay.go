@@ -28,6 +28,8 @@ type Options struct {
 	Group   uint64
 	To      uint64               // last index to apply; 0 means the commit index
 	Machine statemachine.Machine // must be in its initial state
+	// Initialize, if set, prepares Machine for a replay that starts without a snapshot or an on-disk state.
+	Initialize func() error
 	// Scratch is an empty directory for a machine that keeps its state on disk. Afterwards it holds a copy of the
 	// state, which the machine still has open.
 	Scratch string
@@ -157,6 +159,9 @@ func (r *replay) loadBase() error {
 			cmp.Or(errors.Join(errs...), errors.New("no snapshot is old enough")))
 	}
 	r.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
+	if r.Initialize != nil {
+		return r.Initialize()
+	}
 	return nil
 }
 

@@ -30,6 +30,9 @@ type Cluster struct {
 	// DialerOf, if set, returns the dialer with which node i is started.
 	DialerOf func(i int) server.Dialer
 
+	// Logger, if set, receives the logs of the nodes that are started afterwards.
+	Logger *slog.Logger
+
 	t       *testing.T
 	service server.Service
 }
@@ -88,7 +91,7 @@ func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*c
 		change(cfg)
 	}
 	options := server.Options{PeerListener: nettest.ListenAt(t, self.Peer),
-		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)}
+		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin), Logger: c.Logger}
 	if address := cfg.Self().HTTP; address != "" {
 		options.HTTPListener = nettest.ListenAt(t, address)
 	}
