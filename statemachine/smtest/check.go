@@ -62,7 +62,9 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - draw yields a command that is never applied, because it is always invalid or always returns an error. See
 //     [Exempt]. For a RESP command, this is only a warning.
 //
-// Check logs how often each command was applied, rejected and skipped, and warns about likely mistakes.
+// Check logs how often each command was applied, rejected and skipped, and warns about likely mistakes. These include
+// writes that are skipped when commands share Meta.Index, a Restore that cannot handle short reads, and a Store that
+// keeps uncommitted changes after Close. [Pedantic] turns these three into failures.
 //
 // Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
 // synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
@@ -125,7 +127,10 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 		if err := c.orRareDifference(c.checkRoundTrips(c.inMemory)); err != nil {
 			return blameRead(t, c.inMemory, err)
 		}
-		return blameRead(t, c.inMemory, c.orRareDifference(c.checkRestart()))
+		if err := c.orRareDifference(c.checkRestart()); err != nil {
+			return blameRead(t, c.inMemory, err)
+		}
+		return c.probeNodeConditions(c.inMemory)
 	})
 }
 

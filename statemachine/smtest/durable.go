@@ -2,6 +2,7 @@ package smtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -117,7 +118,14 @@ func (d *durability) run(t testing.TB) error {
 		return err
 	}
 	defer killed.close()
-	return killed.compare(&whole.replica)
+	if err := killed.compare(&whole.replica); err != nil {
+		return err
+	}
+
+	if _, isStore := whole.machine.(typed.StoreAdapter); !isStore {
+		return nil
+	}
+	return cmp.Or(d.probeNodeConditions(d.onDisk), d.pedantic("uncommitted changes", d.probeClose()))
 }
 
 // checkClocks compares the answers of copies whose clocks are before and after any deadline.
