@@ -9,6 +9,7 @@ import (
 	"database/sql"
 	"encoding/gob"
 	"errors"
+	"fmt"
 	"io"
 	"net/url"
 	"path/filepath"
@@ -50,7 +51,9 @@ func (l *Ledger) Apply(_ statemachine.Meta, e Entry) (int64, error) {
 	}
 	balance += e.Cents
 	if _, err := l.tx.Exec(`REPLACE INTO accounts VALUES (?, ?)`, e.Account, balance); err != nil {
-		return 0, statemachine.Fatal(err) // other replicas may have succeeded, so this one must stop
+		// No Entry can make this statement fail, so the failure is local, and this replica must stop. An error that the
+		// arguments cause, such as a violated constraint, must be returned without Fatal, or it stops every replica.
+		return 0, statemachine.Fatal(err)
 	}
 	return balance, nil
 }
@@ -59,7 +62,7 @@ func (l *Ledger) Apply(_ statemachine.Meta, e Entry) (int64, error) {
 func (l *Ledger) Query(e Entry) (balance int64, _ error) {
 	err := l.tx.QueryRow(`SELECT cents FROM accounts WHERE name = ?`, e.Account).Scan(&balance)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return 0, statemachine.Fatal(err)
+		return 0, statemachine.Fatal(err) // as in Apply, only because no Entry can cause the error
 	}
 	return balance, nil
 }
@@ -90,7 +93,7 @@ func (l *Ledger) Snapshot(w io.Writer) (err error) {
 	return rows.Err()
 }
 
-// Restore replaces the accounts and deletes the records. The next Commit makes that durable.
+// Restore replaces the whole state, so it first empties every table, including the records. The next Commit makes that durable.
 func (l *Ledger) Restore(r io.Reader) error {
 	if _, err := l.tx.Exec(`DELETE FROM accounts; DELETE FROM records`); err != nil {
 		return err
@@ -108,8 +111,9 @@ func (l *Ledger) Restore(r io.Reader) error {
 	}
 }
 
-// pragmas make every commit durable, because Connect may then compact its log.
-const pragmas = "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=fullfsync(1)"
+// pragmas make every commit durable, because Connect may then compact its log. They also truncate SQLite's WAL to 16 MiB
+// after a checkpoint. It would otherwise keep the size of the largest transaction, which after Restore is the whole database.
+const pragmas = "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=fullfsync(1)&_pragma=journal_size_limit(16777216)"
 
 const schema = `
 	CREATE TABLE IF NOT EXISTS accounts (name TEXT PRIMARY KEY, cents INTEGER);
@@ -121,6 +125,9 @@ func (l *Ledger) Open(dir string) (_ []statemachine.Record, err error) {
 	if l.db, err = sql.Open("sqlite", "file:"+url.PathEscape(filepath.Join(dir, "ledger.db"))+pragmas); err != nil {
 		return nil, err
 	}
+	if err = l.checkIntegrity(); err != nil {
+		return nil, err
+	}
 	if _, err = l.db.Exec(schema); err != nil {
 		return nil, err
 	}
@@ -128,6 +135,18 @@ func (l *Ledger) Open(dir string) (_ []statemachine.Record, err error) {
 		return nil, err
 	}
 	return l.records()
+}
+
+// checkIntegrity reads all tables and indexes, because a node rebuilds a store only if Open reports the corruption.
+func (l *Ledger) checkIntegrity() error {
+	var result string
+	if err := l.db.QueryRow(`PRAGMA integrity_check(1)`).Scan(&result); err != nil {
+		return err
+	}
+	if result != "ok" {
+		return fmt.Errorf("%w: %q", statemachine.ErrCorrupt, result)
+	}
+	return nil
 }
 
 // markCorruption lets the node replace a corrupt database with a peer's state, instead of failing to start.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -48,6 +50,57 @@ func TestNoWriteAfterAutomaticRollback(t *testing.T) {
 	_, _ = l.tx.Exec(`ROLLBACK`)
 	if _, err := l.Apply(statemachine.Meta{}, Entry{"ann", 1}); err == nil {
 		t.Error("Apply after the rollback succeeded, want an error")
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOpenFindsCorruptPage(t *testing.T) {
+	const pageBytes = 4096
+	for name, corrupt := range map[string]func(page []byte){
+		"zeroed page": func(page []byte) { clear(page) },
+		"changed key": func(page []byte) { page[bytes.Index(page, []byte("ann"))]++ },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, dir := newLedger(), t.TempDir()
+			_, err := l.Open(dir)
+			must(t, err)
+			_, err = l.Apply(statemachine.Meta{}, Entry{"ann", 500})
+			must(t, errors.Join(err, l.Commit(nil), l.Close()))
+
+			path := filepath.Join(dir, "ledger.db")
+			content, err := os.ReadFile(path)
+			must(t, err)
+			corrupt(content[pageBytes : 2*pageBytes]) // the root of the accounts table
+			must(t, os.WriteFile(path, content, 0o600))
+
+			l = newLedger()
+			defer l.Close()
+			if _, err := l.Open(dir); !errors.Is(err, statemachine.ErrCorrupt) {
+				t.Errorf("Open = %v, want ErrCorrupt", err)
+			}
+		})
+	}
+}
+
+func TestWALShrinksAfterLargeTransaction(t *testing.T) {
+	l, dir := newLedger(), t.TempDir()
+	defer l.Close()
+	_, err := l.Open(dir)
+	must(t, err)
+	for i, size := range []int{17 << 20, 1} {
+		must(t, l.Commit([]statemachine.Record{{Key: []byte{byte(i)}, Value: make([]byte, size)}}))
+	}
+
+	info, err := os.Stat(filepath.Join(dir, "ledger.db-wal"))
+	must(t, err)
+	if info.Size() > 16<<20 {
+		t.Errorf("the WAL has %d bytes, want at most 16 MiB", info.Size())
 	}
 }
 
