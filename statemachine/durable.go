@@ -3,7 +3,9 @@ package statemachine
 import "errors"
 
 // Durable is an optional interface for a [Machine] that stores its state on disk. Package bolt implements it with
-// bbolt, and any transactional store can be used. Below, "commit" means a commit of that store, not a Raft commit.
+// bbolt, and another store can be used if it does not limit the size of a transaction. Below, "commit" means a commit
+// of that store, not a Raft commit.
+//
 // After a restart, the node replays the log from the last commit. A machine that is not Durable is rebuilt from a
 // snapshot and the log.
 //

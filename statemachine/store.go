@@ -15,6 +15,11 @@ import (
 // The constructor must not access the store. Apply, Query, Snapshot and Restore run on the open machine, in a transaction that only
 // Commit makes durable. Snapshot omits the records, and Restore deletes them along with the old state. To bound its memory, Restore
 // may commit once the records are deleted.
+//
+// The node decides when to commit, and does so only between log entries, so the size of a transaction has no bound.
+//
+// Return local failures of the store, such as I/O errors, with [Fatal]. An error that the arguments cause, such as a violated
+// constraint, must be an ordinary error: it occurs on every replica, so Fatal would stop them all.
 type Store interface {
 	// Open opens or creates the store in dir, and returns the records of the last commit. It is called on a new machine.
 	Open(dir string) ([]Record, error)

@@ -67,6 +67,7 @@ func (kv *KV) Snapshot(w io.Writer) error {
 }
 
 func (kv *KV) Restore(r io.Reader) error {
+	*kv = KV{values: map[string]string{}} // discard what the constructor has set
 	for decoder := gob.NewDecoder(r); ; {
 		var pair [2]string
 		if err := decoder.Decode(&pair); err == io.EOF {
