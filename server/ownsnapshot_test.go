@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -29,6 +30,7 @@ func restartWithLog(t *testing.T, c *servertest.Cluster, service server.Service)
 
 func wantLogged(t *testing.T, log *logBuffer, text string, want int) {
 	t.Helper()
+	synctest.Wait() // the log is written asynchronously
 	if got := strings.Count(log.String(), text); got != want {
 		t.Fatalf("the log contains %q %d times, want %d:\n%s", text, got, want, log)
 	}
