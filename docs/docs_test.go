@@ -159,7 +159,7 @@ func TestReadmeAndSeatsExampleLength(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(string(readme), "\n"); n > 240 {
-		t.Errorf("README.md has %d lines, want at most 240", n)
+	if n := strings.Count(string(readme), "\n"); n > 200 {
+		t.Errorf("README.md has %d lines, want at most 200", n)
 	}
 }
