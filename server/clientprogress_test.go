@@ -3,7 +3,6 @@ package server_test
 import (
 	"context"
 	"errors"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -67,41 +67,13 @@ func TestSlowReadIsNotRetriedOnAnotherNode(t *testing.T) {
 	}
 }
 
-// deadPathDialer makes connections that discard what is written to one address, once isDead is set.
-type deadPathDialer struct {
-	server.Dialer
-	address string
-	isDead  atomic.Bool
-}
-
-func (d *deadPathDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := d.Dialer.DialContext(ctx, network, address)
-	if err != nil || address != d.address {
-		return conn, err
-	}
-	return deadPathConn{conn, &d.isDead}, nil
-}
-
-type deadPathConn struct {
-	net.Conn
-	isDead *atomic.Bool
-}
-
-func (c deadPathConn) Write(b []byte) (int, error) {
-	if c.isDead.Load() {
-		return len(b), nil
-	}
-	return c.Conn.Write(b)
-}
-
 // The network path to the leader silently drops data. A large write must fail over, although its size extends the connection's timeout and
 // the other nodes still report the same leader.
 func TestLargeWritesFailOverFromDeadPath(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		cluster := servertest.Start(t, server.Typed(newByteCount, countBytes), 3)
 		leader := cluster.Members[cluster.Servers[0].Node().Group(1).Leader()-1]
-		dialer := &deadPathDialer{Dialer: nettest.Dialer(t), address: leader.Client}
-		c, total := cluster.Client(dialer), 0
+		c, total := cluster.Client(nettest.Dialer(t)), 0
 		write := func(size int, limit time.Duration) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -113,7 +85,7 @@ func TestLargeWritesFailOverFromDeadPath(t *testing.T) {
 		}
 		write(1, 5*time.Second)
 		time.Sleep(time.Second) // the client identifies the leader
-		dialer.isDead.Store(true)
+		nettest.Network(t).Drop(func(p memnet.Packet) bool { return !p.IsPeer() && p.To == leader.ID && len(p.Data) > 0 })
 		write(700<<10, 4*time.Second)
 		write(700<<10, time.Second)
 	})

@@ -3,8 +3,6 @@ package server_test
 import (
 	"context"
 	"errors"
-	"net"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,70 +10,27 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// linkFault reports whether a packet between two members is held back. It may also sleep.
-type linkFault func(from, to uint64, bytes int) bool
-
 // faultyCluster has default settings, virtual time, and member 1 as its preferred leader.
 type faultyCluster struct {
 	*testing.T
 	servers map[uint64]*server.Server
-	ids     map[string]uint64
-	fault   atomic.Value // a linkFault
 	// calls receives the context of each call of the WhileLeader function.
 	calls chan context.Context
 	// cleanupTime is how long such a call continues after its cancellation, in nanoseconds.
 	cleanupTime atomic.Int64
 }
 
-type faultyDialer struct {
-	cluster *faultyCluster
-	from    uint64
-}
-
-type faultyConn struct {
-	net.Conn
-	faultyDialer
-	to       uint64
-	isClosed atomic.Bool
-}
-
-func (d faultyDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := nettest.Dialer(d.cluster.T).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &faultyConn{Conn: conn, faultyDialer: d, to: d.cluster.ids[address]}, nil
-}
-
-func (c *faultyConn) Close() error {
-	c.isClosed.Store(true)
-	return c.Conn.Close()
-}
-
-func (c *faultyConn) Write(b []byte) (written int, _ error) {
-	for packet := range slices.Chunk(b, 1500) {
-		for !c.isClosed.Load() && c.cluster.fault.Load().(linkFault)(c.from, c.to, len(packet)) {
-			time.Sleep(20 * time.Millisecond)
-		}
-		n, err := c.Conn.Write(packet)
-		if written += n; err != nil {
-			return written, err
-		}
-	}
-	return written, nil
-}
-
 func withFaultyCluster(t *testing.T, size uint64, test func(*faultyCluster)) {
 	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
-		c := &faultyCluster{T: t, servers: map[uint64]*server.Server{}, ids: map[string]uint64{}, calls: make(chan context.Context, 100)}
-		c.heal()
+		c := &faultyCluster{T: t, servers: map[uint64]*server.Server{}, calls: make(chan context.Context, 100)}
 		service := server.Typed(func() *byteCount { return new(byteCount) }, countBytes).
 			WhileLeader(func(ctx context.Context, _ statemachine.Caller) {
 				c.calls <- ctx
@@ -85,13 +40,13 @@ func withFaultyCluster(t *testing.T, size uint64, test func(*faultyCluster)) {
 		var members []config.Member
 		for i := range size {
 			members = append(members, config.Member{ID: i + 1, Peer: nettest.Address(t), Client: nettest.Address(t), Admin: nettest.Address(t)})
-			c.ids[members[i].Peer] = i + 1
 		}
 		members[0].Leads = config.LeadsPreferred
 		for _, m := range members {
 			cfg := config.Default()
 			cfg.Cluster.ID, cfg.Members, cfg.Node, cfg.Log.Segment = "test", members, config.Node{ID: m.ID, Data: t.TempDir()}, 4<<20
-			s, err := server.OpenWith(cfg, service, server.Options{Dialer: faultyDialer{c, m.ID}, PeerListener: nettest.ListenAt(t, m.Peer),
+			host := nettest.Network(t).Host(m.ID, m.Peer)
+			s, err := server.OpenWith(cfg, service, server.Options{Dialer: host, PeerListener: nettest.ListenAt(t, m.Peer),
 				ClientListener: nettest.ListenAt(t, m.Client), AdminListener: nettest.ListenAt(t, m.Admin)})
 			c.must(err)
 			t.Cleanup(func() { _ = s.Close() })
@@ -108,9 +63,9 @@ func withFaultyCluster(t *testing.T, size uint64, test func(*faultyCluster)) {
 	})
 }
 
-func (c *faultyCluster) inject(f linkFault)          { c.fault.Store(f) }
-func (c *faultyCluster) heal()                       { c.inject(func(_, _ uint64, _ int) bool { return false }) }
-func (c *faultyCluster) group(id uint64) *node.Group { return c.servers[id].Node().Group(1) }
+func (c *faultyCluster) inject(f func(memnet.Packet) bool) { nettest.Network(c.T).Drop(f) }
+func (c *faultyCluster) heal()                             { c.inject(nil) }
+func (c *faultyCluster) group(id uint64) *node.Group       { return c.servers[id].Node().Group(1) }
 func (c *faultyCluster) hasNewLeader() bool {
 	return c.servers[2].IsLeader() || c.servers[3].IsLeader()
 }
@@ -150,7 +105,7 @@ func (c *faultyCluster) forbidElections() (check func()) {
 
 func TestLeaderWhoseLargePacketsAreLostStepsDown(t *testing.T) {
 	withFaultyCluster(t, 3, func(c *faultyCluster) {
-		c.inject(func(from, to uint64, bytes int) bool { return min(from, to) == 1 && bytes > 1450 })
+		c.inject(func(p memnet.Packet) bool { return p.Involves(1) && p.IsLarge() })
 		_ = c.write(1, 3000)
 		c.within(9*time.Second, "writes resume", func() bool { return c.write(2, 1) == nil })
 		defer c.forbidElections()()
@@ -165,8 +120,8 @@ func TestLeaderWhoseLargePacketsAreLostStepsDown(t *testing.T) {
 func TestLeaderWithSlowLinksStaysAndReportsTheStall(t *testing.T) {
 	withFaultyCluster(t, 3, func(c *faultyCluster) {
 		defer c.forbidElections()()
-		c.inject(func(_, _ uint64, bytes int) bool {
-			time.Sleep(time.Duration(bytes) * 20 * time.Microsecond)
+		c.inject(func(p memnet.Packet) bool {
+			time.Sleep(time.Duration(len(p.Data)) * 20 * time.Microsecond)
 			return false
 		})
 		_ = c.write(1, 1_000_000)
@@ -180,7 +135,7 @@ func TestLeaderWithSlowLinksStaysAndReportsTheStall(t *testing.T) {
 func TestLeaderThatReceivesNothingIsReplaced(t *testing.T) {
 	withFaultyCluster(t, 3, func(c *faultyCluster) {
 		ctx := <-c.calls
-		c.inject(func(_, to uint64, _ int) bool { return to == 1 })
+		c.inject(func(p memnet.Packet) bool { return p.To == 1 })
 		c.within(time.Second, "another member leads", c.hasNewLeader)
 		if c.servers[1].IsLeader() || ctx.Err() == nil {
 			c.Error("member 1 still acts as the leader")
@@ -192,7 +147,7 @@ func TestWhileLeaderRestartsWhenTheQuorumReturns(t *testing.T) {
 	withFaultyCluster(t, 3, func(c *faultyCluster) {
 		defer c.forbidElections()()
 		ctx := <-c.calls
-		c.inject(func(_, _ uint64, _ int) bool { return true })
+		c.inject(func(memnet.Packet) bool { return true })
 		c.within(500*time.Millisecond, "the call is canceled", func() bool { return ctx.Err() != nil })
 		c.heal()
 		c.within(300*time.Millisecond, "the next call starts", func() bool { return len(c.calls) == 1 })
@@ -211,7 +166,7 @@ func TestWhileLeaderCallsOfOneTermDoNotOverlap(t *testing.T) {
 		ctx := <-c.calls
 		c.cleanupTime.Store(int64(time.Second))
 		defer c.cleanupTime.Store(0)
-		c.inject(func(_, _ uint64, _ int) bool { return true })
+		c.inject(func(memnet.Packet) bool { return true })
 		<-ctx.Done()
 		canceledAt := time.Now()
 		c.heal()
@@ -243,7 +198,7 @@ func TestPreferredMemberNeedsAQuorum(t *testing.T) {
 	withFaultyCluster(t, 5, func(c *faultyCluster) {
 		c.must(c.group(2).TransferLeadership(c.Context(), 2))
 		defer c.forbidElections()()
-		c.inject(func(from, to uint64, _ int) bool { return min(from, to) == 1 && max(from, to) > 2 })
+		c.inject(func(p memnet.Packet) bool { return p.Involves(1) && max(p.From, p.To) > 2 })
 		time.Sleep(30 * time.Second)
 	})
 }
@@ -251,11 +206,11 @@ func TestPreferredMemberNeedsAQuorum(t *testing.T) {
 func TestSilentFollowerDoesNotSlowALaterFailover(t *testing.T) {
 	withFaultyCluster(t, 3, func(c *faultyCluster) {
 		ctx := <-c.calls
-		c.inject(func(from, to uint64, _ int) bool { return max(from, to) == 3 })
+		c.inject(func(p memnet.Packet) bool { return p.Involves(3) })
 		time.Sleep(450 * time.Millisecond)
 		c.heal()
 		time.Sleep(10 * time.Second)
-		c.inject(func(from, to uint64, _ int) bool { return min(from, to) == 1 })
+		c.inject(func(p memnet.Packet) bool { return p.Involves(1) })
 		c.within(600*time.Millisecond, "member 1 is replaced", func() bool { return c.hasNewLeader() && ctx.Err() != nil })
 	})
 }

@@ -1,14 +1,12 @@
 package server_test
 
 import (
-	"context"
-	"net"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -20,14 +18,10 @@ func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
-		var failed atomic.Int64 // index of the failed node, plus one
 		var servers []*server.Server
 		for i, cfg := range configs {
 			cfg.Members[i].HTTP = nettest.Address(t)
-			dialer := lossyDialer{network: nettest.Dialer(t), isLost: func(address string) bool {
-				f := int(failed.Load()) - 1
-				return f >= 0 && (f == i || address == configs[f].Self().Peer)
-			}}
+			dialer := nettest.Network(t).Host(cfg.Node.ID, cfg.Self().Peer)
 			servers = append(servers, serveWith(t, cfg, keyedService(), server.Options{Dialer: dialer}))
 		}
 		for _, s := range servers {
@@ -38,7 +32,7 @@ func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 		follower := newWebUser(t, servers[leader%3], nil)
 		follower.postKeyed("/pay", "first", `{"amount":1}`).expect(200, "1")
 
-		failed.Store(int64(leader))
+		nettest.Network(t).Drop(func(p memnet.Packet) bool { return p.Involves(leader) })
 		start := time.Now()
 		unkeyed := follower.start("POST", "/pay", `{"amount":100}`)
 		follower.postKeyed("/pay", "second", `{"amount":1}`).expect(200, "2")
@@ -49,38 +43,16 @@ func TestHTTPWritesInFlightDuringALeaderChange(t *testing.T) {
 	})
 }
 
-// slowDialer makes connections whose writes take a fixed time.
-type slowDialer struct {
-	server.Dialer
-	delay time.Duration
-}
-
-type slowWriteConn struct {
-	net.Conn
-	delay time.Duration
-}
-
-func (d slowDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := d.Dialer.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return slowWriteConn{conn, d.delay}, nil
-}
-
-func (c slowWriteConn) Write(b []byte) (int, error) {
-	time.Sleep(c.delay)
-	return c.Conn.Write(b)
-}
-
 func TestFeedEventNeedsNoRoundTripAfterItsWrite(t *testing.T) {
 	t.Parallel()
 	const oneWay = 20 * time.Millisecond
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
+		nettest.Network(t).PeerLatency = oneWay
 		var servers []*server.Server
 		for _, cfg := range configs {
-			servers = append(servers, serveWith(t, cfg, newsService(), server.Options{Dialer: slowDialer{nettest.Dialer(t), oneWay}}))
+			dialer := nettest.Network(t).Host(cfg.Node.ID, cfg.Self().Peer)
+			servers = append(servers, serveWith(t, cfg, newsService(), server.Options{Dialer: dialer}))
 		}
 		for _, s := range servers {
 			awaitReady(t, s)

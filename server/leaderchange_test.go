@@ -16,46 +16,23 @@ import (
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
 
-// lossyDialer makes connections that lose all data in both directions once isLost returns true for their address.
-type lossyDialer struct {
-	network server.Dialer
-	resolve func(address string) string // nil = unchanged
-	isLost  func(address string) bool
+// balancingDialer connects to its addresses in turn, like a load balancer. They cannot be reached directly.
+type balancingDialer struct {
+	server.Dialer
+	addresses []string
+	dials     atomic.Int64
 }
 
-type lossyConn struct {
-	net.Conn
-	isLost func() bool
-}
-
-func (d lossyDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	if d.resolve != nil {
-		address = d.resolve(address)
+func (d *balancingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if slices.Contains(d.addresses, address) {
+		return d.Dialer.DialContext(ctx, network, "127.0.0.1:1")
 	}
-	conn, err := d.network.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return lossyConn{conn, func() bool { return d.isLost(address) }}, nil
-}
-
-func (c lossyConn) Read(b []byte) (int, error) {
-	for {
-		if n, err := c.Conn.Read(b); err != nil || !c.isLost() {
-			return n, err
-		}
-	}
-}
-
-func (c lossyConn) Write(b []byte) (int, error) {
-	if c.isLost() {
-		return len(b), nil
-	}
-	return c.Conn.Write(b)
+	return d.Dialer.DialContext(ctx, network, d.addresses[int(d.dials.Add(1)-1)%len(d.addresses)])
 }
 
 // The leader is silently partitioned from its peers, and in some cases from its clients. Writes, reads and watches must resume soon after
@@ -81,17 +58,14 @@ func (test leaderChange) run(t *testing.T) {
 	if test.shards > 0 {
 		group, b.pin, b.note = shard.FirstGroup, b.pin.Key("Key"), b.note.Key()
 	}
-	var failed atomic.Int64 // index of the failed node, plus one
+	network := nettest.Network(t)
 	var servers []*server.Server
-	for i, cfg := range configs {
+	for _, cfg := range configs {
 		cfg.Raft.Balance = false
 		if test.shards > 0 {
 			cfg.Shards.Count, cfg.Shards.Replicas = test.shards, 3
 		}
-		dialer := lossyDialer{network: nettest.Dialer(t), isLost: func(address string) bool {
-			f := int(failed.Load()) - 1
-			return f >= 0 && (f == i || address == configs[f].Self().Peer)
-		}}
+		dialer := network.Host(cfg.Node.ID, cfg.Self().Peer, cfg.Self().Client)
 		servers = append(servers, serveWith(t, cfg, b.service(), server.Options{Dialer: dialer}))
 	}
 	for _, s := range servers {
@@ -103,21 +77,10 @@ func (test leaderChange) run(t *testing.T) {
 
 	addresses := clientAddresses(configs, leader)
 	open := func() *client.Client {
-		o := client.Options{Addresses: addresses}
-		dialer := lossyDialer{network: nettest.Dialer(t), isLost: func(address string) bool {
-			return test.isSilent && failed.Load() != 0 && address == addresses[0]
-		}}
+		o := client.Options{Addresses: addresses, Dialer: network}
 		if test.isBalanced {
-			var dials atomic.Int64
-			o.Addresses = []string{"balancer:1"}
-			dialer.resolve = func(address string) string {
-				if slices.Contains(addresses, address) {
-					return "127.0.0.1:1" // the client cannot reach the nodes directly
-				}
-				return addresses[(dials.Add(1)-1)%3]
-			}
+			o.Addresses, o.Dialer = []string{"balancer:1"}, &balancingDialer{Dialer: network, addresses: addresses}
 		}
-		o.Dialer = dialer
 		return openClientWith(t, o)
 	}
 	writer, reader := open(), open()
@@ -129,7 +92,10 @@ func (test leaderChange) run(t *testing.T) {
 	watch.expect("one", nil)
 	time.Sleep(time.Second)
 
-	failed.Store(int64(leader + 1))
+	network.Drop(func(p memnet.Packet) bool {
+		isCut := p.Involves(uint64(leader+1)) && (p.IsPeer() || test.isSilent)
+		return isCut && len(p.Data) > 0 // dials still succeed, as they do through a proxy
+	})
 	var elected time.Time
 	timeout := time.Now().Add(time.Second) // the nodes report no leader from then on
 	var all sync.WaitGroup

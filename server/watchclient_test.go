@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -205,34 +206,15 @@ func TestClientWatchSurvivesNodeFailure(t *testing.T) {
 	}
 }
 
-// mutingDialer counts dials, and drops what one node sends.
-type mutingDialer struct {
+// countingDialer counts dials.
+type countingDialer struct {
 	network client.Dialer
 	dials   atomic.Int64
-	address string
-	isMuted atomic.Bool
 }
 
-func (d *mutingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (d *countingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	d.dials.Add(1)
-	conn, err := d.network.DialContext(ctx, network, address)
-	if err != nil || address != d.address {
-		return conn, err
-	}
-	return mutedConn{conn, &d.isMuted}, nil
-}
-
-type mutedConn struct {
-	net.Conn
-	isMuted *atomic.Bool
-}
-
-func (c mutedConn) Read(b []byte) (int, error) {
-	for {
-		if n, err := c.Conn.Read(b); err != nil || !c.isMuted.Load() {
-			return n, err
-		}
-	}
+	return d.network.DialContext(ctx, network, address)
 }
 
 func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
@@ -240,7 +222,8 @@ func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		b, configs := newBoardService(), threeConfigs(t)
 		servers := serveAll(t, configs, b.service)
-		dialer := &mutingDialer{network: nettest.Dialer(t), address: configs[0].Self().Client}
+		dialer := &countingDialer{network: nettest.Dialer(t)}
+		nettest.Network(t).Host(1, configs[0].Self().Client)
 		c := openClientWith(t, client.Options{Addresses: clientAddresses(configs, 0), Dialer: dialer})
 		var all []seqConsumer[string]
 		for range 100 {
@@ -250,7 +233,7 @@ func TestWatchersLeaveSilentNodeWithOneDialPerNode(t *testing.T) {
 			f.expect("", errBlank)
 		}
 		time.Sleep(5 * time.Second) // virtual time
-		dialer.isMuted.Store(true)
+		nettest.Network(t).Drop(func(p memnet.Packet) bool { return p.From == 1 && len(p.Data) > 0 })
 		start := time.Now()
 		b.set(t, servers[1], "a", "one")
 		for _, f := range all {
@@ -614,7 +597,7 @@ func TestWatchWaitsForItsGroupToStart(t *testing.T) {
 func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		dialer := &mutingDialer{network: nettest.Dialer(t)}
+		dialer := &countingDialer{network: nettest.Dialer(t)}
 		address := mockNode(t, func(wire.Frame) []byte { return nil })
 		c, b := openClientWith(t, client.Options{Addresses: []string{address}, Dialer: dialer}), newBoardService()
 		var all []seqConsumer[string]
@@ -631,42 +614,20 @@ func TestWatchersBackOffWhenNodeClosesConnections(t *testing.T) {
 	})
 }
 
-// delayingDialer makes connections whose bytes arrive no sooner than until.
-type delayingDialer struct {
-	client.Dialer
-	until atomic.Pointer[time.Time]
-}
-
-type delayedConn struct {
-	net.Conn
-	dialer *delayingDialer
-}
-
-func (d *delayingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := d.Dialer.DialContext(ctx, network, address)
-	return delayedConn{conn, d}, err
-}
-
-func (c delayedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if until := c.dialer.until.Load(); until != nil {
-		time.Sleep(time.Until(*until))
-	}
-	return n, err
-}
-
 // An idle watch's liveness probes may already be overdue when a write is sent. That must not shorten the write's timeout.
 func TestIdleWatchDoesNotShortenWriteTimeout(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
-		s, dialer := openTyped(t, b.service(), server.Options{}), &delayingDialer{Dialer: nettest.Dialer(t)}
-		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Dialer: dialer})
+		s, network := openTyped(t, b.service(), server.Options{}), nettest.Network(t)
+		network.Host(1, s.ClientAddr().String())
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, Dialer: network})
 		startConsumer(t, b.note.Watch(t.Context(), c, "a")).expect("", errBlank)
 		for phase := range time.Duration(10) {
 			b.set(t, c, "b", "before")
 			time.Sleep(phase * 100 * time.Millisecond) // virtual time
-			dialer.until.Store(new(time.Now().Add(1100 * time.Millisecond)))
+			network.Drop(func(p memnet.Packet) bool { return p.From == 1 && len(p.Data) > 0 })
+			time.AfterFunc(1100*time.Millisecond, func() { network.Drop(nil) })
 			time.Sleep(700 * time.Millisecond)
 			b.set(t, c, "b", "in the stall")
 		}

@@ -2,18 +2,16 @@ package servertest_test
 
 import (
 	"bytes"
-	"context"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -24,30 +22,6 @@ type purse struct{ Balance int }
 type purseChange struct {
 	Amount int
 	Note   string
-}
-
-// delayingDialer makes connections that call stall before each write. They never drop or reorder data.
-type delayingDialer struct {
-	server.Dialer
-	stall func(address string, data []byte)
-}
-
-type delayingConn struct {
-	net.Conn
-	stall func(address string, data []byte)
-}
-
-func (d delayingDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := d.Dialer.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return delayingConn{conn, d.stall}, nil
-}
-
-func (c delayingConn) Write(b []byte) (int, error) {
-	c.stall(c.RemoteAddr().String(), b)
-	return c.Conn.Write(b)
 }
 
 // The leader is partitioned, and receives a forwarded write only after it reconnects. Meanwhile the retry gets a temporary error.
@@ -72,20 +46,13 @@ func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
 				Admin: nettest.Address(t), HTTP: nettest.Address(t)})
 		}
 		members[0].Leads = config.LeadsPreferred // it becomes leader at 10 s, and again at 20 s
-		var isPartitioned atomic.Bool
+		network := nettest.Network(t)
 		var servers []*server.Server
 		for _, m := range members {
 			cfg := config.Default()
 			cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(members), config.Node{ID: m.ID, Data: t.TempDir()}
 			cfg.Log.Segment = 2 << 20
-			stall := func(address string, data []byte) {
-				if isPartitioned.Load() && (m.ID == 1 || address == members[0].Peer) {
-					if until(18); m.ID == 2 && bytes.Contains(data, []byte("the rent")) {
-						until(21)
-					}
-				}
-			}
-			s, err := server.OpenWith(cfg, service, server.Options{Dialer: delayingDialer{nettest.Dialer(t), stall},
+			s, err := server.OpenWith(cfg, service, server.Options{Dialer: network.Host(m.ID, m.Peer),
 				PeerListener: nettest.ListenAt(t, m.Peer), ClientListener: nettest.ListenAt(t, m.Client),
 				AdminListener: nettest.ListenAt(t, m.Admin), HTTPListener: nettest.ListenAt(t, m.HTTP)})
 			if err != nil {
@@ -112,7 +79,15 @@ func TestTemporaryErrorAfterUncertainAttemptIsUnknown(t *testing.T) {
 			t.Fatal(status, text)
 		}
 		until(16)
-		isPartitioned.Store(true)
+		network.Drop(func(p memnet.Packet) bool { return p.Involves(1) })
+		go func() {
+			until(18)
+			network.Drop(func(p memnet.Packet) bool {
+				return p.From == 2 && p.To == 1 && bytes.Contains(p.Data, []byte("the rent"))
+			})
+			until(21)
+			network.Drop(nil)
+		}()
 		status, text := post("withdraw", `{"amount":-70,"note":"the rent"}`)
 		post("deposit", `{"amount":100}`)
 		until(25)
