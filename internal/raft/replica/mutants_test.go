@@ -58,6 +58,14 @@ var mutants = []struct {
 	{"a moved write counts as not sent", "../../../client/TestMovedWriteIsAppliedOnce",
 		[]mutanttest.Edit{{"../../../client/call.go", "unsent := errors.Is(err, errNotSent)",
 			"_, wasMoved := errors.AsType[movedTo](err)\nunsent := wasMoved || errors.Is(err, errNotSent)"}}},
+	{"a write's term is checked only at admission", "../../../server/TestClientHistories", []mutanttest.Edit{
+		{"../drive/call.go", "Check(c *Call, command bool) error {", "Check(c *Call, command bool) error {\n" +
+			"if c.Term != 0 && (c.hasStaleTerm() || !g.IsLeader()) { return &NotLeaderError{} }"},
+		{"../drive/call.go", " || c.Term != 0 }", " }"},
+		{"../drive/call.go", "if p.(*Call).hasStaleTerm() {", "if false {"}}},
+	{"a follower retries throttled writes out of order", "../../../server/TestClientHistories",
+		[]mutanttest.Edit{{"../drive/forward.go", "case c.Retry && retryable:",
+			"case c.Retry && retryable, repliedError(reply) == ErrOverloaded:"}}},
 }
 
 // sendEarly returns edits that send responses of the given kind without waiting for the fsync.
@@ -96,5 +104,5 @@ func TestMutantsAreCaught(t *testing.T) {
 	}
 }
 
-// firstMessage finds a test's first message in its output.
-var firstMessage = regexp.MustCompile(`\w+_test\.go:\d+: .*`)
+// firstMessage finds the first message of a test or of the history checker.
+var firstMessage = regexp.MustCompile(`(\w+_test|history)\.go:\d+: .*`)

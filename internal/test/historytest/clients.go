@@ -1,7 +1,6 @@
 package historytest
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,21 +9,20 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// requestTimeout limits HTTP and Redis requests. It exceeds the servers' own timeout.
+// requestTimeout limits HTTP, Redis and in-process writes. It exceeds the servers' own timeout.
 const requestTimeout = 15 * time.Second
 
 // startClients runs the load until ctx is done. Operations in flight then run to completion.
-func (r *run) startClients(ctx context.Context, usesLeases bool) *sync.WaitGroup {
-	var clients sync.WaitGroup
+func (r *run) startClients(ctx context.Context, usesLeases bool) {
 	repeat := func(meanPause time.Duration, operation func()) {
-		clients.Go(func() {
+		r.load.Go(func() {
 			for ctx.Err() == nil {
 				operation()
 				time.Sleep(time.Millisecond + rand.N(2*meanPause))
@@ -33,7 +31,7 @@ func (r *run) startClients(ctx context.Context, usesLeases bool) *sync.WaitGroup
 	}
 	for _, key := range keys {
 		c := r.newClient()
-		repeat(80*time.Millisecond, func() { r.call(c, randomKey(), rand.N(2*mtu), randomTimeout()) })
+		repeat(80*time.Millisecond, func() { r.call(c, randomKey(), rand.N(2*memnet.MTU), randomTimeout()) })
 		repeat(200*time.Millisecond, func() { r.startSeveral(c) })
 		repeat(50*time.Millisecond, func() { r.read("read", c) })
 		repeat(100*time.Millisecond, func() { r.watch(ctx, c, key) })
@@ -41,7 +39,7 @@ func (r *run) startClients(ctx context.Context, usesLeases bool) *sync.WaitGroup
 			repeat(50*time.Millisecond, func() { r.read("lease read", c.Group(1).At(client.Lease)) })
 		}
 	}
-	web := &http.Client{Transport: &http.Transport{DialContext: r.network.dialerOf(clientHost).DialContext}, Timeout: requestTimeout}
+	web := &http.Client{Transport: &http.Transport{DialContext: r.network.DialContext}, Timeout: requestTimeout}
 	r.t.Cleanup(web.CloseIdleConnections)
 	for i, m := range r.cluster.Members {
 		for range 2 { // so that ReadIndex rounds overlap
@@ -49,12 +47,14 @@ func (r *run) startClients(ctx context.Context, usesLeases bool) *sync.WaitGroup
 		}
 		repeat(450*time.Millisecond, func() { r.post(web, m.HTTP, false) })
 		repeat(225*time.Millisecond, func() { r.post(web, m.HTTP, true) })
-		repeat(500*time.Millisecond, func() { r.pipeline(m.Client) })
+		repeat(500*time.Millisecond, func() { r.redisPipeline(m.Client, pipeline{randomKey(), 5, 200 * time.Millisecond}) })
+		for kind := range leaderWrites {
+			repeat(250*time.Millisecond, func() { r.writeAsLeader(i, kind) })
+		}
 	}
-	return &clients
 }
 
-func (r *run) newClient() *client.Client { return r.cluster.Client(r.network.dialerOf(clientHost)) }
+func (r *run) newClient() *client.Client { return r.cluster.Client(r.network) }
 
 func randomKey() string { return keys[rand.N(len(keys))] }
 
@@ -134,40 +134,4 @@ func httpResult(web *http.Client, request *http.Request) (int, error) {
 		return 0, errors.New(string(body))
 	}
 	return strconv.Atoi(strings.TrimSpace(string(body)))
-}
-
-// pipeline sends several Redis commands before it reads their replies. They must be applied in order.
-func (r *run) pipeline(address string) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), randomTimeout())
-	defer cancel()
-	conn, err := r.network.dialerOf(clientHost).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return
-	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
-	key, sent := randomKey(), make([]*operation, 5)
-	for i := range sent {
-		sent[i] = r.history.startWrite("Redis write", key)
-		_, _ = fmt.Fprintf(conn, "increment %s %d x\r\n", key, sent[i].id) // reading the reply reports the error
-		time.Sleep(rand.N(200 * time.Millisecond))
-	}
-	in, previous := bufio.NewReader(conn), 0
-	for _, op := range sent {
-		result, err := redisResult(in)
-		op.atLeast = max(op.atLeast, previous+1)
-		r.history.finish(op, result, err)
-		previous = max(previous, result)
-	}
-}
-
-func redisResult(in *bufio.Reader) (int, error) {
-	line, err := in.ReadString('\n')
-	switch {
-	case err != nil, strings.HasPrefix(line, "-UNKNOWN"):
-		return 0, client.ErrUnknown
-	case line[0] != ':':
-		return 0, errors.New(line)
-	}
-	return strconv.Atoi(strings.TrimSpace(line[1:]))
 }

@@ -2,13 +2,12 @@ package historytest
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/memnet"
 )
-
-// mtu is the size above which a packet counts as large. Heartbeats are smaller, and about half of the padded writes are larger.
-const mtu = 1400
 
 // fault is one injection, aimed at the leader of a group.
 type fault struct {
@@ -27,26 +26,27 @@ var faults = []struct {
 	inject  func(fault)
 }{
 	{"leader is partitioned from its peers", 4 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return p.involves(f.leader) && !p.involves(clientHost) })
+		f.lose(func(p memnet.Packet) bool { return p.Involves(f.leaderID()) && p.IsPeer() })
 	}},
 	{"leader is unreachable", 3 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return p.involves(f.leader) })
+		f.lose(func(p memnet.Packet) bool { return p.Involves(f.leaderID()) })
 	}},
 	{"leader cannot send", 3 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return p.from == f.leader })
+		f.lose(func(p memnet.Packet) bool { return p.From == f.leaderID() })
 	}},
 	{"leader receives only from clients", 4 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return p.to == f.leader && p.from != clientHost })
+		f.lose(func(p memnet.Packet) bool { return p.To == f.leaderID() && p.From != memnet.ClientHost })
 	}},
 	{"leader's large packets are dropped", 12 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return p.from == f.leader && len(p.data) > mtu })
+		f.lose(func(p memnet.Packet) bool { return p.From == f.leaderID() && p.IsLarge() })
 	}},
 	{"random links fail in one direction", 3 * time.Second, func(f fault) {
-		f.lose(func(p packet) bool { return f.selects(8*(p.from-clientHost) + p.to - clientHost) })
+		f.lose(func(p memnet.Packet) bool { return f.selects(8*p.From + p.To) })
 	}},
 	{"random connections stall during transfers", 3 * time.Second, fault.stallConnections},
 	{"clients cannot reach the leader", 6 * time.Second, fault.cutClientPath},
 	{"Apply is slow", 6 * time.Second, fault.slowDownApply},
+	{"writes overload the cluster", 2 * time.Second, fault.overload},
 	{"leader restarts", 3 * time.Second, func(f fault) {
 		f.cluster.Kill(f.leader)
 		time.Sleep(f.duration)
@@ -88,19 +88,27 @@ func (r *run) awaitLeader(group uint64) (leader int) {
 	return leader
 }
 
-func (f fault) selects(n int) bool { return f.bits>>(n%64)&1 == 1 }
+func (f fault) leaderID() uint64 { return f.cluster.Members[f.leader].ID }
 
-// lose drops packets for the duration of the fault.
-func (f fault) lose(isDropped func(packet) bool) {
-	f.network.drop(isDropped)
+func (f fault) selects(n uint64) bool { return f.bits>>(n%64)&1 == 1 }
+
+// lose drops packets for the duration of the fault. The leader accepts WhileLeader writes before it detects the loss.
+func (f fault) lose(isDropped func(memnet.Packet) bool) {
+	f.network.Drop(isDropped)
+	for kind := range leaderWrites {
+		for range 3 {
+			f.load.Go(func() { f.writeAsLeader(f.leader, kind) })
+		}
+	}
+
 	time.Sleep(f.duration)
-	f.network.drop(nil)
+	f.network.Drop(nil)
 }
 
 // stallConnections delays requests and messages until the leader has lost and regained its role.
 func (f fault) stallConnections() {
-	f.network.drop(func(p packet) bool { return f.selects(p.connection) })
-	defer f.network.drop(nil)
+	f.network.Drop(func(p memnet.Packet) bool { return f.selects(p.Connection) })
+	defer f.network.Drop(nil)
 	time.Sleep(300 * time.Millisecond)
 	f.transferTo(f.random.IntN(len(f.nodes)))
 	time.Sleep(500 * time.Millisecond)
@@ -114,8 +122,8 @@ func (f fault) cutClientPath() {
 	c, key := f.newClient(), randomKey()
 	f.call(c, key, 0, requestTimeout)
 	time.Sleep(300 * time.Millisecond) // the client identifies the leader
-	f.network.drop(func(p packet) bool { return p.involves(f.leader) && p.involves(clientHost) })
-	defer f.network.drop(nil)
+	f.network.Drop(func(p memnet.Packet) bool { return p.Involves(f.leaderID()) && p.Involves(memnet.ClientHost) })
+	defer f.network.Drop(nil)
 	end := time.After(f.duration)
 	f.call(c, key, 700<<10, f.duration)
 	<-end
@@ -131,6 +139,39 @@ func (f fault) slowDownApply() {
 	time.Sleep(f.duration / 2)
 	f.transferTo(other)
 	time.Sleep(f.duration / 2)
+}
+
+// overload slows down Apply on all nodes, and sends pipelines through each. It continues for a while after the first
+// rejection, so that the leader admits some writes of a pipeline and rejects others.
+func (f fault) overload() {
+	var load sync.WaitGroup
+	defer load.Wait()
+	for i := range f.nodes {
+		f.nodes[i].isSlow.Store(true)
+		defer f.nodes[i].isSlow.Store(false)
+	}
+
+	key := randomKey()
+	sendPipelines := func() { // takes one second
+		for i, s := range f.cluster.Servers {
+			load.Go(func() { f.redisPipeline(f.cluster.Members[i].Client, pipeline{key, 12, 0}) })
+			if f.shards == 0 {
+				load.Go(func() { f.groupPipeline(s, pipeline{key, 12, 150 * time.Millisecond}) })
+			}
+			time.Sleep(time.Second / time.Duration(len(f.nodes)))
+		}
+	}
+
+	before := f.history.overloaded.Load()
+	for start := time.Now(); f.history.overloaded.Load() == before; {
+		if time.Since(start) > time.Minute {
+			f.t.Fatal("no write was rejected during a minute of overload")
+		}
+		sendPipelines()
+	}
+	for start := time.Now(); time.Since(start) < 2*time.Second+f.duration; {
+		sendPipelines()
+	}
 }
 
 func (f fault) transferTo(i int) {

@@ -2,10 +2,13 @@ package historytest
 
 import (
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/node"
 )
 
 // history checks the results of operations. A counter only grows, so its values order the operations, and no search is needed:
@@ -13,10 +16,14 @@ import (
 //   - An operation observes at least the highest value that any client had observed before it started.
 //   - A successful write was applied once, and has returned the result of that application.
 //   - A write with an unknown outcome was applied at most once, and any other failed write never.
+//   - The successful writes of a pipeline were applied in the order in which they were sent.
+//   - No WhileLeader write was applied after one of a later term.
 //
 // It is safe for concurrent use.
 type history struct {
 	t *testing.T
+	// overloaded counts the writes that failed with node.ErrOverloaded.
+	overloaded atomic.Int64
 
 	mu sync.Mutex
 	// observed is the highest value of each counter that an operation has returned.
@@ -36,10 +43,16 @@ type operation struct {
 	id int
 	// atLeast is the lowest valid result.
 	atLeast int
+	// term is the term of a WhileLeader write, and otherwise 0.
+	term uint64
 
 	result int
-	// err matches client.ErrUnknown if the outcome is unknown, whichever protocol was used.
-	err error
+	err    error
+}
+
+// isUnknown reports whether the outcome is unknown. The HTTP and Redis clients also return client.ErrUnknown.
+func (op *operation) isUnknown() bool {
+	return errors.Is(op.err, client.ErrUnknown) || errors.Is(op.err, node.ErrUnknown)
 }
 
 func newHistory(t *testing.T) *history {
@@ -73,12 +86,45 @@ func (h *history) finish(op *operation, result int, err error) {
 		if result < op.atLeast {
 			h.t.Errorf("%s of %q returned %d, want at least %d", op.kind, op.key, result, op.atLeast)
 		}
-	case errors.Is(err, client.ErrUnknown):
+	case op.isUnknown():
 		count.unknown++
 	default:
 		count.failed++
+		if op.id != 0 && errors.Is(err, node.ErrOverloaded) {
+			h.overloaded.Add(1)
+		}
 	}
 	h.counts[op.kind] = count
+}
+
+// checkOrder checks the finished writes of a pipeline. A write with an unknown outcome may be applied later.
+func (h *history) checkOrder(sent []*operation) {
+	var previous *operation
+	for _, op := range sent {
+		if op.err != nil {
+			continue
+		}
+		if previous != nil && op.result <= previous.result {
+			h.t.Errorf("%s %d was applied before write %d, which precedes it in its pipeline", op.kind, op.id, previous.id)
+		}
+		previous = op
+	}
+}
+
+// checkTerms checks the order of a counter's WhileLeader writes, whatever their outcomes. All must have finished.
+func (h *history) checkTerms(key string, applied map[int]appliedWrite) {
+	writes := slices.DeleteFunc(slices.Clone(h.writes), func(op *operation) bool {
+		return op.key != key || op.term == 0 || applied[op.id].Times == 0
+	})
+	slices.SortFunc(writes, func(a, b *operation) int { return applied[a.id].Result - applied[b.id].Result })
+
+	var latest uint64
+	for _, op := range writes {
+		if op.term < latest {
+			h.t.Errorf("%s %d of term %d was applied after a write of term %d", op.kind, op.id, op.term, latest)
+		}
+		latest = max(latest, op.term)
+	}
 }
 
 // checkOutcomes compares the reported outcomes of a counter's writes with the final state. All operations must have finished.
@@ -93,7 +139,7 @@ func (h *history) checkOutcomes(key string, applied map[int]appliedWrite) {
 		isValid := got.Times == 0
 		if op.err == nil {
 			isValid = got == appliedWrite{Times: 1, Result: op.result}
-		} else if errors.Is(op.err, client.ErrUnknown) {
+		} else if op.isUnknown() {
 			isValid = got.Times <= 1
 		}
 		if !isValid {

@@ -50,6 +50,15 @@ func TestDataArrivesAfterLatencyAndBeforeEOF(t *testing.T) {
 	})
 }
 
+func TestPeerLatencyDelaysData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := connect(t, &memnet.Network{PeerLatency: 1500 * time.Millisecond})
+		io.WriteString(near, "hello")
+		expectTimeout(t, far, "")
+		expectTimeout(t, far, "hello")
+	})
+}
+
 func TestWriteToFullBufferBlocksUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := connect(t, new(memnet.Network))
@@ -91,6 +100,7 @@ func TestAddressIsExclusiveUntilListenerCloses(t *testing.T) {
 	})
 }
 
+// expectTimeout reads for one second, and expects want without an EOF.
 func expectTimeout(t *testing.T, conn net.Conn, want string) {
 	t.Helper()
 	conn.SetReadDeadline(time.Now().Add(time.Second))
