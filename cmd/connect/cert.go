@@ -43,6 +43,8 @@ the command prints one to standard output. To enable TLS for a cluster on one ma
 
   connect cert >> cluster.toml
 
+--renew rejects another cluster's certificates, unless --config, $CONNECT_CONFIG, --dir or a [tls] table selects them.
+
 See docs/security.md for the files to copy to each machine.
 
 Exit codes: 0 success; 1 a file cannot be written or an existing file is unusable; 2 usage error or invalid cluster file.`,
@@ -53,16 +55,25 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 					return fmt.Errorf("--host %q: want a host name or an IP address, without a port", host)
 				}
 			}
-			cfg, err := config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), "cluster.toml"), config.Overrides{NoNode: true})
+
+			file = cmp.Or(file, os.Getenv("CONNECT_CONFIG"))
+			cfg, err := config.Load(cmp.Or(file, "cluster.toml"), config.Overrides{NoNode: true})
 			if err != nil {
 				return err
 			}
 			if m.dir == "" && cfg.TLS.Enabled() {
 				m.dir = filepath.Dir(cfg.TLS.CA)
 			}
+			usesDefaults := file == "" && m.dir == ""
 			m.dir, m.cluster, m.stderr = cmp.Or(m.dir, "certs"), cfg.Cluster.ID, c.ErrOrStderr()
 			if err := cli.CheckPath("the directory", m.dir); err != nil {
 				return err
+			}
+
+			if m.renew && usesDefaults {
+				if err := m.checkCluster(cfg); err != nil {
+					return err
+				}
 			}
 			if err := m.generate(cfg); err != nil {
 				return cli.Failf("%w", err)
@@ -83,6 +94,28 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 	f.StringSliceVar(&m.hosts, "host", nil, "additional `names` or IP addresses for every node's certificate, such as a load balancer's")
 	f.BoolVar(&m.renew, "renew", false, "replace all certificates except the CA's; running nodes reload them")
 	return command
+}
+
+// checkCluster fails if a renewal would replace a certificate of another cluster. The default cluster file often describes
+// a development cluster, while the default directory holds the certificates for production.
+func (m *certGenerator) checkCluster(cfg *config.Config) error {
+	files := []string{remote.OperatorFile, remote.ClientFile}
+	for _, member := range cfg.Members {
+		files = append(files, remote.NodeFile(member.ID))
+	}
+
+	for _, file := range files {
+		path := remote.CertFile(m.dir, file)
+		text, err := os.ReadFile(path)
+		if err != nil {
+			continue // a renewal also replaces missing and unreadable files
+		}
+		if cluster := certs.ClusterOf(text); cluster != "" && cluster != m.cluster {
+			return cli.Failf("nothing was changed: %s belongs to cluster %q, but cluster.toml describes cluster %q; "+
+				"specify the cluster file of %[2]q with --config or $CONNECT_CONFIG", path, cluster, m.cluster)
+		}
+	}
+	return nil
 }
 
 func (m *certGenerator) generate(cfg *config.Config) error {

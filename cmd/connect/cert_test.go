@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -148,5 +149,47 @@ func TestCertWithoutItsKey(t *testing.T) {
 	want := remote.CertFile("certs", "node-1") + " was not replaced, but its key is missing; to regenerate it with a new key, remove it first\n"
 	if code, _, stderr := runIn(t, dir, "cert"); code != cli.ExitOK || stderr != want {
 		t.Errorf("exit code %d; stderr = %q, want %q", code, stderr, want)
+	}
+}
+
+// A renewal replaces another cluster's certificates only if the user has selected the cluster file or the directory.
+func TestCertRenewalOfAnotherCluster(t *testing.T) {
+	for _, test := range []struct {
+		name, cluster, flags, variable string
+		hasTable                       bool
+		want                           int
+	}{
+		{name: "defaults", cluster: "dev", want: 1},
+		{name: "same cluster", cluster: "production"},
+		{name: "config flag", cluster: "dev", flags: "--config cluster.toml"},
+		{name: "dir flag", cluster: "dev", flags: "--dir certs"},
+		{name: "variable", cluster: "dev", variable: "cluster.toml"},
+		{name: "tls table", cluster: "dev", hasTable: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			dir := t.TempDir()
+			t.Setenv("CONNECT_CONFIG", test.variable)
+			check := func(want int, command string) string {
+				t.Helper()
+				code, stdout, stderr := runIn(t, dir, strings.Fields(command)...)
+				if code != want {
+					t.Fatalf("%s: exit code %d, want %d: %s", command, code, want, stderr)
+				}
+				return stdout
+			}
+
+			check(0, "init 127.0.0.1 --cluster "+test.cluster)
+			check(0, "init 127.0.0.1 --cluster production -o production.toml")
+			table := check(0, "cert --config production.toml")
+			if test.hasTable {
+				appendTo(t, "cluster.toml", table)
+			}
+
+			before := read(t, "certs")
+			check(test.want, "cert --renew "+test.flags)
+			if changed := !maps.Equal(before, read(t, "certs")); changed != (test.want == 0) {
+				t.Errorf("certificates changed = %v with exit code %d", changed, test.want)
+			}
+		})
 	}
 }

@@ -39,6 +39,27 @@ func nameOf(cluster, path string) string {
 	return (&url.URL{Scheme: scheme, Host: cluster, Path: path}).String()
 }
 
+// ClusterOf returns the cluster that a PEM certificate file names, or "" if it names none or is invalid.
+func ClusterOf(file []byte) string {
+	chain, err := parseChain(file)
+	if err != nil {
+		return ""
+	}
+	return firstCluster(chain...)
+}
+
+// firstCluster returns the cluster of the first connect:// URI in chain, or "".
+func firstCluster(chain ...*x509.Certificate) string {
+	for _, c := range chain {
+		for _, uri := range c.URIs {
+			if uri.Scheme == scheme {
+				return uri.Host
+			}
+		}
+	}
+	return ""
+}
+
 // names returns the connect:// URIs of a certificate.
 func names(c *x509.Certificate) []string {
 	var found []string

@@ -74,14 +74,7 @@ func (s *Set) Lacks(host string) bool {
 }
 
 // Cluster returns the cluster that the process's own certificate names, or "".
-func (s *Set) Cluster() string {
-	for _, uri := range s.own.Leaf.URIs {
-		if uri.Scheme == scheme {
-			return uri.Host
-		}
-	}
-	return ""
-}
+func (s *Set) Cluster() string { return firstCluster(s.own.Leaf) }
 
 // Config returns the configuration for both incoming and outgoing connections. When dialing, it verifies the other side
 // against the CAs and the host name. Clone it before changing it.
