@@ -14,7 +14,7 @@ import (
 )
 
 func newInit() *cobra.Command {
-	var cluster, file string
+	var cluster, file, data string
 	var http bool
 	command := &cobra.Command{Use: "init HOST...", Short: "Generate a cluster file for the given hosts",
 		Long: `Generate a cluster file with one node per HOST, which is a name or an IP address. If a host is repeated,
@@ -27,7 +27,10 @@ Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
 			if !c.Flags().Changed("cluster") {
 				cluster = uniqueID("main")
 			}
-			text, err := clusterfile.Generate(cluster, hosts, http)
+			if err := cli.CheckPath("--data", data); err != nil {
+				return err
+			}
+			text, err := clusterfile.Generate(cluster, data, hosts, http)
 			if err != nil {
 				return err
 			}
@@ -38,13 +41,20 @@ Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
 			if err := writeNew(file, text, 0o644); err != nil {
 				return cli.Failf("%w", err)
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "wrote %s with %d nodes; start each with -config %s -id N -data data/N\n",
-				file, len(hosts), file)
+
+			nodeFlags := "-id N -data data/N"
+			if c.Flags().Changed("data") {
+				nodeFlags = "-id N"
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "wrote %s with %d nodes; start each with -config %s %s\n",
+				file, len(hosts), file, nodeFlags)
 			return err
 		}}
 	command.Flags().StringVar(&cluster, "cluster", "",
 		"unique cluster `id`; nodes with a different cluster ID are rejected (default \"main-\" and a random suffix)")
 	command.Flags().StringVarP(&file, "output", "o", "cluster.toml", "output `file`, or - for standard output")
+	command.Flags().StringVar(&data, "data", clusterfile.DefaultData,
+		"data `directory` on every host; nodes that share a host must override it with -data")
 	command.Flags().BoolVar(&http, "http", false, "also serve typed commands over HTTP")
 	return command
 }

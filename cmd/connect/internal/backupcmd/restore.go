@@ -227,6 +227,7 @@ func writeMembers(ctx context.Context, out, warnings io.Writer, members []restor
 		if _, err := fmt.Fprintf(out, "member %d: %s %s\n", m.ID, m.Dir, what); err != nil {
 			return err
 		}
+		cli.PrintDataDir(warnings, m.ID, m.Dir)
 	}
 	for _, m := range members {
 		if err := restore.Finish(m.Dir); err != nil {

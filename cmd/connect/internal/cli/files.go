@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/storage/datadir"
@@ -19,6 +20,15 @@ func KeepOwner(warnings io.Writer, dir string) {
 		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
 			"before starting it\n", err.Error())
 	}
+}
+
+// PrintDataDir prints the absolute path of the directory that was written for a member. Nodes that start on other, empty
+// directories would bootstrap a cluster without the data.
+func PrintDataDir(stderr io.Writer, member uint64, dir string) {
+	if absolute, err := filepath.Abs(dir); err == nil {
+		dir = absolute
+	}
+	_, _ = fmt.Fprintf(stderr, "member %d must use the data directory %q: check its -data flag before you start it\n", member, dir)
 }
 
 // ReplaceFile writes a file atomically and durably.

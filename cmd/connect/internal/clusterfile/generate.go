@@ -21,18 +21,21 @@ const (
 )
 
 const (
+	// DefaultData is the default value of node.data in a generated file.
+	DefaultData = "data"
 	// DevDir holds the binaries, logs and data of connect dev.
 	DevDir = ".connect"
 	// DevFile is the cluster file that connect dev writes if the user has none.
 	DevFile = DevDir + "/cluster.toml"
 )
 
-// Generate returns a cluster file with a member on each host.
-func Generate(cluster string, hosts []string, http bool) (string, error) {
+// Generate returns a cluster file with a member on each host. data is the nodes' data directory.
+func Generate(cluster, data string, hosts []string, http bool) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# See Connect's docs/configuration.md for all keys.\n[cluster]\n"+
 		"# If you copy this file for another cluster, change the id, so that nodes cannot join the wrong cluster.\nid = %q\n\n", cluster)
-	b.WriteString("# Start each node with its own -id. Nodes that share a machine also need their own -data.\n[node]\nid = 1\ndata = \"data\"\n")
+	fmt.Fprintf(&b, "# Start each node with its own -id. Nodes that share a machine also need their own -data.\n"+
+		"[node]\nid = 1\ndata = %q\n", data)
 	isPublic, before := false, map[string]int{}
 	for i, host := range hosts {
 		host, err := parseHost(host)
@@ -78,6 +81,6 @@ func parseHost(arg string) (string, error) {
 func GenerateLocal(cluster string, http bool) (string, error) {
 	const smallLog = "\n# Small WAL segments save disk space during development. Remove this setting in production.\n" +
 		"[log]\nsegment = \"4MiB\"\n"
-	text, err := Generate(cluster, []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, http)
+	text, err := Generate(cluster, DefaultData, []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, http)
 	return text + smallLog, err
 }

@@ -254,5 +254,6 @@ func (r *recoverRun) decide(v *recovery.Verdict, apply, abandon bool) error {
 	if err != nil {
 		return cli.Failf("%w", err)
 	}
+	cli.PrintDataDir(r.ErrOrStderr(), v.Target.ID, v.Target.Dir)
 	return r.report(v, result)
 }
