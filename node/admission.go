@@ -15,20 +15,30 @@ import (
 type admission struct {
 	group budget
 	node  *budget // shared by all groups
-	// throttle also bounds the writes that arrive while the state machine is overloaded. They enter it first, so that reads and
-	// ticks do not queue behind them.
-	throttle budget
+	// The throttles also bound the writes that arrive while the state machine is overloaded. A write enters its throttle first, so
+	// that reads and ticks do not queue behind it. Callers that may queue have their own, because a queue takes all freed capacity.
+	throttle, queueThrottle budget
 }
 
 // init sets the bounds for the calls of g.
 func (a *admission) init(g *Group, node *budget) {
 	a.group.limit(g.node.options.InflightCommands, g.node.options.InflightBytes)
-	a.throttle.currentMax, a.node = g.writeLimit, node
+	a.node = node
+
+	// Queued callers reduce the others' limit by up to half. Two full limits, and a third for forwarded writes, would add up to
+	// the whole request timeout.
+	a.queueThrottle.currentMax = g.queuedWriteLimit
+	a.throttle.currentMax = func() int64 {
+		limit := g.writeLimit()
+		return limit - min(limit, a.queueThrottle.commands())/2
+	}
 }
 
-// leaveThrottle frees the capacity that c holds in the throttle, if any.
+// leaveThrottle frees the capacity that c holds in a throttle, if any.
 func (a *admission) leaveThrottle(c *drive.Call) {
-	if c.IsThrottled {
+	if c.IsThrottled && c.MayQueue {
+		a.queueThrottle.leave(0)
+	} else if c.IsThrottled {
 		a.throttle.leave(0)
 	}
 }
@@ -67,7 +77,7 @@ func (a *admission) leave(n int) {
 
 // close rejects the group's calls that wait for any budget, and those that would have to wait later.
 func (a *admission) close() {
-	a.throttle.close()
+	a.queueThrottle.close()
 	a.group.close()
 	a.node.dismiss(&a.group)
 }

@@ -328,7 +328,8 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 // waitForCapacity is the blocking variant of Reserve.
 func (g *Group) waitForCapacity(ctx context.Context, c *drive.Call) error {
 	if c.IsThrottled = g.mustThrottle(c); c.IsThrottled {
-		if err := g.admission.throttle.wait(ctx, 0); err != nil {
+		c.MayQueue = true
+		if err := g.admission.queueThrottle.wait(ctx, 0); err != nil {
 			return err
 		}
 	}

@@ -24,8 +24,12 @@ type applyBacklog struct {
 	// samples describes the latest ticks in which commands have finished, newest first.
 	samples [8]applySample
 
-	// Any goroutine may read duration, and writeLimit, which is valid before the tick limitedUntil.
-	duration, writeLimit, limitedUntil atomic.Int64
+	// Any goroutine may read the remaining fields.
+	duration atomic.Int64
+	// capacity is the number of commands that take a third of the request timeout, or 0 if their cost is negligible.
+	capacity atomic.Int64
+	// writeLimit is valid until Applier.Commands reaches limitedUntil.
+	writeLimit, limitedUntil atomic.Int64
 }
 
 type applySample struct {
@@ -59,6 +63,14 @@ func (b *applyBacklog) commandCost() time.Duration {
 	return (sum.took - longest.took) / time.Duration(max(1, sum.commands-longest.commands))
 }
 
+// commandsWithin returns how many commands start within d, or 0 if their cost is negligible.
+func (b *applyBacklog) commandsWithin(d time.Duration) int64 {
+	if cost := b.commandCost(); cost > 0 {
+		return int64(d/cost) + 1
+	}
+	return 0
+}
+
 // tickBacklog updates the estimate, and the limit that follows from it.
 func (d *Driver) tickBacklog() {
 	a, b, now := d.Applier, &d.applyBacklog, d.Node.Peers.Ticks()
@@ -70,6 +82,7 @@ func (d *Driver) tickBacklog() {
 	if done > b.lastDone {
 		copy(b.samples[1:], b.samples[:])
 		b.samples[0], b.waited = applySample{b.waited, done - b.lastDone}, 0
+		b.capacity.Store(b.commandsWithin(d.Node.RequestTimeout / 3))
 		if isBehind {
 			a.progressAt.Store(now) // a long task that makes progress is not stalled
 		}
@@ -81,19 +94,18 @@ func (d *Driver) tickBacklog() {
 	}
 	// Raft limits the queued bytes. Assume that the other committed entries resemble the queued ones.
 	scale := float64(max(d.Commit.Load(), b.queuedIndex)-applied) / float64(b.queuedIndex-applied)
-	cost := b.commandCost()
-	work := time.Duration(scale*float64(b.queued-done)) * cost
+	work := time.Duration(scale*float64(b.queued-done)) * b.commandCost()
 	b.duration.Store(int64(max(work, b.waited)))
 
-	// Local and forwarded writes each get a third of the timeout. The limit starts below that and outlasts the backlog, so that it
-	// stays in force throughout an overload.
+	// The limit starts below the capacity, so that it stays in force throughout an overload. It ends with the commands that
+	// caused it, because they may be much cheaper than estimated.
 	if timeout := d.Node.RequestTimeout; timeout > 0 && work > timeout/4 {
-		limit := int64(timeout/3/cost) + 1
+		limit := b.capacity.Load()
 		if work > timeout*3/4 { // writes from before the limit have used up the time
 			limit = 1
 		}
 		b.writeLimit.Store(limit)
-		b.limitedUntil.Store(now + int64(d.Node.ElectionTicks))
+		b.limitedUntil.Store(b.queued)
 	}
 }
 
@@ -107,8 +119,11 @@ func (d *Driver) ApplyBacklog() time.Duration {
 
 // WriteLimit returns how many writes may be in flight while this replica is overloaded, and otherwise 0.
 func (d *Driver) WriteLimit() int64 {
-	if d.Node.Peers.Ticks() >= d.applyBacklog.limitedUntil.Load() {
+	if d.Applier.Commands.Load() >= d.applyBacklog.limitedUntil.Load() {
 		return 0
 	}
 	return d.applyBacklog.writeLimit.Load()
 }
+
+// WriteCapacity returns how many writes this replica applies in a third of the request timeout, or 0 if there is no such bound.
+func (d *Driver) WriteCapacity() int64 { return d.applyBacklog.capacity.Load() }

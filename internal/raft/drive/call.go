@@ -78,6 +78,8 @@ type Call struct {
 	replica *Group
 	// IsThrottled is set by the Limiter if the command counts against Driver.WriteLimit.
 	IsThrottled bool
+	// MayQueue is set by the Limiter if the caller waits for capacity instead of being rejected.
+	MayQueue bool
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
 	// reservedMemory is what reserveMemory has reserved for the command, in bytes.
