@@ -29,10 +29,12 @@ type peerSilence struct {
 }
 
 // recordGap raises the silence limit of a peer, so that one follower's trouble does not delay failover. If the gap has caused a false
-// alarm, it raises all limits, because the next leader may pause for the same reason.
+// alarm, it raises all limits, because the next leader may pause for the same reason. With shards, the other nodes already
+// lead, so their own gaps show whether leading makes them pause.
 func (n *Node) recordGap(from *peer, gap time.Duration) {
+	mayAffectNextLeader := from.wasSuspected.Load() && n.Shards.Count == 0
 	for _, p := range *n.Peers.known.Load() {
-		if p == from || from.wasSuspected.Load() || from.isMissed.Load() {
+		if p == from || mayAffectNextLeader || from.isMissed.Load() {
 			p.silence.RecordGap(gap, n.ElectionTimeout())
 		}
 	}
