@@ -56,6 +56,8 @@ type controlRequest struct {
 	Members []Member `json:"members,omitempty"`
 	// To is the target of opTransfer.
 	To uint64 `json:"to,omitempty"`
+	// Candidates is as in membership.GroupRequest.
+	Candidates []uint64 `json:"candidates,omitempty"`
 	// Joining lists the learners whose applied index opInspect must query.
 	Joining []uint64 `json:"joining,omitempty"`
 	// Confirm makes opInspect confirm leadership first. Earlier releases ignore it.
@@ -164,7 +166,7 @@ func (c *control) execute(ctx context.Context, request membership.GroupRequest) 
 	r := controlRequest{Op: opInspect, Joining: request.Joining, Confirm: request.Confirm}
 	switch request.Kind {
 	case membership.TransferLeader:
-		r = controlRequest{Op: opTransfer, To: request.Transferee}
+		r = controlRequest{Op: opTransfer, To: request.Transferee, Candidates: request.Candidates}
 	case membership.ChangeMembers:
 		r = controlRequest{Op: opChange, Version: request.Version}
 		for _, s := range request.Changes {
@@ -339,7 +341,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	case opChange:
 		err = g.serveChange(ctx, r)
 	case opTransfer:
-		err = g.serveTransfer(ctx, r.To)
+		err = g.serveTransfer(ctx, r)
 	default: // includes "offer" from a leader of an earlier release, which then sends its snapshot itself
 		err = fmt.Errorf("%w: node %d does not support the operation %q: it runs a different version",
 			ErrInvalidChange, c.node.options.ID, r.Op)

@@ -127,12 +127,20 @@ func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlRespo
 }
 
 // serveTransfer runs on the leader. It transfers the leadership, and returns when the result is known.
-func (g *Group) serveTransfer(ctx context.Context, to uint64) error {
+func (g *Group) serveTransfer(ctx context.Context, r controlRequest) error {
 	if before := g.node.options.BeforeTransfer; before != nil {
 		defer before(ctx, g.id)()
 	}
+
 	done := make(chan error, 1)
-	if !g.drive.Transfer(to, func(err error) { done <- err }) {
+	end := func(err error) { done <- err }
+	var isPosted bool
+	if len(r.Candidates) > 0 {
+		isPosted = g.drive.TransferToBest(r.Candidates, end)
+	} else {
+		isPosted = g.drive.Transfer(r.To, end)
+	}
+	if !isPosted {
 		return ErrClosed
 	}
 	return g.await(ctx, done)

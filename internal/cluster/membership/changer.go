@@ -282,8 +282,9 @@ func (c *Changer) propose(step ConfStep) error {
 
 const transferAttemptsMax = 8
 
-// transfer moves leadership from a leader that is to be removed to a remaining voter. The first attempt targets the voter with the
-// longest log, and each further attempt the next one.
+// transfer moves leadership from a leader that is to be removed to a remaining voter. The leader chooses it, because only the
+// leader has the apply backlogs. If it runs an earlier release, or half of the attempts have failed, the voters are tried in turn, by
+// log length.
 func (c *Changer) transfer() error {
 	leader := c.Report.Leader
 	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p Progress) bool {
@@ -304,10 +305,18 @@ func (c *Changer) transfer() error {
 		return fmt.Errorf("%w: cannot remove node %d while it is the leader: remove the other nodes first, or transfer "+
 			"leadership manually: connect transfer", drive.ErrTransferFailed, replicaid.Member(leader))
 	}
+
 	slices.SortFunc(targets, func(a, b Progress) int { return cmp.Compare(b.Match, a.Match) })
 	target := targets[c.transfers%len(targets)].ID
+	request := GroupRequest{Kind: TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target}
+	if c.transfers < transferAttemptsMax/2 {
+		for _, p := range targets {
+			request.Candidates = append(request.Candidates, p.ID)
+		}
+	}
+
 	c.transfers++
-	_, err := c.env.Call(GroupRequest{Kind: TransferLeader, Peer: leader, Group: c.group.ID, Transferee: target})
+	_, err := c.env.Call(request)
 	if err == nil || drive.IsAny(err, drive.ErrTransferFailed, drive.ErrInvalidChange) {
 		return errReplan // the next report shows who leads
 	}

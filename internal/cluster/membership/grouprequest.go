@@ -40,6 +40,8 @@ type GroupRequest struct {
 	// Confirm makes InspectLeader fail on a deposed leader.
 	Confirm    bool
 	Transferee uint64
+	// Candidates, if set, makes the leader choose one of them instead of Transferee. Releases up to 0.7 ignore it.
+	Candidates []uint64
 }
 
 // GroupReport is a replica's view of its group, and the response to a GroupRequest.

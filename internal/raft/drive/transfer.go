@@ -2,6 +2,7 @@ package drive
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -130,6 +131,25 @@ func (d *Driver) Transfer(to uint64, end func(error)) bool {
 			end(FromCore(err))
 			return
 		}
+		d.transfers = append(d.transfers, transferWaiter{to, end})
+	})
+}
+
+// TransferToBest is like Transfer, but chooses among candidates as a drain does.
+func (d *Driver) TransferToBest(candidates []uint64, end func(error)) bool {
+	return d.Do(func(r *replica.Replica) {
+		rank := r.RankAvoiding(d.Node.Peers.AvoidsLeading)
+		to := r.HandOverTo(func(id uint64) uint64 {
+			if !slices.Contains(candidates, id) {
+				return 0
+			}
+			return rank(id)
+		})
+		if to == 0 {
+			end(fmt.Errorf("%w: no candidate can take over now", ErrTransferFailed))
+			return
+		}
+
 		d.transfers = append(d.transfers, transferWaiter{to, end})
 	})
 }

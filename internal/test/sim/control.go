@@ -45,6 +45,8 @@ func (p *process) callGroup(r membership.GroupRequest, propose func(*group, memb
 			respondWithError(drive.ErrNotLeader)
 		case r.Kind == membership.ChangeMembers:
 			propose(g, r.ConfStep, respondWithError)
+		case r.Kind == membership.TransferLeader && len(r.Candidates) > 0:
+			g.drive.TransferToBest(r.Candidates, respondWithError)
 		case r.Kind == membership.TransferLeader:
 			g.drive.Transfer(r.Transferee, respondWithError)
 		case r.Confirm && !g.drive.IsOnlyVoter():
