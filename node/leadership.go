@@ -146,6 +146,9 @@ func (g *Group) serveTransfer(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, done)
 }
 
+// RecentlySteppedDown reports whether this node has recently given up a leadership because its entries reached no quorum.
+func (n *privateNode) RecentlySteppedDown() bool { return n.drive.RecentlySteppedDown() }
+
 // IsCutOff reports whether this node has missed several heartbeats from so many voters that the others may have elected a leader.
 func (g *privateGroup) IsCutOff() bool {
 	n := g.node.drive

@@ -86,6 +86,8 @@ type Status struct {
 	Differing []uint64 `json:"differing,omitempty"`
 	// CommitError describes the first group that this node leads and whose commits have stalled.
 	CommitError string `json:"commit_error,omitempty"`
+	// SteppedDown is set if this node has recently given up a leadership because its entries reached no quorum.
+	SteppedDown bool `json:"stepped_down,omitempty"`
 	// SnapshotError and PartialRestore describe the first group whose Snapshot fails repeatedly, or whose Restore has left data unread.
 	SnapshotError  string `json:"snapshot_error,omitempty"`
 	PartialRestore string `json:"partial_restore,omitempty"`

@@ -7,17 +7,33 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// markStalledLinks marks the members that a leader's entries do not reach. They cannot report that themselves, because heartbeats
-// arrive. Either end may be at fault, so they still count as available, which allows draining that leader.
+// markStalledLinks marks the members that a leader's entries do not reach, and the leaders that have stepped down for that reason.
+// Either end may be at fault, so they are only degraded, which allows a rolling restart.
 func markStalledLinks(rows []Row, responses []Response) {
 	for i := range rows {
 		r := &rows[i]
-		isStalled := func(p admin.Peer) bool { return p.ID == r.ID && p.Stalled }
-		for _, a := range responses {
-			if r.Healthy && a.Status != nil && a.Status.Summary.Leading > 0 && slices.ContainsFunc(a.Status.Peers, isStalled) {
-				r.Healthy, r.onlyDegraded = false, true
-				r.Error = fmt.Sprintf("receives heartbeats but no entries from member %d; check the network and its MTU", a.Member.ID)
-			}
+		if problem := linkProblem(r.ID, responses); r.Healthy && problem != "" {
+			r.Healthy, r.Error, r.onlyDegraded = false, problem+"; check the network and its MTU", true
 		}
 	}
+}
+
+// linkProblem describes the evidence that a member has a stalled link, or returns "".
+func linkProblem(member uint64, responses []Response) (problem string) {
+	for _, a := range responses {
+		if a.cannotReplicateTo(member) {
+			return fmt.Sprintf("receives heartbeats but no entries from member %d", a.Member.ID)
+		}
+		if a.Member.ID == member && a.Status != nil && a.Status.SteppedDown {
+			problem = "recently stepped down because its entries did not reach a quorum"
+		}
+	}
+	return problem
+}
+
+// cannotReplicateTo reports whether the responder is a leader whose entries do not reach a member. That member cannot report this
+// itself, because heartbeats arrive.
+func (a *Response) cannotReplicateTo(member uint64) bool {
+	isStalled := func(p admin.Peer) bool { return p.ID == member && p.Stalled }
+	return a.Status != nil && a.Status.Summary.Leading > 0 && slices.ContainsFunc(a.Status.Peers, isStalled)
 }

@@ -24,6 +24,17 @@ func (s voterSet) spare() int {
 	return count - (len(s.voters)/2 + 1)
 }
 
+// withoutStalled returns s without the available members that get no entries from a leader among the voters. They cannot help to commit.
+func (s voterSet) withoutStalled(responses []Response) voterSet {
+	s.available = slices.Clone(s.available)
+	for _, a := range responses {
+		if slices.Contains(s.voters, a.Member.ID) {
+			s.available = slices.DeleteFunc(s.available, a.cannotReplicateTo)
+		}
+	}
+	return s
+}
+
 // voterSets returns the sets of group 1 and of all shards. rows must describe group 1.
 func voterSets(responses []Response, rows []Row) []voterSet {
 	var first voterSet
@@ -35,10 +46,10 @@ func voterSets(responses []Response, rows []Row) []voterSet {
 			first.available = append(first.available, rows[i].ID)
 		}
 	}
-	sets := []voterSet{first}
+	sets := []voterSet{first.withoutStalled(responses)}
 	if p := placementIn(rows); p != nil {
 		for _, s := range p.Shards {
-			sets = append(sets, voterSet{voters: s.Voters, available: s.ready})
+			sets = append(sets, voterSet{voters: s.Voters, available: s.ready}.withoutStalled(responses))
 		}
 	}
 	return sets

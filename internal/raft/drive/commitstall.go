@@ -5,6 +5,10 @@ import "time"
 // commitStallTimeouts is the number of election timeouts without commit progress after which a leader is unhealthy.
 const commitStallTimeouts = 4
 
+// stepDownReportTimeouts is the number of election timeouts for which the status shows a step-down. It covers the election, the
+// clients' retries and commitStallTimeouts, so that a next leader with the same fault reports its own stall by then.
+const stepDownReportTimeouts = 20
+
 // CommitStall returns for how long this leader has had uncommitted entries and committed none, and whether that is unhealthy.
 func (g *Group) CommitStall() (_ time.Duration, isUnhealthy bool) {
 	if !g.IsLeader() {
@@ -47,7 +51,12 @@ func (d *Driver) stepDown() {
 	d.backoffs.blocked.Start(now, timeout)
 	d.abstainUntil = now + retryTimeouts*timeout
 	d.Node.SteppedDown.Store(true)
+	d.Node.Peers.steppedDownUntil.Store(now + stepDownReportTimeouts*timeout)
 }
+
+// RecentlySteppedDown reports whether a leader on this node has stepped down within stepDownReportTimeouts. A commit does not end
+// that early, because small entries may pass where large ones are lost.
+func (n *Node) RecentlySteppedDown() bool { return n.Peers.Ticks() < n.Peers.steppedDownUntil.Load() }
 
 // abstains reports whether the election timer is suspended after stepDown. The replica still votes.
 func (d *Driver) abstains() bool { return !d.IsLeader() && d.Node.Peers.Ticks() < d.abstainUntil }

@@ -20,6 +20,8 @@ type Peers struct {
 	known atomic.Pointer[map[uint64]*peer] // replaced as a whole when a peer is heard for the first time
 	// shortageUntil is the tick until which some peer may lack disk space. After it, commands skip Group.needsFullPeer.
 	shortageUntil atomic.Int64
+	// steppedDownUntil is the tick until which Node.RecentlySteppedDown is true.
+	steppedDownUntil atomic.Int64
 	// mayBeCutOff is set if View.CutOff is set in any group, or a peer has just been marked silent. Only the first event loop uses it.
 	mayBeCutOff bool
 }

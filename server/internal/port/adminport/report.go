@@ -93,6 +93,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	if s := a.backend.Node.Slowness(); s != nil {
 		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}
 	}
+	st.SteppedDown = private.Of(a.backend.Node).RecentlySteppedDown()
 	ready := a.backend.Ready(0)
 	st.State = stateOf(ready)
 	if errors.Is(ready, node.ErrRejoining) && a.backend.DefaultGroup.Ready() == nil { // only other groups have not admitted this node yet
