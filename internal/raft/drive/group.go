@@ -240,7 +240,7 @@ func (g *Group) Fail(err error) {
 
 func (g *Group) failPermanently(err error) {
 	reason, _ := errors.AsType[*applyerror.Reason](err)
-	f, leads := &failure{text: err.Error(), reason: reason, code: errcode.Of(err)}, g.IsLeader()
+	f, leads := &failure{text: applyerror.Printable(err).Error(), reason: reason, code: errcode.Of(err)}, g.IsLeader()
 	if !g.stop(f) {
 		return
 	}
