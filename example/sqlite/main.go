@@ -9,7 +9,6 @@ import (
 	"database/sql"
 	"encoding/gob"
 	"errors"
-	"fmt"
 	"io"
 	"net/url"
 	"path/filepath"
@@ -144,7 +143,7 @@ func (l *Ledger) checkIntegrity() error {
 		return err
 	}
 	if result != "ok" {
-		return fmt.Errorf("%w: %q", statemachine.ErrCorrupt, result)
+		return errors.Join(statemachine.ErrCorrupt, errors.New(result))
 	}
 	return nil
 }
