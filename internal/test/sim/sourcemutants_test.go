@@ -84,8 +84,8 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/statecommits.go", "	if index > a.stateCommits.index.Load() {\n", "	if index > a.stateCommits.index.Load()+1 {\n"}},
 		under(faultKill).with(onDisk, load(4, 50, 20))},
 	{"on-disk state committed beyond its recorded index", []mutanttest.Edit{
-		{"internal/raft/apply/durable.go", "(records) == 0 {\n		return false, err\n	}\n",
-			"(records) == 0 {\n		return false, err\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
+		{"internal/raft/apply/durable.go", "(records) == 0 {\n		return false, applyerror.Printable(err)\n	}\n",
+			"(records) == 0 {\n		return false, applyerror.Printable(err)\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"log truncated further than its state", []mutanttest.Edit{
 		{"internal/raft/drive/statecommits.go", "	if err := a.group.DiskState.Commit(); err != nil {\n",
