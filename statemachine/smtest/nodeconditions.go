@@ -47,13 +47,12 @@ func (c *check) countChanges(withCopy copies, step int) (changes int, err error)
 		for i := 0; i < len(c.requests) && changes < changesMax; i++ {
 			meta := c.meta(i)
 			meta.Index = uint64(1 + i*step)
-			isEvent := c.isEvent(c.requests[i]) || r.wakesAt(meta.Time)
 
 			before, _ := r.write() // the other checks report a failure of Snapshot
 			if _, err := r.execute(c.requests[i], meta); err != nil {
 				return r.stopped(i, err)
 			}
-			if after, _ := r.write(); !isEvent && !isPermutation(before, after) {
+			if after, _ := r.write(); !c.isEvent(c.requests[i]) && !isPermutation(before, after) {
 				changes++
 			}
 		}
