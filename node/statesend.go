@@ -70,6 +70,8 @@ func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Mes
 		}
 		return err
 	}
+
+	s.awaitMember(to)
 	if err = s.checkRecipient(to); err == nil {
 		defer n.acquireFileSendSlot(to)()
 		_, err = g.snapshots.TakeSnapshot(ctx) // commits the change that has added the peer
@@ -81,6 +83,18 @@ func (s *mapsState) sendFile(ctx context.Context, g *Group, to uint64, m *pb.Mes
 		err = fmt.Errorf("%w: %w", drive.ErrFileUnusable, err)
 	}
 	return index, err
+}
+
+// awaitMember waits until the state lists a new member. Raft replicates to it earlier, while the entry that adds it still waits for
+// the fsync of the commit index. The wait is bounded, because the member may be removed again.
+func (s *mapsState) awaitMember(id uint64) {
+	const electionTimeouts = 10
+	for range electionTimeouts * s.node.options.ElectionTicks {
+		isListed := drive.IsMember(s.group.Applier.Membership().ConfState, id)
+		if isListed || !s.node.awaitWakeup(time.After(s.node.options.Tick), nil) {
+			return
+		}
+	}
 }
 
 // fileSendsMax limits the concurrent transfers to one member. They share one rate, so more would only keep more transactions open, and

@@ -223,8 +223,7 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	if d.CutOff.Load() {
 		rd.Messages = slices.DeleteFunc(rd.Messages, assertsLeadership)
 	}
-	var snapshots []*pb.Message
-	d.sendByPeer(rd.Messages, func(_ uint64, m *pb.Message) { snapshots = append(snapshots, m) })
+	d.sendByPeer(rd.Messages, d.sendSnapshot)
 	d.failChanges(rd.FailedConfChanges)
 	if rd.Transferred != nil {
 		d.finishTransfer(rd.Transferred)
@@ -232,10 +231,6 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	if rd.Apply != nil || len(rd.Reads) > 0 {
 		end := d.applyBacklog.add(rd.Apply)
 		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, commandsEnd: end, Reads: rd.Reads}) // continues in Applier.Do
-	}
-	// The transfer of a state file starts with a commit, which must be queued after the entry that adds the recipient.
-	for _, m := range snapshots {
-		d.sendSnapshot(m.GetTo(), m)
 	}
 	// Wake the log writer last: the Go scheduler runs the most recently woken goroutine first, and the fsync is the slowest
 	// step.

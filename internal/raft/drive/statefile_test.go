@@ -4,9 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -34,24 +31,6 @@ func TestInstalledFileEndsTheShortageAndDropsTheOldSnapshot(t *testing.T) {
 	}
 	if rejects, newest := d.Applier.RejectsCommands(), d.Snapshots.index(); rejects || newest != 0 {
 		t.Errorf("RejectsCommands() = %t, snapshot index = %d; want false and 0", rejects, newest)
-	}
-}
-
-// committingSender requests a commit as soon as a transfer starts.
-type committingSender struct{ *fake }
-
-func (s committingSender) SendSnapshot(uint64, *pb.Message, func(error)) {
-	s.group.RequestSnapshot(func(uint64, error) {})
-}
-
-func TestTransferStartsAfterTheEntriesOfItsReadyAreQueued(t *testing.T) {
-	c := newTestMember(t)
-	c.Group.SnapshotSender, c.tasks = committingSender{c.fake}, nil
-	m := &pb.Message{Type: pb.MsgSnap.Enum(), To: new(uint64(3)), Term: new(uint64(1))}
-
-	c.dispatch(&replica.Ready{Messages: []*pb.Message{m}, Apply: &replica.Apply{}}, c.Node.Clock.Now())
-	if len(c.tasks) != 2 || c.tasks[0].apply == nil {
-		t.Errorf("tasks = %+v, want the entries and then the commit", c.tasks)
 	}
 }
 
