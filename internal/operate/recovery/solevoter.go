@@ -20,6 +20,12 @@ func (v *Verdict) checkSoleVoter() {
 			if slices.Equal(g.State.GetVoters(), []uint64{v.Target.ReplicaID}) {
 				v.lostGroupErr = fmt.Errorf("group %d cannot be recovered from its only voter: restore a backup", id)
 			}
+		case g.hasCustomState && g.ahead != nil:
+			// The node saves this snapshot when it finds its store ahead of the log, even if the log looks intact.
+			v.Done, v.repairsLog = false, true
+			for i := range v.Groups {
+				v.Groups[i].HasQuorum = false // all groups share the WAL, so each may have lost writes
+			}
 		case g.isLogCorrupt:
 			v.Done, v.repairsLog = false, true
 			if g.hasCustomState {

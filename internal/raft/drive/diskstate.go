@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -54,6 +55,27 @@ func (s *Startup) openDiskState() (isAhead bool, err error) {
 	at := g.Applier.state.Position()
 	s.diskStateAtStart.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
 	return s.replacesLog(s.diskStateAtStart.Load()) && !s.predatesLogReset(s.diskStateAtStart.Load()), nil
+}
+
+// snapshotForRecovery saves a sole voter's Store, which has the only copy of the writes that the log has lost. connect recover
+// cannot read a Store, but it can continue the log after a snapshot.
+func (s *Startup) snapshotForRecovery() (err error) {
+	defer s.group.recoverAsError(&err, "state machine snapshot", 0)
+
+	isCurrent := func(m snap.Manifest) bool { return m.Index == s.diskStateAtStart.Load().Index }
+	for range 2 { // the first attempt may be a dry run
+		if slices.ContainsFunc(s.group.Snapshots.Store.List(), isCurrent) {
+			break
+		}
+		w, err := s.group.Applier.createSnapshot(true)
+		if err == nil {
+			_, err = w.Commit()
+		}
+		if err != nil {
+			return fmt.Errorf("save the snapshot of the store that connect recover needs: %w", err)
+		}
+	}
+	return nil
 }
 
 // HasState reports whether a group that has not started has a non-empty on-disk state.

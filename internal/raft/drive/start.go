@@ -53,6 +53,9 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	}
 	hasLostTail, err := d.Startup.checkLog(isDiskStateAhead)
 	if err != nil {
+		if isDiskStateAhead && d.HasUserStore {
+			err = errors.Join(err, d.Startup.snapshotForRecovery())
+		}
 		return false, err
 	}
 	if hasLostTail || !n.mayStartGroups() {
