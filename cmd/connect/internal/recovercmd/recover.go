@@ -250,7 +250,11 @@ func (r *recoverRun) decide(v *recovery.Verdict, apply, abandon bool) error {
 		return r.suggestRecovery(v, abandon)
 	}
 	result, err := v.Apply()
-	cli.KeepOwner(r.ErrOrStderr(), v.Target.Dir)
+	var saved []string
+	if result != nil && result.SavedWAL != "" {
+		saved = append(saved, filepath.Base(result.SavedWAL))
+	}
+	cli.KeepOwner(r.ErrOrStderr(), v.Target.Dir, saved...)
 	if err != nil {
 		return cli.Failf("%w", err)
 	}
