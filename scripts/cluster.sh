@@ -129,6 +129,9 @@ load_settings() {
 		shards) wanted=${CLUSTER_SHARDS:-$value} shards=$value ;;
 		keep) keep=$value ;;
 		esac
+		if [[ $key == app && $wanted != "$value" && $value == */* && ! -e $value ]]; then
+			fail "$value no longer exists; to keep the data, run 'cluster.sh stop', and set app=$wanted in $(settings_file)"
+		fi
 		[[ $wanted == "$value" ]] ||
 			fail "the cluster in $dir has $key=$value, not $wanted; 'cluster.sh clean' removes it"
 	done <"$(settings_file)"

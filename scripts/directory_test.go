@@ -60,6 +60,7 @@ func TestClusterInProjectDirectory(t *testing.T) {
 			fake_start && exit 1
 			mv "$PWD" ../moved
 			cd -P .
+			cluster start 2>&1 | grep 'to keep the data'
 			cluster logs 1
 			cluster kill 1
 			cluster stop
