@@ -164,12 +164,16 @@ func TestReadyMetricIsZeroWithoutTheWAL(t *testing.T) {
 		awaitReady(t, s)
 
 		wal := filepath.Join(cfg.Node.Data, "wal")
-		for _, step := range []struct{ from, to, want string }{{wal, wal + ".away", "0"}, {wal + ".away", wal, "1"}} {
+		for _, step := range []struct{ from, to, ready, deleted string }{
+			{wal, wal + ".away", "0", "1"},
+			{wal + ".away", wal, "1", "0"},
+		} {
 			if err := os.Rename(step.from, step.to); err != nil {
 				t.Fatal(err)
 			}
-			want := `connect_raft_ready{group="1"} ` + step.want
-			proctest.Within(t, waitMax, want, func() bool { return strings.Contains(metricsText(t, cfg, "/metrics"), want) })
+			for _, want := range []string{`connect_raft_ready{group="1"} ` + step.ready, "\nconnect_log_deleted " + step.deleted} {
+				proctest.Within(t, waitMax, want, func() bool { return strings.Contains(metricsText(t, cfg, "/metrics"), want) })
+			}
 		}
 	})
 }

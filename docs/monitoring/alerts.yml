@@ -55,6 +55,14 @@ groups:
           summary: "{{ $labels.job }} has a group that is not serving (group={{ $labels.group }})"
           description: "Run connect status before you restart any node: if the WALs were deleted, the last copy of the data is in memory."
 
+      # A leader with an intact WAL stays ready, but rejects writes if its quorum needs a member without one.
+      - alert: ConnectWALDeleted
+        expr: connect_log_deleted > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The WAL of {{ $labels.instance }} was deleted or moved"
+          description: "Run connect status before you restart any node: the last copy of the data may be in memory."
+
       - alert: ConnectCommitsStalled
         expr: connect_raft_commit_stall_seconds > 10
         labels: {severity: critical}

@@ -295,6 +295,17 @@ tests:
           - {labels: '{job="leader"}', value: 1}
           - {labels: '{job="sum-outage"}', value: 1}
 
+  - name: a deleted WAL is critical on any member
+    interval: 1m
+    input_series:
+      - {series: 'connect_log_deleted{job="connect", instance="a"}', values: "0x2"}
+      - {series: 'connect_log_deleted{job="connect", instance="b"}', values: "0 1 1"}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="ConnectWALDeleted", alertstate="firing", severity="critical"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{instance="b"}', value: 1}
+
   - name: a backup is stale if it is behind or gone
     interval: 1m
     input_series:

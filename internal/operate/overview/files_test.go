@@ -30,3 +30,17 @@ func TestAdviceWhenAllLogsAreDeleted(t *testing.T) {
 		t.Errorf("advice = %+v, want advice to move the directories aside", next)
 	}
 }
+
+// A healthy leader rejects writes once both followers have lost their WALs.
+func TestVerdictWithDeletedLogs(t *testing.T) {
+	responses := three()
+	for i, want := range []string{"the cluster is available", "may be rejecting writes"} {
+		follower := responses[i+1].Status
+		follower.Files.LogDeleted = true
+		follower.Groups[0].NotReady = "the log was deleted"
+
+		if err := overview.Verdict(overview.Rows(responses, 1)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("verdict with %d deleted logs = %v, want %q", i+1, err, want)
+		}
+	}
+}

@@ -308,6 +308,8 @@ func Verdict(rows []Row) error {
 			}
 		}
 	}
+
+	hasDeletedLog := slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.files.LogDeleted })
 	switch shardErr := shardVerdict(rows); {
 	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.cause != causeDenied }):
 		return errors.New("the members require authentication")
@@ -319,6 +321,8 @@ func Verdict(rows []Row) error {
 		return nil
 	case OnlyDiverged(rows):
 		return divergenceVerdict(rows)
+	case serves && hasDeletedLog && 2*unhealthy >= all: // the leader rejects writes if its quorum needs a deleted WAL
+		return fmt.Errorf("the leader may be rejecting writes; %d of %d members are not healthy", unhealthy, all)
 	case serves:
 		return fmt.Errorf("the cluster is available, but %d of %d members are not healthy", unhealthy, all)
 	}

@@ -199,6 +199,8 @@ func (c NodeCollector) collectLog(metrics chan<- prometheus.Metric) {
 		"Size of the WAL entries that have not been compacted.", float64(s.LiveBytes))
 	plain.send("connect_log_full", "1 if the WAL cannot grow because the disk is full.",
 		zeroOrOne(s.Full))
+	plain.send("connect_log_deleted", "1 if the active WAL segment was deleted or moved.",
+		zeroOrOne(private.Of(c.Node).LogDeleted() != nil))
 	plain.send("connect_disk_shortage",
 		"Disk pressure: 0 = none, 1 = retention is reduced, 2 = large writes are rejected, 3 = all writes are rejected.",
 		float64(c.Node.DiskShortage()))
