@@ -57,8 +57,8 @@ func (s *Startup) openDiskState() (isAhead bool, err error) {
 	return s.replacesLog(s.diskStateAtStart.Load()) && !s.predatesLogReset(s.diskStateAtStart.Load()), nil
 }
 
-// snapshotForRecovery saves a sole voter's Store, which has the only copy of the writes that the log has lost. connect recover
-// cannot read a Store, but it can continue the log after a snapshot.
+// snapshotForRecovery saves a sole voter's Store, which may have the only copy of the writes that the log has lost.
+// connect recover cannot read a Store, but it can continue the log after a snapshot.
 func (s *Startup) snapshotForRecovery() (err error) {
 	defer s.group.recoverAsError(&err, "state machine snapshot", 0)
 
@@ -72,7 +72,7 @@ func (s *Startup) snapshotForRecovery() (err error) {
 			_, err = w.Commit()
 		}
 		if err != nil {
-			return fmt.Errorf("save the snapshot of the store that connect recover needs: %w", err)
+			return err
 		}
 	}
 	return nil

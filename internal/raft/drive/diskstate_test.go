@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -109,6 +110,45 @@ func TestLostLogTailInSingleMemberGroup(t *testing.T) {
 		}
 		if retired := d.Node.Retirement() != nil; retired != hasPeers {
 			t.Errorf("HasConfiguredPeers = %t, but retired = %t", hasPeers, retired)
+		}
+	}
+}
+
+// membersStage is an aheadStage with the given membership.
+type membersStage struct {
+	aheadStage
+	members *pb.ConfState
+}
+
+func (s membersStage) Position() apply.Position {
+	at := s.aheadStage.Position()
+	at.Members = s.members
+	return at
+}
+
+// failingSnapshots records whether a snapshot was attempted.
+type failingSnapshots struct {
+	noSnapshots
+	attempted bool
+}
+
+func (s *failingSnapshots) Create(snap.Meta) (SnapshotWriter, error) {
+	s.attempted = true
+	return nil, wal.ErrDiskFull
+}
+
+// A learner may never return, so a sole voter saves its Store before it waits. It also waits if that snapshot fails.
+func TestOnlyASoleVoterSavesItsStoreBeforeItWaits(t *testing.T) {
+	for _, members := range []*pb.ConfState{{Voters: []uint64{1}, Learners: []uint64{2}}, {Voters: []uint64{1, 2}}} {
+		_, d := newCorrupted(t, 4)
+		stage, snapshots := membersStage{aheadStage{d.Applier.state, 1}, members}, &failingSnapshots{}
+		d.Applier.state, d.DiskState, d.Snapshots.Store, d.HasUserStore = stage, stage, snapshots, true
+
+		if mustWait, err := d.Start(); !mustWait || err != nil {
+			t.Errorf("%v: Start() = %t, %v; want true, nil", members, mustWait, err)
+		}
+		if want := len(members.GetVoters()) == 1; snapshots.attempted != want {
+			t.Errorf("%v: snapshot attempted = %t, want %t", members, snapshots.attempted, want)
 		}
 	}
 }

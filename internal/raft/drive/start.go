@@ -52,10 +52,12 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return false, err
 	}
 	hasLostTail, err := d.Startup.checkLog(isDiskStateAhead)
-	if err != nil {
-		if isDiskStateAhead && d.HasUserStore {
-			err = errors.Join(err, d.Startup.snapshotForRecovery())
+	if isDiskStateAhead && d.HasUserStore && len(OtherVoters(d.Startup.knownMembers(), n.ID())) == 0 {
+		if err := d.Startup.snapshotForRecovery(); err != nil { // not fatal, because a learner may still repair the log
+			d.Logger.Error("cannot save the snapshot of the store that connect recover needs", "error", err)
 		}
+	}
+	if err != nil {
 		return false, err
 	}
 	if hasLostTail || !n.mayStartGroups() {
