@@ -67,7 +67,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 			continue
 		}
 		a := cmp.Or(r.filesAdvice(rows, m, adminArg), r.learnerAdvice(m, adminArg), r.downAdvice(rows, adminArg),
-			r.advice(adminArg, m != nil && (hasLeader || hasStopped), current))
+			r.formerMemberAdvice(rows, m), r.advice(adminArg, m != nil && (hasLeader || hasStopped), current))
 		if a != nil && a.waitOnly && r.blocksShard() {
 			continue // waiting does not restore the shard's quorum
 		}
@@ -129,6 +129,20 @@ func adminFlag(rows []Row) string {
 // isUnresponsive reports whether the status request failed without any indication that the node is running.
 func (r *Row) isUnresponsive() bool {
 	return r.Role == RoleUnreachable && r.cause == causeSilent
+}
+
+// formerMemberAdvice covers an unreachable node of a recovered or restored cluster whose membership is unknown. The node may belong
+// to the previous generation, which must not regain a quorum.
+func (r *Row) formerMemberAdvice(rows []Row, m *admin.Membership) *Advice {
+	wasRecovered := slices.ContainsFunc(rows, func(r Row) bool { return r.Generation != "" })
+	isDown := r.ID != 0 && r.isUnresponsive() && !r.peerConnected
+	if m != nil || !wasRecovered || !isDown {
+		return nil
+	}
+
+	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Node %d is unreachable. Start it only if it has been a member since the "+
+		"last recovery or restore: an older data directory can cause split brain. If the only voter has a corrupt log, "+
+		"see \"What to do about damage\" in docs/incidents.md. %s.", r.ID, lastResort)}
 }
 
 // advice returns the advice for one member, or nil. mayReplace is set if the membership is known and a quorum exists. Otherwise

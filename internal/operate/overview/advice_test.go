@@ -172,6 +172,11 @@ func TestNext(t *testing.T) {
 			setDown(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
 		}, []string{"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
+		{"a recovered member does not know its membership, and the former members are down", func(a []overview.Response) {
+			restored(a, "20270101025012-a1f6134a59f5dfd5")
+			setDown(a, 2, 3)
+			a[0].Status.Groups = nil
+		}, []string{"Node 2 is unreachable. Start it only if", "", "Node 3 is unreachable. Start it only if", ""}},
 		{"the members require a token, and one is dead", func(a []overview.Response) {
 			setDown(a, 3)
 			for i := range 2 {
