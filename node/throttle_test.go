@@ -60,6 +60,26 @@ func TestQueuedWritesDoNotStarveOthers(t *testing.T) {
 	})
 }
 
+func TestFollowerRetriesThrottledWritesInOrder(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const round = backlogTimeout * 3 / 5 // the time to apply one write of each worker
+		_, groups := startSlowGroup(t, 1, 0)
+		follower := groups[2]
+		defer startWorkers(t, follower, int(round/tick), tick)()
+		time.Sleep(backlogTimeout)
+
+		for range 5 {
+			time.Sleep(5 * tick) // other callers take the capacity that the previous write has freed
+			ctx, cancel := context.WithTimeout(t.Context(), backlogTimeout)
+			_, err := follower.Propose(ctx, []byte("0s"))
+			cancel()
+			if err != nil {
+				t.Fatalf("a write behind %v of work failed: %v", round, err)
+			}
+		}
+	})
+}
+
 func TestBacklogOfVerySlowWritesStaysLimited(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const cost = backlogTimeout * 2 / 5

@@ -80,6 +80,8 @@ type Call struct {
 	IsThrottled bool
 	// MayQueue is set by the Limiter if the caller waits for capacity instead of being rejected.
 	MayQueue bool
+	// awaitsCapacity is set while the command is retried because the leader is overloaded; see sendCalls.
+	awaitsCapacity bool
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
 	// reservedMemory is what reserveMemory has reserved for the command, in bytes.

@@ -77,22 +77,36 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	d.core.Requeue(unsent)
 }
 
+// separateFramesMax limits the frames in which one sendCalls retries a single command.
+const separateFramesMax = 256
+
 // sendCalls claims calls and sends them, in frames of about EntryBytes. It returns the calls that were certainly not
 // sent, still claimed.
+//
+// Commands that wait for an overloaded leader get its capacity in order: new ones queue behind them until the next tick, and the
+// oldest get a frame each. In a shared frame, a rejection would not return until the admitted commands were applied.
 func (d *Driver) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
+	hasQueue := kind == KindForward && len(d.retries) > 0 && d.retries[0].(*Call).awaitsCapacity
 	calls := all[:0]
 	for _, c := range all {
+		if hasQueue && c.Retry && !c.System && !c.awaitsCapacity {
+			c.awaitsCapacity = true
+			d.retries = append(d.retries, c)
+			continue
+		}
 		if !c.Claim() {
 			c.Finish(Result{}, ErrNoLeader) // the caller has canceled, and never sees this error
 			continue
 		}
 		calls = append(calls, c)
 	}
-	for len(calls) > 0 {
+
+	for frames := 0; len(calls) > 0; frames++ {
+		isSeparate := calls[0].awaitsCapacity && frames < separateFramesMax
 		n, size := 0, 0
 		for n < len(calls) {
 			need := calls[n].Command().Size()
-			if n > 0 && size+need > d.Node.EntryBytes {
+			if n > 0 && (isSeparate || size+need > d.Node.EntryBytes) {
 				break
 			}
 			size += need
@@ -353,6 +367,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		case f.kind == KindQuery && retryable:
 			reads = append(reads, c)
 		case c.Retry && retryable:
+			c.awaitsCapacity = !isNotLeaderReply(reply)
 			c.Unclaim()
 			retries = append(retries, c)
 		case isNotLeaderReply(reply):
