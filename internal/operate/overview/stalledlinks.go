@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// markStalledLinks marks the members that a leader's entries do not reach, and the leaders that have stepped down for that reason.
+// markStalledLinks marks the members with a stalled link from or to a leader, and the leaders that have stepped down for that reason.
 // Either end may be at fault, so they are only degraded, which allows a rolling restart.
 func markStalledLinks(rows []Row, responses []Response) {
 	for i := range rows {
@@ -24,6 +24,10 @@ func linkProblem(member uint64, responses []Response) (problem string) {
 		if a.cannotReplicateTo(member) {
 			return fmt.Sprintf("receives heartbeats but no entries from member %d", a.Member.ID)
 		}
+		cannotForward := func(own Response) bool { return own.Member.ID == member && own.hasStalledLinkTo(a.Member.ID) }
+		if a.leadsAnyGroup() && slices.ContainsFunc(responses, cannotForward) {
+			problem = fmt.Sprintf("cannot forward writes to member %d", a.Member.ID)
+		}
 		if a.Member.ID == member && a.Status != nil && a.Status.SteppedDown {
 			problem = "recently stepped down because its entries did not reach a quorum"
 		}
@@ -34,6 +38,12 @@ func linkProblem(member uint64, responses []Response) (problem string) {
 // cannotReplicateTo reports whether the responder is a leader whose entries do not reach a member. That member cannot report this
 // itself, because heartbeats arrive.
 func (a *Response) cannotReplicateTo(member uint64) bool {
+	return a.leadsAnyGroup() && a.hasStalledLinkTo(member)
+}
+
+func (a *Response) leadsAnyGroup() bool { return a.Status != nil && a.Status.Summary.Leading > 0 }
+
+func (a *Response) hasStalledLinkTo(member uint64) bool {
 	isStalled := func(p admin.Peer) bool { return p.ID == member && p.Stalled }
-	return a.Status != nil && a.Status.Summary.Leading > 0 && slices.ContainsFunc(a.Status.Peers, isStalled)
+	return a.Status != nil && slices.ContainsFunc(a.Status.Peers, isStalled)
 }

@@ -48,3 +48,15 @@ func TestStepDownFailsOnlyPlainStatus(t *testing.T) {
 		t.Errorf("the verdict is %v, and %v with --wait; want an error and nil", plain, wait)
 	}
 }
+
+func TestStalledLinkToTheLeaderFailsOnlyPlainStatus(t *testing.T) {
+	responses := shardedResponses(3)
+	responses[0].Status.Summary.Leading = 1
+	follower := responses[1].Status
+	follower.Summary.Leading, follower.Peers = 0, []admin.Peer{{ID: 1, Stalled: true}}
+
+	rows := Rows(responses, firstGroup)
+	if plain, wait := Verdict(rows), Verdict(IgnoreDegraded(rows)); plain == nil || wait != nil {
+		t.Errorf("the verdict is %v, and %v with --wait; want an error and nil", plain, wait)
+	}
+}
