@@ -64,6 +64,8 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 		}
 		for _, file := range files {
 			source := strings.ReplaceAll(read(t, file), "the same connect restore command", "") // one node can detect that it was interrupted
+			// A sole voter has the view of the entire cluster, and has no status once its start has failed.
+			source = strings.ReplaceAll(source, "only voter, so its log cannot be repaired from a peer; run connect recover", "")
 			if line := changes.FindString(source); line != "" && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s has advice that belongs in package overview: %s", file, strings.TrimSpace(line))
 			}
