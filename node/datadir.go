@@ -96,10 +96,10 @@ func (d dataDir) checkUnlocked() error {
 	return nil // the WAL does not exist yet, or wal.Open will report the error
 }
 
-// hasStates reports whether any group has a state on disk.
+// hasStates reports whether any group may have a state on disk.
 func (d dataDir) hasStates() bool {
 	entries, err := os.ReadDir(d.path(datadir.State))
-	return err == nil && len(entries) > 0
+	return len(entries) > 0 || vfs.IsIOError(err)
 }
 
 // statesOnDisk returns the groups that have a state on disk, or one that was set aside.
