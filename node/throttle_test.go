@@ -97,3 +97,22 @@ func TestBacklogOfVerySlowWritesStaysLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowerRetriesDoNotRestartAnOverload(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const cost, workers = backlogTimeout * 2 / 5, 20
+		_, groups := startSlowGroup(t, 1, 1)
+		leader := groups[1]
+		allApplied(t, proposeAsync(leader, 5, cost.String())[:2]) // measures the cost
+		time.Sleep(3 * tick)
+
+		stop := startWorkers(t, groups[2], workers, cost)
+		time.Sleep(4 * cost) // the leader's backlog becomes empty
+		stop()
+
+		time.Sleep(workers / 2 * cost)
+		if s := leader.Status(); s.Applied < s.Commit {
+			t.Errorf("%d entries are still unapplied, want 0", s.Commit-s.Applied)
+		}
+	})
+}

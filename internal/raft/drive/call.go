@@ -82,6 +82,8 @@ type Call struct {
 	MayQueue bool
 	// awaitsCapacity is set while the command is retried because the leader is overloaded; see sendCalls.
 	awaitsCapacity bool
+	// firstRetryAt is a tick, and orders the retries.
+	firstRetryAt int64
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
 	// reservedMemory is what reserveMemory has reserved for the command, in bytes.

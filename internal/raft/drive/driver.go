@@ -32,6 +32,8 @@ type Driver struct {
 
 	// retries holds the commands that are proposed again at the next tick, or when there is a new leader.
 	retries []replica.Proposal
+	// heldRetries counts the calls at the front of retries that takeRetries has left there.
+	heldRetries int
 	// readProbeSent is true once the probe read has been submitted; see publishStatus.
 	readProbeSent bool
 	// deferrable is the value that was last passed to EventQueue.SetDeferrable.
@@ -339,8 +341,7 @@ func (d *Driver) tick(diskStalled bool) {
 }
 
 func (d *Driver) proposeRetries() {
-	if calls := d.retries; len(calls) > 0 {
-		d.retries = nil
+	if calls := d.takeRetries(); len(calls) > 0 {
 		d.propose(calls)
 	}
 }

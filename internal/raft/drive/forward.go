@@ -2,6 +2,7 @@ package drive
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -77,6 +78,34 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	d.core.Requeue(unsent)
 }
 
+// limitDelayTicks is about how long a leader takes to commit new writes, measure their backlog, and set its write limit.
+const limitDelayTicks = 3
+
+// takeRetries removes and returns the calls to retry in this tick, oldest first. It limits the commands that wait for an
+// overloaded leader, which would admit all of them as soon as its backlog is empty. Those that stay do not delay new commands.
+func (d *Driver) takeRetries() (due []replica.Proposal) {
+	for _, p := range d.retries {
+		c := p.(*Call)
+		c.firstRetryAt = cmp.Or(c.firstRetryAt, d.Node.Peers.Ticks())
+	}
+	slices.SortStableFunc(d.retries, func(a, b replica.Proposal) int {
+		return cmp.Compare(a.(*Call).firstRetryAt, b.(*Call).firstRetryAt)
+	})
+
+	limit := (d.WriteCapacity() + limitDelayTicks - 1) / limitDelayTicks
+	var held []replica.Proposal
+	for _, p := range d.retries {
+		c, isFull := p.(*Call), limit > 0 && int64(len(due)) >= limit
+		if isFull && c.awaitsCapacity && !c.System && !c.Withdrawn() {
+			held = append(held, p)
+		} else {
+			due = append(due, p)
+		}
+	}
+	d.retries, d.heldRetries = held, len(held)
+	return due
+}
+
 // separateFramesMax limits the frames in which one sendCalls retries a single command.
 const separateFramesMax = 256
 
@@ -86,7 +115,7 @@ const separateFramesMax = 256
 // Commands that wait for an overloaded leader get its capacity in order: new ones queue behind them until the next tick, and the
 // oldest get a frame each. In a shared frame, a rejection would not return until the admitted commands were applied.
 func (d *Driver) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent []*Call) {
-	hasQueue := kind == KindForward && len(d.retries) > 0 && d.retries[0].(*Call).awaitsCapacity
+	hasQueue := kind == KindForward && len(d.retries) > d.heldRetries && d.retries[d.heldRetries].(*Call).awaitsCapacity
 	calls := all[:0]
 	for _, c := range all {
 		if hasQueue && c.Retry && !c.System && !c.awaitsCapacity {
