@@ -54,7 +54,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	hasLostTail, err := d.Startup.checkLog(isDiskStateAhead)
 	if isDiskStateAhead && d.HasUserStore && len(OtherVoters(d.Startup.knownMembers(), n.ID())) == 0 {
 		if err := d.Startup.snapshotForRecovery(); err != nil { // not fatal, because a learner may still repair the log
-			d.Logger.Error("cannot save the snapshot of the store that connect recover needs", "error", err)
+			d.Logger.Error("cannot save the snapshot of the store that a repair of the log needs", "error", err)
 		}
 	}
 	if err != nil {
