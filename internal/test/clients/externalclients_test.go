@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,9 @@ func TestRedisCLI(t *testing.T) {
 	// Without a terminal, redis-cli omits types by default.
 	cli := command(t, "redis-cli", append(options(t, start(t).Nodes[1]), "--no-raw")...)
 	cli.Stdin = strings.NewReader(commands.String())
-	out := run(t, cli)
+
+	// After a reply that took half a second or more, redis-cli prints the elapsed time.
+	out := regexp.MustCompile(`(?m)^\(\d+\.\d\ds\)$`).ReplaceAllString(run(t, cli), "")
 	if got, want := strings.Fields(out), strings.Fields(replies.String()); !slices.Equal(got, want) {
 		t.Errorf("redis-cli printed\n%s\nwant\n%s", out, replies.String())
 	}
