@@ -9,8 +9,9 @@ type Audit struct {
 	// QueriedAdded is set by a query of an index that could be incomplete in production. HoldsBuilds makes such queries fail.
 	QueriedAdded atomic.Bool
 	HoldsBuilds  bool
-	// QueriedRemoved is an index that was queried although the active version has removed it, or nil.
-	QueriedRemoved atomic.Pointer[Declaration]
+	// QueriedRemoved holds the *Declaration of an index that was queried although the active version has removed it.
+	// An atomic.Pointer would be instantiated again in the main package of every service.
+	QueriedRemoved atomic.Value
 	// ModifiedScanned is set once an atomic write has modified an element that it had only scanned.
 	ModifiedScanned bool
 	// Copied is the number of elements that the last atomic write copied, and Changed is the number of its changes to such elements.

@@ -44,7 +44,7 @@ func (r *replica) applyAudited(i int) error {
 		r.queries = append(r.queries, i)
 	}
 
-	removed := audit.QueriedRemoved.Load()
+	removed, _ := audit.QueriedRemoved.Load().(*typed.Declaration)
 	switch {
 	case err != nil:
 		return err
