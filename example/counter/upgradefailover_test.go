@@ -39,14 +39,13 @@ func TestUpgradeWithAKilledLeader(t *testing.T) {
 			}
 			l := startLoad(4, c.Nodes)
 			l.progressed(t, c)
-			moveLeadership(c, victim)
-			before, _ := victim.Status()
+			term := moveLeadership(c, victim)
 			c.Kill(victim)
 
 			c.Await("the survivors follow one new leader", func() bool {
 				a, isUpA := survivors[0].Status()
 				b, isUpB := survivors[1].Status()
-				if !isUpA || !isUpB || a.Term != b.Term || a.Term <= before.Term {
+				if !isUpA || !isUpB || a.Term != b.Term || a.Term <= term {
 					return false
 				}
 				if a.Role == "leader" && b.Role == "leader" {
@@ -63,12 +62,18 @@ func TestUpgradeWithAKilledLeader(t *testing.T) {
 	}
 }
 
-// moveLeadership makes a node the leader. It repeats the request, which fails during an election.
-func moveLeadership(c *proctest.Cluster, to *proctest.Node) {
+// moveLeadership makes a node the leader. It repeats the request, which fails during an election. It returns the term
+// in which the node led, because a later status may already show a successor's term.
+func moveLeadership(c *proctest.Cluster, to *proctest.Node) (term uint64) {
 	c.Await("the leadership transfer", func() bool {
+		if status, isUp := to.Status(); isUp && status.Role == "leader" {
+			term = status.Term
+			return true
+		}
+
 		leader := c.Leader()
 		if leader == nil || leader == to {
-			return leader == to
+			return false
 		}
 		body := fmt.Sprintf(`{"group":1,"to":%d}`, to.ID)
 		if response, err := http.Post("http://"+leader.Admin+"/v1/transfer", "application/json", strings.NewReader(body)); err == nil {
@@ -76,4 +81,5 @@ func moveLeadership(c *proctest.Cluster, to *proctest.Node) {
 		}
 		return false
 	})
+	return term
 }
