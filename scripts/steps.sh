@@ -119,7 +119,7 @@ latest_release=${releases[${#releases[@]} - 1]}
 
 # slow_under_race has the packages that take minutes under the race detector.
 slow_under_race=(./cmd/connect ./internal/storage/diskstate ./internal/test/shards ./internal/test/situations ./internal/test/torture
-	./node ./statemachine/smtest)
+	./node ./server/tracing ./snap ./statemachine/smtest)
 
 # module is the directory of the module that is tested.
 module=.
