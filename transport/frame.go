@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/rawio"
 )
 
 // A frame is a header and a payload. All numbers are little-endian.
@@ -108,6 +110,7 @@ func parseFrameHeader(b []byte, limit int64) (frameHeader, error) {
 // one read. It is used by one goroutine.
 type frameReader struct {
 	conn   net.Conn
+	in     io.Reader // reads from conn
 	limit  int64
 	buffer []byte
 	start  int // unread bytes are buffer[start:end]
@@ -119,7 +122,7 @@ type frameReader struct {
 }
 
 func newFrameReader(conn net.Conn, limit int64, bufferBytes int) *frameReader {
-	return &frameReader{conn: conn, limit: limit, buffer: make([]byte, bufferBytes)}
+	return &frameReader{conn: conn, in: rawio.Reader(conn), limit: limit, buffer: make([]byte, bufferBytes)}
 }
 
 // next returns the next frame. The payload is newly allocated with its exact size and belongs to the caller, so
@@ -187,7 +190,7 @@ func (r *frameReader) read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return r.conn.Read(p)
+	return r.in.Read(p)
 }
 
 func (r *frameReader) refresh(now time.Time) error {

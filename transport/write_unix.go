@@ -2,14 +2,18 @@
 
 package transport
 
-import "syscall"
+import (
+	"syscall"
+
+	"github.com/connectraft/connect/internal/system/rawio"
+)
 
 // writeNow writes as much of p as the kernel accepts without blocking, and returns that count. The next
 // blocking write reports any error.
 func writeNow(c syscall.RawConn, p []byte) (n int) {
 	_ = c.Write(func(fd uintptr) bool {
-		n, _ = syscall.Write(int(fd), p)
+		n = rawio.Write(fd, p)
 		return true
 	})
-	return max(n, 0)
+	return n
 }

@@ -41,6 +41,9 @@ func (r *reader) Read(b []byte) (int, error) {
 	r.buffer = nil
 	switch {
 	case err != nil:
+		if op, ok := err.(*net.OpError); ok {
+			op.Op = "read" // package net reports "raw-read"
+		}
 		return 0, err
 	case r.errno != 0:
 		return 0, &net.OpError{Op: "read", Net: "tcp", Source: r.conn.LocalAddr(), Addr: r.conn.RemoteAddr(),
@@ -60,19 +63,23 @@ func TryWriter(conn net.Conn) func([]byte) int {
 	}
 	var buffer []byte
 	var n int
-	write := func(fd uintptr) { // created once, so that a call allocates nothing
-		if len(buffer) > bytesMax {
-			n, _ = syscall.Write(int(fd), buffer)
-		} else {
-			n, _ = call(syscall.SYS_WRITE, fd, buffer)
-		}
-	}
+	write := func(fd uintptr) { n = Write(fd, buffer) } // created once, so that a call allocates nothing
 	return func(b []byte) int {
 		buffer, n = b, 0
 		_ = raw.Control(write) // unlike raw.Write, it ignores the deadline of an earlier write
 		buffer = nil
-		return max(n, 0)
+		return n
 	}
+}
+
+// Write writes to a non-blocking socket, and returns the number of bytes written. That is 0 after an error.
+func Write(fd uintptr, b []byte) (n int) {
+	if len(b) > bytesMax {
+		n, _ = syscall.Write(int(fd), b)
+	} else {
+		n, _ = call(syscall.SYS_WRITE, fd, b)
+	}
+	return max(n, 0)
 }
 
 // rawConn returns nil unless conn is a plain TCP connection.

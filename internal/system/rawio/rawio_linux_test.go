@@ -51,8 +51,12 @@ func TestReadErrors(t *testing.T) {
 	reader := rawio.Reader(local)
 	expect := func(want error) {
 		t.Helper()
-		if n, err := reader.Read(make([]byte, 1)); n != 0 || !errors.Is(err, want) {
+		n, err := reader.Read(make([]byte, 1))
+		if n != 0 || !errors.Is(err, want) {
 			t.Errorf("Read returned %d, %v, want %v", n, err, want)
+		}
+		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "read" {
+			t.Errorf("%q does not name the operation as package net does", err)
 		}
 	}
 	_ = local.SetReadDeadline(time.Now().Add(time.Millisecond))
