@@ -32,7 +32,9 @@ var _ drive.StateStore = (*diskState)(nil)
 
 // Open opens the state. A directory with files but without a commit holds an unfinished state, and is emptied.
 func (s *diskState) Open() (found bool, err error) {
-	s.aside, s.hasClusterFile = true, false
+	hasAside, err := anyExists(s.dir + datadir.SetAside)
+	s.aside, s.hasClusterFile = hasAside || err != nil, false
+
 	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the group may have opened it before the WAL reset
 		return false, err
 	}
