@@ -55,7 +55,7 @@ func (b *benchmark) member() harness.Member {
 }
 
 func (b *benchmark) joinWithMemory(ctx context.Context, binary string) error {
-	cost, err := b.join(ctx, binary, nil)
+	cost, err := b.join(ctx, binary, joinHooks{})
 	b.outcome.Record("time to join by snapshot, in s", cost.seconds)
 	b.outcome.Record("peak memory of the sender, in MiB", cost.senderMemory)
 	b.outcome.Record("peak memory of the receiver, in MiB", cost.receiverMemory)
@@ -69,8 +69,16 @@ type joinCost struct {
 	senderSpace, receiverSpace   float64
 }
 
-// join adds a learner, waits until it has caught up, and removes it. onReady, if set, is called before the removal.
-func (b *benchmark) join(ctx context.Context, binary string, onReady func()) (cost joinCost, _ error) {
+// joinHooks are optional functions that join calls after it has measured the cost.
+type joinHooks struct {
+	// onReady is called while the learner is still running.
+	onReady func()
+	// onKilled is called before the learner is removed and its files are deleted.
+	onKilled func() error
+}
+
+// join adds a learner, waits until it has caught up, kills it, and removes it.
+func (b *benchmark) join(ctx context.Context, binary string, hooks joinHooks) (cost joinCost, _ error) {
 	a, err := servers.Addresses(3)
 	if err != nil {
 		return cost, err
@@ -96,13 +104,17 @@ func (b *benchmark) join(ctx context.Context, binary string, onReady func()) (co
 		return cost, err
 	}
 	cost = joinCost{time.Since(start).Seconds(), senderMemory(), receiverMemory(), senderSpace(), receiverSpace()}
-	if onReady != nil {
-		onReady()
+
+	if hooks.onReady != nil {
+		hooks.onReady()
 	}
 	if _, err := b.group.Fail(index, trial.Killed); err != nil {
 		return cost, err
 	}
-	return cost, errors.Join(b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID)), os.RemoveAll(dir))
+	if hooks.onKilled != nil {
+		err = hooks.onKilled()
+	}
+	return cost, errors.Join(err, b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID)), os.RemoveAll(dir))
 }
 
 func (b *benchmark) changeMembers(ctx context.Context, change string) error {

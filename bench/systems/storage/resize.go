@@ -26,7 +26,7 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 		return err
 	}
 	b.outcome.Metrics = nil // The time to fill is not comparable, because other systems receive every value over the network.
-	cost, err := b.join(ctx, binary, nil)
+	cost, err := b.join(ctx, binary, joinHooks{onKilled: func() error { return b.writeAtFixedRate(ctx) }})
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 	if err := b.restartAtDefaultRate(ctx); err != nil {
 		return err
 	}
-	if cost, err = b.join(ctx, binary, nil); err != nil {
+	if cost, err = b.join(ctx, binary, joinHooks{}); err != nil {
 		return err
 	}
 	b.outcome.Record("join at the default rate, in s", cost.seconds)
@@ -47,23 +47,29 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 	return b.deleteMost(ctx)
 }
 
-// joinDuringWrites compares the latency of writes to random keys with and without a join. Their rate is fixed, so that a pause counts
-// for every write that it delays.
-func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
+// writeAtFixedRate measures the latency of writes to random keys. Their rate is fixed, so that a pause counts for every write that it
+// delays. It must run at the same point as etcd's measurement: after the first join, and before any large file is deleted.
+func (b *benchmark) writeAtFixedRate(ctx context.Context) error {
 	writers := b.row
 	writers.Rate = trial.WriteRate
-	alone, err := writers.Run(ctx, b.dial)
+	result, err := writers.Run(ctx, b.dial)
 	if err != nil {
 		return err
 	}
-	if err := writers.Profile(ctx, b.dial, b.profiles, map[string]trial.Profiler{"leader": b.node.Profile}); err != nil {
-		return err
-	}
+
+	b.outcome.Record(trial.WriteP99, result.Writes.P99)
+	return writers.Profile(ctx, b.dial, b.profiles, map[string]trial.Profiler{"leader": b.node.Profile})
+}
+
+// joinDuringWrites measures a join under the load of writeAtFixedRate.
+func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
+	writers := b.row
+	writers.Rate = trial.WriteRate
 	writers.WarmUp, writers.Duration = 0, time.Hour
 	writing, stop := context.WithCancel(ctx)
 	result := make(chan *load.Result)
 	go func() { result <- load.Run(writing, writers.Plan, b.dial, func(load.Second) {}) }()
-	cost, err := b.join(ctx, binary, stop)
+	cost, err := b.join(ctx, binary, joinHooks{onReady: stop})
 	stop()
 	during := <-result
 	if len(during.Failures) > 0 {
@@ -71,7 +77,6 @@ func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
 	}
 	b.outcome.Record("join at the default rate with 1,000 writes/s, in s", cost.seconds)
 	b.outcome.Record("p99 of those writes, in ms", during.Writes.P99)
-	b.outcome.Record(trial.WriteP99, alone.Writes.P99)
 	b.recordPeaks("the join with writes", cost)
 	return err
 }
