@@ -91,13 +91,18 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request,
 	if inSession { // the group keeps the response for retries, so the caller must not share it
 		return request.ConvertResponse(bytes.Clone(result.Answer)), nil
 	}
-	return request.ConvertResponse(s.cloneIfForwarded(request.Group, result.Answer)), nil
+	return request.ConvertResponse(s.cloneIfForwarded(&request, result.Answer)), nil
 }
+
+// largeReadBytes is the size above which the response to a read is not copied. Reads are forwarded only during a blocking
+// snapshot, and the strings that a typed command decodes from a large response do not share its memory.
+const largeReadBytes = 64 << 10
 
 // cloneIfForwarded copies the response to a forwarded command. Such responses share the buffer of one peer message, and the
 // decoded strings would keep that entire buffer alive.
-func (s *Server) cloneIfForwarded(g *node.Group, response []byte) []byte {
-	if g.Leader() == s.backend.Config.Node.ID {
+func (s *Server) cloneIfForwarded(request *backend.Request, response []byte) []byte {
+	isLargeRead := request.Kind == commands.Read && len(response) > largeReadBytes
+	if isLargeRead || request.Group.Leader() == s.backend.Config.Node.ID {
 		return response
 	}
 	return bytes.Clone(response)
@@ -160,7 +165,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.request.ConvertResponse(p.server.cloneIfForwarded(p.request.Group, result.Answer)), nil
+	return p.request.ConvertResponse(p.server.cloneIfForwarded(&p.request, result.Answer)), nil
 }
 
 // Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not
