@@ -4,6 +4,7 @@ package adapter
 import (
 	"context"
 	"errors"
+	"unsafe"
 
 	kine "github.com/k3s-io/kine/pkg/server"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -121,8 +122,10 @@ func (b *backend) DbSize(ctx context.Context) (int64, error) {
 	return status.Bytes, etcdError(err)
 }
 
+// keyValue converts a decoded record. The result shares the memory of r.Value, which kine and gRPC only read.
 func keyValue(key string, r kubestore.Record) *kine.KeyValue {
-	return &kine.KeyValue{Key: key, Value: []byte(r.Value), CreateRevision: r.Created, ModRevision: r.Modified,
+	value := unsafe.Slice(unsafe.StringData(r.Value), len(r.Value))
+	return &kine.KeyValue{Key: key, Value: value, CreateRevision: r.Created, ModRevision: r.Modified,
 		Version: r.Version, Lease: r.TTL}
 }
 
