@@ -27,9 +27,9 @@ func (a *admission) init(g *Group, node *budget) {
 
 	// Queued callers reduce the others' limit by up to half. Two full limits, and a third for forwarded writes, would add up to
 	// the whole request timeout.
-	a.queueThrottle.currentMax = g.queuedWriteLimit
+	a.queueThrottle.currentMax = g.throttleLimit
 	a.throttle.currentMax = func() int64 {
-		limit := g.writeLimit()
+		limit := g.throttleLimit()
 		return limit - min(limit, a.queueThrottle.commands())/2
 	}
 }

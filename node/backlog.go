@@ -24,24 +24,26 @@ func (g *Group) localLeader() *drive.Driver {
 	return g.drive
 }
 
-// writeLimit returns the limit for new writes, or 0 if there is none.
-func (g *Group) writeLimit() int64 {
+// throttleLimit returns the limit for throttled writes, or 0 if there is none. It outlasts an overload for the callers that are
+// still queued.
+func (g *Group) throttleLimit() int64 {
 	if leader := g.localLeader(); leader != nil {
-		return leader.WriteLimit()
+		return cmp.Or(leader.RecoveryLimit(), leader.WriteCapacity())
 	}
 	return 0
 }
 
-// queuedWriteLimit is writeLimit for the callers that are already queued. Admitting them all as soon as the backlog is empty
-// would start the next overload.
-func (g *Group) queuedWriteLimit() int64 {
-	if leader := g.localLeader(); leader != nil {
-		return cmp.Or(leader.WriteLimit(), leader.WriteCapacity())
-	}
-	return 0
-}
-
-// mustThrottle reports whether a new call needs capacity in a throttle.
+// mustThrottle reports whether a new call needs capacity in a throttle. Once the backlog is applied, that is only so for calls
+// that the throttle delays and does not fail.
 func (g *Group) mustThrottle(c *drive.Call) bool {
-	return !c.ResponseMemory.IsRead && !c.System && g.writeLimit() > 0 && !typed.IsTick(c.Payload)
+	if c.ResponseMemory.IsRead || c.System {
+		return false
+	}
+	leader := g.localLeader()
+	if leader == nil || leader.RecoveryLimit() == 0 || typed.IsTick(c.Payload) {
+		return false
+	}
+
+	senderRetries := c.Session != nil && c.Session.Owner == nil
+	return c.MayQueue || senderRetries || leader.WriteLimit() > 0
 }

@@ -327,8 +327,8 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 
 // waitForCapacity is the blocking variant of Reserve.
 func (g *Group) waitForCapacity(ctx context.Context, c *drive.Call) error {
+	c.MayQueue = true
 	if c.IsThrottled = g.mustThrottle(c); c.IsThrottled {
-		c.MayQueue = true
 		if err := g.admission.queueThrottle.wait(ctx, 0); err != nil {
 			return err
 		}

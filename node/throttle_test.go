@@ -3,9 +3,11 @@ package node_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -113,6 +115,52 @@ func TestFollowerRetriesDoNotRestartAnOverload(t *testing.T) {
 		time.Sleep(workers / 2 * cost)
 		if s := leader.Status(); s.Applied < s.Commit {
 			t.Errorf("%d entries are still unapplied, want 0", s.Commit-s.Applied)
+		}
+	})
+}
+
+func TestRetriesAreAdmittedGraduallyAfterAnOverload(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const cost = backlogTimeout * 2 / 5
+		_, groups := startSlowGroup(t, 1)
+		g := groups[1]
+		session, err := g.OpenSession(background(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		allApplied(t, proposeAsync(g, 5, cost.String()))
+
+		for i := range uint64(20) {
+			private.Of(g).GoSession("", session.ID(), i+1, 0, []byte(cost.String())).Discard()
+		}
+		if inflight := g.Status().Inflight; inflight < 1 || inflight > 2 {
+			t.Errorf("%d retries were admitted, want 1 or 2", inflight)
+		}
+	})
+}
+
+func TestFollowerCompletesWritesDuringAnOverload(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const cost, writes, measured = 4 * tick, 200, 50
+		_, groups := startSlowGroup(t, 1, 1)
+
+		// Writes arrive twice as fast as they are applied, so at most half can succeed.
+		var callers sync.WaitGroup
+		var succeeded atomic.Int64
+		for i := range writes {
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), backlogTimeout)
+				defer cancel()
+				if _, err := groups[2].Propose(ctx, []byte(cost.String())); err == nil && i >= writes-measured {
+					succeeded.Add(1)
+				}
+			})
+			time.Sleep(cost / 2)
+		}
+		callers.Wait()
+
+		if got := succeeded.Load(); got < measured/4 {
+			t.Errorf("%d of the last %d writes succeeded, want at least %d", got, measured, measured/4)
 		}
 	})
 }

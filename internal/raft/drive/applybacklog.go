@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,8 @@ type applyBacklog struct {
 	capacity atomic.Int64
 	// writeLimit is valid until Applier.Commands reaches limitedUntil.
 	writeLimit, limitedUntil atomic.Int64
+	// recoveredAt is the tick at which RecoveryLimit ends.
+	recoveredAt atomic.Int64
 }
 
 type applySample struct {
@@ -106,6 +109,7 @@ func (d *Driver) tickBacklog() {
 		}
 		b.writeLimit.Store(limit)
 		b.limitedUntil.Store(b.queued)
+		b.recoveredAt.Store(now + int64(timeout/d.Node.Tick))
 	}
 }
 
@@ -123,6 +127,22 @@ func (d *Driver) WriteLimit() int64 {
 		return 0
 	}
 	return d.applyBacklog.writeLimit.Load()
+}
+
+// RecoveryLimit is WriteLimit for callers that wait or retry. Admitting them all as soon as the backlog is empty would start the next
+// overload. So for up to a request timeout, the limit instead grows by one with each applied command, up to WriteCapacity.
+func (d *Driver) RecoveryLimit() int64 {
+	b := &d.applyBacklog
+	applied := d.Applier.Commands.Load() - b.limitedUntil.Load()
+	if applied < 0 {
+		return b.writeLimit.Load()
+	}
+	if d.Node.Peers.Ticks() >= b.recoveredAt.Load() {
+		return 0
+	}
+
+	limit := b.writeLimit.Load() + applied
+	return min(limit, cmp.Or(d.WriteCapacity(), limit))
 }
 
 // WriteCapacity returns how many writes this replica applies in a third of the request timeout, or 0 if there is no such bound.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 
@@ -81,7 +82,7 @@ func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 // limitDelayTicks is about how long a leader takes to commit new writes, measure their backlog, and set its write limit.
 const limitDelayTicks = 3
 
-// takeRetries removes and returns the calls to retry in this tick, oldest first. It limits the commands that wait for an
+// takeRetries removes and returns the calls to retry in this tick, usually oldest first. It limits the commands that wait for an
 // overloaded leader, which would admit all of them as soon as its backlog is empty. Those that stay do not delay new commands.
 func (d *Driver) takeRetries() (due []replica.Proposal) {
 	for _, p := range d.retries {
@@ -91,6 +92,9 @@ func (d *Driver) takeRetries() (due []replica.Proposal) {
 	slices.SortStableFunc(d.retries, func(a, b replica.Proposal) int {
 		return cmp.Compare(a.(*Call).firstRetryAt, b.(*Call).firstRetryAt)
 	})
+	if len(d.retries) > 0 && d.isAboutToTimeOut(d.retries[0].(*Call)) {
+		slices.Reverse(d.retries) // otherwise every command would be admitted too late
+	}
 
 	limit := (d.WriteCapacity() + limitDelayTicks - 1) / limitDelayTicks
 	var held []replica.Proposal
@@ -104,6 +108,13 @@ func (d *Driver) takeRetries() (due []replica.Proposal) {
 	}
 	d.retries, d.heldRetries = held, len(held)
 	return due
+}
+
+// isAboutToTimeOut reports whether a retried call has less of the request timeout left than the third that an overloaded leader
+// needs; see WriteCapacity. A call that outlasts the timeout has a later deadline.
+func (d *Driver) isAboutToTimeOut(c *Call) bool {
+	left := d.Node.RequestTimeout - time.Duration(d.Node.Peers.Ticks()-c.firstRetryAt)*d.Node.Tick
+	return left >= 0 && left < d.Node.RequestTimeout/3
 }
 
 // separateFramesMax limits the frames in which one sendCalls retries a single command.
