@@ -94,8 +94,8 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request,
 	return request.ConvertResponse(s.cloneIfForwarded(&request, result.Answer)), nil
 }
 
-// largeReadBytes is the size above which the response to a read is not copied. Reads are forwarded only during a blocking
-// snapshot, and the strings that a typed command decodes from a large response do not share its memory.
+// largeReadBytes is the size above which the response to a read is not copied. Most reads are local. If one was forwarded,
+// the strings that a typed command decodes from a response this large are copies, so they do not retain the peer message.
 const largeReadBytes = 64 << 10
 
 // cloneIfForwarded copies the response to a forwarded command. Such responses share the buffer of one peer message, and the
