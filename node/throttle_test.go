@@ -139,6 +139,26 @@ func TestRetriesAreAdmittedGraduallyAfterAnOverload(t *testing.T) {
 	})
 }
 
+func TestCheapCommandsInABacklogDoNotRaiseTheWriteLimit(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const cost = backlogTimeout * 2 / 5
+		_, groups := startSlowGroup(t, 1)
+		g := groups[1]
+		proposeAsync(g, 1, (2 * cost).String()) // the estimate omits the longest sample
+		proposeAsync(g, 2, cost.String())
+		proposeAsync(g, 200, "0s")
+		proposeAsync(g, 1, cost.String())
+		proposeAsync(g, 100, "0s")
+		time.Sleep(4*cost + cost/2) // the last slow command is running
+
+		before := g.Status().Inflight
+		proposeAsync(g, 40, cost.String())
+		if admitted := g.Status().Inflight - before; admitted != 1 {
+			t.Errorf("%d writes were admitted, want 1", admitted)
+		}
+	})
+}
+
 func TestFollowerCompletesWritesDuringAnOverload(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const cost, writes, measured = 4 * tick, 200, 50

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -104,6 +105,10 @@ func (d *Driver) tickBacklog() {
 	// caused it, because they may be much cheaper than estimated.
 	if timeout := d.Node.RequestTimeout; timeout > 0 && work > timeout/4 {
 		limit := b.capacity.Load()
+		if slices.ContainsFunc(b.samples[:], func(s applySample) bool { return s.took > timeout/4 }) {
+			// Cheap commands pile up behind a slow one and inflate the capacity, so it must not raise the current limit.
+			limit = min(limit, cmp.Or(d.RecoveryLimit(), limit))
+		}
 		if work > timeout*3/4 { // writes from before the limit have used up the time
 			limit = 1
 		}
