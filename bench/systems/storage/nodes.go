@@ -59,7 +59,7 @@ func (b *benchmark) joinWithMemory(ctx context.Context, binary string) error {
 	b.outcome.Record("time to join by snapshot, in s", cost.seconds)
 	b.outcome.Record("peak memory of the sender, in MiB", cost.senderMemory)
 	b.outcome.Record("peak memory of the receiver, in MiB", cost.receiverMemory)
-	return err
+	return errors.Join(err, os.RemoveAll(filepath.Join(b.directory, "2")))
 }
 
 // joinCost is the duration of a join, and the peak memory and disk space of both nodes in MiB.
@@ -73,11 +73,12 @@ type joinCost struct {
 type joinHooks struct {
 	// onReady is called while the learner is still running.
 	onReady func()
-	// onKilled is called before the learner is removed and its files are deleted.
+	// onKilled is called before the learner is removed.
 	onKilled func() error
 }
 
-// join adds a learner, waits until it has caught up, kills it, and removes it.
+// join adds a learner, waits until it has caught up, kills it, and removes it. Its files stay, because deleting them
+// can stall the disk during the next measurement.
 func (b *benchmark) join(ctx context.Context, binary string, hooks joinHooks) (cost joinCost, _ error) {
 	a, err := servers.Addresses(3)
 	if err != nil {
@@ -114,7 +115,7 @@ func (b *benchmark) join(ctx context.Context, binary string, hooks joinHooks) (c
 	if hooks.onKilled != nil {
 		err = hooks.onKilled()
 	}
-	return cost, errors.Join(err, b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID)), os.RemoveAll(dir))
+	return cost, errors.Join(err, b.changeMembers(ctx, fmt.Sprintf(`{"remove":[%d]}`, m.ID)))
 }
 
 func (b *benchmark) changeMembers(ctx context.Context, change string) error {
