@@ -109,6 +109,12 @@ func (r *resizing) join(ctx context.Context) error {
 	hasLastKey := func(ctx context.Context, learner *clientv3.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // A longer wait would include gRPC's backoff.
 		defer cancel()
+
+		// After it has installed a snapshot, a learner may not start serving until it applies another entry.
+		if _, err := r.client.Delete(ctx, "absent"); err != nil {
+			return err
+		}
+
 		found, err := learner.Get(ctx, keyOf(r.row.Keys-1), clientv3.WithSerializable())
 		if err == nil && found.Count == 0 {
 			return errors.New("the learner is behind")
