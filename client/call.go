@@ -126,11 +126,25 @@ func (g *Group) retry(ctx context.Context, a *attempts, first attempt) (Result, 
 			return result, err
 		}
 		try = g.attempt
-		if !g.client.sleep(ctx, pause/2+rand.N(pause)) {
+		if !g.client.sleep(ctx, retryDelay(ctx, pause)) {
 			a.leaveSession()
 			return Result{}, a.finalError(ErrUnavailable, errors.Join(context.Cause(ctx), a.lastErr))
 		}
 	}
+}
+
+// retryDelay returns a random delay around pause. It advances a retry that would start just before the deadline of ctx,
+// because a write whose reply arrives too late has an unknown outcome, even if every attempt was rejected.
+func retryDelay(ctx context.Context, pause time.Duration) time.Duration {
+	delay, margin := pause/2+rand.N(pause), pause/4
+
+	end, hasDeadline := ctx.Deadline()
+	timeForReply := time.Until(end) - delay
+	if isTooLate := hasDeadline && timeForReply >= 0 && timeForReply < margin; isTooLate {
+		return delay - margin
+	}
+
+	return delay
 }
 
 // attempt sends the request once, to the picker's preferred node. done is false if the request should be retried.
