@@ -34,6 +34,8 @@ var (
 	idPlaceholder = regexp.MustCompile(`\bN\b`)
 	codeSpan      = regexp.MustCompile("`([^`]+)`")
 	systemctl     = regexp.MustCompile(`(?m)^ *systemctl (.*) queue$`)
+
+	temporaryError = regexp.MustCompile(`request timed out|has no leader|is not connected|no response from a quorum`)
 )
 
 // newDeployment creates the tutorial's service, including its development cluster file.
@@ -146,6 +148,26 @@ func (d *deployment) run(block string) string {
 		d.Fatalf("this block is not for the workstation:\n%s", block)
 	}
 	return d.output(d.shell(d.exports + "\n" + block))
+}
+
+// runRepeatable is like run, for a block that is safe to repeat. It repeats the block only after an error that an election or
+// a paused node causes, so a mistake in the block still fails the test.
+func (d *deployment) runRepeatable(block string) string {
+	d.Helper()
+	if strings.HasPrefix(block, "# On ") {
+		d.Fatalf("this block is not for the workstation:\n%s", block)
+	}
+
+	for poll := time.Tick(200 * time.Millisecond); ; <-poll { // d.ctx ends the loop
+		out, err := d.shell(d.exports + "\n" + block).CombinedOutput()
+		if err == nil {
+			return string(out)
+		}
+		if !temporaryError.Match(out) {
+			d.Fatalf("%s\n%v\n%s", block, err, out)
+		}
+		d.Logf("repeating %s after:\n%s", block, out)
+	}
 }
 
 // runOn runs a block on each of the nodes, which have only the files that were copied to them.

@@ -94,7 +94,7 @@ func (o *operator) check() {
 	if fmt.Sprint(submatches(voterRow, status)) != fmt.Sprint(o.members) {
 		o.Fatalf("want the voters %v:\n%s", o.members, status)
 	}
-	if state := o.run("connect state jobs"); !slices.Equal(submatches(jobRow, state), o.jobs) {
+	if state := o.runRepeatable("connect state jobs"); !slices.Equal(submatches(jobRow, state), o.jobs) {
 		o.Fatalf("want the jobs %q:\n%s", o.jobs, state)
 	}
 	for _, id := range o.members {
@@ -170,18 +170,18 @@ func (o *operator) startNewNode(id int) {
 
 func (o *operator) addMember() {
 	o.startNewNode(4)
-	o.run(o.steps("members.md", "Add a member", 3)[2])
+	o.runRepeatable(o.steps("members.md", "Add a member", 3)[2])
 }
 
 func (o *operator) removeMember() {
-	o.run(o.steps("members.md", "Remove a member", 1)[0])
+	o.runRepeatable(o.steps("members.md", "Remove a member", 1)[0])
 	o.retire(4)
 }
 
 func (o *operator) replaceMember() {
 	o.stop(3, syscall.SIGKILL)
 	o.startNewNode(5)
-	o.run(o.steps("members.md", "Replace a machine", 1)[0])
+	o.runRepeatable(o.steps("members.md", "Replace a machine", 1)[0])
 	o.retire(3)
 }
 
@@ -207,17 +207,17 @@ func (o *operator) renewCertificates() {
 func (o *operator) upgrade() {
 	o.run("TERMINALS=/dev/null" + prelude + editStep(blocks(o.T, "tutorial.md", "diff")[0]))
 	steps := o.steps("upgrades.md", "Upgrade the service", 3)
-	o.run(steps[0])
+	o.runRepeatable(steps[0])
 	o.upload("bin/queue bin/connect", "/root/", o.members...)
 	o.runOn(steps[1], o.members...)
 
 	restart := o.steps("members.md", "Rolling restart", 3)
 	for _, id := range o.members {
-		o.run(withID(id, restart[0]))
+		o.runRepeatable(withID(id, restart[0]))
 		o.runOn(restart[1], id)
 		o.run(restart[2])
 	}
-	o.run(steps[2])
+	o.runRepeatable(steps[2])
 
 	o.write("urgent", "push", `{"job":"iron","urgent":true}`)
 	o.jobs = slices.Insert(o.jobs, 0, "iron")
@@ -275,6 +275,6 @@ func (o *operator) recoverMajority() {
 	o.retire(5)
 	o.startNewNode(6)
 	o.startNewNode(7)
-	o.run(steps[4])
+	o.runRepeatable(steps[4])
 	o.confirmGeneration(printed, o.run(steps[5]))
 }
