@@ -71,7 +71,12 @@ func TestMachineErrorsStayOnOneLine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = server.Open(cfg, service, nil)
+		_, err = server.OpenWith(cfg, service, server.Options{
+			Dialer:         nettest.Dialer(t),
+			PeerListener:   nettest.ListenAt(t, cfg.Self().Peer),
+			ClientListener: nettest.ListenAt(t, cfg.Self().Client),
+			AdminListener:  nettest.ListenAt(t, cfg.Self().Admin),
+		})
 		wantPrintable(err)
 	})
 }
