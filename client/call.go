@@ -134,7 +134,8 @@ func (g *Group) retry(ctx context.Context, a *attempts, first attempt) (Result, 
 }
 
 // retryDelay returns a random delay around pause. It advances a retry that would start just before the deadline of ctx,
-// because a write whose reply arrives too late has an unknown outcome, even if every attempt was rejected.
+// because a write whose reply arrives too late has an unknown outcome, even if every attempt was rejected. That
+// can still happen if a round trip takes longer than the margin.
 func retryDelay(ctx context.Context, pause time.Duration) time.Duration {
 	delay, margin := pause/2+rand.N(pause), pause/4
 
