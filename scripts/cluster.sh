@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a local cluster for experiments. Requires only bash and Go.
 #
-#   start      builds the service, starts its nodes and waits until a leader is ready
+#   start      builds the service unless a node is running, starts the other nodes, and waits until a leader is ready
 #   stop       stops the nodes with SIGTERM
 #   status     prints one line for each node: id, role, term, applied index, pid
 #   kill N     kills node N with SIGKILL
@@ -207,6 +207,22 @@ build_cli() {
 	(cd "$root" && go build -o "$dir/bin/connect" ./cmd/connect) || fail "cmd/connect does not build"
 }
 
+# checksum prints the checksum of the installed service, or nothing if there is none.
+checksum() { [[ ! -f $dir/bin/${app##*/} ]] || cksum <"$dir/bin/${app##*/}"; }
+
+# build_programs builds the service and the CLI. It reports a changed service that will start on existing data.
+build_programs() {
+	local before
+	check_app
+	echo "building ${app##*/} and the CLI; the first build takes minutes"
+	before=$(checksum)
+	build_service
+	if [[ $(checksum) != "$before" && -n $before && -d $dir/$(every_node | sed -n 1p) ]]; then
+		echo "the program has changed, and replays the existing data with its new code; 'cluster.sh clean' deletes that data"
+	fi
+	build_cli
+}
+
 connect() { CONNECT_CONFIG=$dir/cluster.toml "$dir/bin/connect" "$@"; }
 
 # pid_of prints the process id of a running node, and fails when it does not run. A number in a pid
@@ -354,7 +370,7 @@ moves() {
 }
 
 # wait_serving waits until every node that runs is ready. When nothing moves any more a leader is enough;
-# when no node runs any more there is nothing to wait for.
+# when no node runs any more, or the group has failed on all, there is nothing to wait for.
 wait_serving() {
 	local n running waiting
 	begin_wait
@@ -366,12 +382,21 @@ wait_serving() {
 			ready "$n" || waiting=1
 		done
 		((running == 1)) || return 1
+		if all_failed; then return 1; fi
 		if ((waiting == 0)); then
 			leader >/dev/null && return
 		fi
 		sleep 0.05
 	done
 	leader >/dev/null
+}
+
+# all_failed succeeds if every running node reports that its state machine has stopped.
+all_failed() {
+	local n
+	for n in $(every_node); do
+		! pid_of "$n" >/dev/null || [[ $(http "$n" /readyz) == *"group failed"* ]] || return 1
+	done
 }
 
 some_run() {
@@ -402,10 +427,11 @@ uses_certs() { [[ -d $dir/certs ]] && grep -qs '^\[tls]' "$dir/cluster.toml"; }
 
 start() {
 	load_settings || create
-	check_app
-	echo "building ${app##*/} and the CLI; the first build takes minutes"
-	build_service
-	build_cli
+	if some_run; then
+		echo "keeping the installed program, because nodes are running; to rebuild it, run 'cluster.sh stop' first"
+	else
+		build_programs
+	fi
 	if [[ ! -f $dir/cluster.toml ]]; then
 		configure
 		[[ ${CLUSTER_TLS:-0} != 1 ]] || secure
@@ -421,7 +447,11 @@ start() {
 	if ! wait_serving; then
 		local why="no leader is ready after $((SECONDS - wait_began)) s; the nodes keep running: "
 		why+="see 'cluster.sh connect status', or run 'cluster.sh stop'"
-		some_run || why="all nodes have exited"
+		if ! some_run; then
+			why="all nodes have exited"
+		elif all_failed; then
+			why="the service has failed on every node: fix it, and run 'cluster.sh stop' and 'cluster.sh start'"
+		fi
 		show_logs $(every_node)
 		! tail -qn 1 "$dir"/*.log | grep -q 'address already in use' ||
 			why+="; run 'cluster.sh clean', then set CLUSTER_BASE=$((base + 1000)) to use other ports"
