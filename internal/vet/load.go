@@ -11,10 +11,12 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"go/version"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +26,9 @@ const framework = "github.com/connectraft/connect/"
 
 // ErrNoSource is wrapped by the error of [Check] if there is no go command, no module or no package.
 var ErrNoSource = errors.New("source code not available")
+
+// ErrNewerGo is wrapped by the error of [Check] if this binary cannot read code that a newer Go has compiled.
+var ErrNewerGo = errors.New(`to reinstall connect with your Go, run "go install ./cmd/connect" in a clone of Connect`)
 
 // listed is a package as go list describes it.
 type listed struct {
@@ -42,7 +47,15 @@ func (l *listed) isOwn() bool {
 
 type importerFunc func(path string) (*types.Package, error)
 
-func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
+// Import returns a panic as an error, because the standard importer panics on the export data of a newer Go.
+func (f importerFunc) Import(path string) (_ *types.Package, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%v", cause)
+		}
+	}()
+	return f(path)
+}
 
 // load type-checks the user's packages from their source, and takes all others from the compiler's export data.
 func load(ctx context.Context, dir string, patterns []string, withTests bool) (*program, error) {
@@ -75,12 +88,12 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 		for _, name := range l.GoFiles {
 			file, err := parser.ParseFile(p.files, filepath.Join(l.Dir, name), nil, parser.ParseComments|parser.SkipObjectResolution)
 			if err != nil {
-				return nil, err
+				return nil, explainVersion(ctx, dir, err)
 			}
 			p.sources = append(p.sources, file)
 		}
 		if own[l.ImportPath], err = config.Check(l.ImportPath, p.files, p.sources[first:], &p.Info); err != nil {
-			return nil, fmt.Errorf("%w\nthe package compiles, so this binary may need to be rebuilt with a newer Go version", err)
+			return nil, explainVersion(ctx, dir, err)
 		}
 	}
 	if len(own) == 0 {
@@ -89,6 +102,18 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 	p.index()
 	p.findRoots()
 	return p, nil
+}
+
+// explainVersion returns the error for a package that compiles but cannot be analyzed. A newer go command is the likely cause.
+func explainVersion(ctx context.Context, dir string, cause error) error {
+	command := exec.CommandContext(ctx, "go", "env", "GOVERSION")
+	command.Dir = dir
+	out, _ := command.Output() // without a version, the cause is returned as it is
+	user, own := version.Lang(strings.TrimSpace(string(out))), version.Lang(runtime.Version())
+	if version.Compare(user, own) <= 0 {
+		return cause
+	}
+	return fmt.Errorf("this binary was built with %s, and cannot analyze code of %s: %w", own, user, ErrNewerGo)
 }
 
 func list(ctx context.Context, dir string, patterns []string, withTests bool) (packages []listed, err error) {

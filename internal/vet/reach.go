@@ -102,7 +102,11 @@ func (p *program) checkReach() {
 		for _, s := range p.reach(r.entry, r.title) {
 			for n := range ast.Preorder(s.node) {
 				if h, what := p.hazardOf(n); h != nil && h.kinds&r.kind != 0 && (!h.isValue || !p.isOnlyLogged(n)) {
-					p.report(n, s.chain, fmt.Sprintf("%s %s: %s", what, h.does, h.harm(r.kind)), h.remedy)
+					if problem := fmt.Sprintf("%s %s: %s", what, h.does, h.harm(r.kind)); h.isAdvice() {
+						p.advise(n, problem, h.remedy)
+					} else {
+						p.report(n, s.chain, problem, h.remedy)
+					}
 				}
 				if id, ok := n.(*ast.Ident); ok && r.kind != volatile {
 					variables.check(id, s)
@@ -135,6 +139,9 @@ func (p *program) hazardOf(n ast.Node) (*hazard, string) {
 		if p.call(n, zoned) != nil && p.isLocalTime(p.receiver(n), 8) {
 			return zone, types.ExprString(n.Fun)
 		}
+		if p.marshalsMapUnordered(n) {
+			return jsonMapOrder, types.ExprString(n.Fun)
+		}
 	case *ast.Ident:
 		name := p.name(n)
 		if name == "" || is[*types.TypeName](p.Uses[n]) || p.isLogging(p.parent[p.qualified(n)]) && matches(name, "os.File.*") {
@@ -145,6 +152,16 @@ func (p *program) hazardOf(n ast.Node) (*hazard, string) {
 		}
 	}
 	return nil, ""
+}
+
+// marshalsMapUnordered reports whether c passes a Go map to encoding/json/v2 without any option. Unlike encoding/json, that package
+// does not sort keys by default.
+func (p *program) marshalsMapUnordered(c *ast.CallExpr) bool {
+	if p.call(c, "encoding/json/v2.Marshal encoding/json/v2.MarshalWrite") == nil {
+		return false
+	}
+	isGoMap := func(t types.Type) bool { return is[*types.Map](t.Underlying()) }
+	return containsType(p.TypeOf(c.Args[len(c.Args)-1]), isGoMap, map[types.Type]bool{}) // options follow the value
 }
 
 // isLocalTime reports whether a time comes from a function that gives it the machine's zone.

@@ -18,9 +18,20 @@ var wantMark = regexp.MustCompile(`/[/*] want (.+?)( \*/.*)?$`)
 func TestFindingsMatchWantComments(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
+	for _, f := range checkWantComments(t, "testdata/till", "testdata/shop/shop.go", "testdata/shop/workflow.go",
+		"testdata/shop/leader.go", "testdata/shop/nested.go", "testdata/till/main.go", "testdata/till/machine.go") {
+		isAdvice := strings.HasSuffix(f.File, "leader.go") || strings.HasSuffix(f.File, "nested.go") || strings.Contains(f.Problem, "raw or base64")
+		if f.IsAdvice != isAdvice {
+			t.Errorf("%s:%d: IsAdvice is %t", f.File, f.Line, f.IsAdvice)
+		}
+	}
+}
+
+// checkWantComments analyzes the package in dir, and compares the findings with the comments of the files. It returns the findings.
+func checkWantComments(t *testing.T, dir string, files ...string) []vet.Finding {
+	t.Helper()
 	want := map[string]string{}
-	for _, name := range []string{"testdata/shop/shop.go", "testdata/shop/workflow.go", "testdata/shop/leader.go",
-		"testdata/shop/nested.go", "testdata/till/main.go", "testdata/till/machine.go"} {
+	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -31,7 +42,7 @@ func TestFindingsMatchWantComments(t *testing.T) {
 			}
 		}
 	}
-	findings, err := vet.CheckStrict(t.Context(), "testdata/till", ".")
+	findings, err := vet.CheckStrict(t.Context(), dir, ".")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,15 +51,12 @@ func TestFindingsMatchWantComments(t *testing.T) {
 		if part, ok := want[place]; !ok || !strings.Contains(f.String(), part) {
 			t.Errorf("got %s\nwant %q", f, part)
 		}
-		isAdvice := strings.HasSuffix(f.File, "leader.go") || strings.HasSuffix(f.File, "nested.go") || strings.Contains(f.Problem, "raw or base64")
-		if f.IsAdvice != isAdvice {
-			t.Errorf("%s: IsAdvice is %t", place, f.IsAdvice)
-		}
 		delete(want, place)
 	}
 	for place, part := range want {
 		t.Errorf("%s: no finding, want %q", place, part)
 	}
+	return findings
 }
 
 func TestExamplesHaveNoFindings(t *testing.T) {

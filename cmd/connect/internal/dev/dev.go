@@ -258,8 +258,11 @@ func (d *dev) logf(format string, args ...any) {
 // vetLoop prints vet findings at startup and after each build. It runs in its own goroutine so that it does not delay the nodes.
 func (d *dev) vetLoop(ctx context.Context) {
 	for d.program.dir != "" {
-		// Ignore errors: the build reports them more clearly.
-		if findings, _ := vet.Check(ctx, d.program.dir, "."); len(findings) > 0 {
+		// Ignore other errors: the build reports them more clearly.
+		findings, err := vet.Check(ctx, d.program.dir, ".")
+		if errors.Is(err, vet.ErrNewerGo) {
+			d.logf("warning: connect vet did not run: %v", err)
+		} else if len(findings) > 0 {
 			d.logf("%s", vet.Format("warning: ", findings))
 		}
 		select {

@@ -1,0 +1,14 @@
+//go:build go1.27
+
+package vet_test
+
+import "testing"
+
+func TestFunctionsOfGo127AreWarnings(t *testing.T) {
+	t.Parallel()
+	for _, f := range checkWantComments(t, "testdata/newer", "testdata/newer/newer.go") {
+		if !f.IsAdvice {
+			t.Errorf("got the error %s, want a warning", f)
+		}
+	}
+}

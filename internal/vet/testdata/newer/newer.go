@@ -1,0 +1,34 @@
+//go:build go1.27
+
+// Package newer calls the functions that Go 1.27 adds.
+package newer
+
+import (
+	"crypto/mldsa"
+	"encoding/json/v2"
+	"io"
+	"math/rand/v2"
+	"uuid"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+type State struct{ Votes map[string]int }
+
+var Write = statemachine.Write("write", func(s *State, _ statemachine.Meta, seed []byte) (ids []uuid.UUID, _ error) {
+	ids = append(ids, uuid.New())   // want uuid.New is a random source
+	ids = append(ids, uuid.NewV4()) // want random source
+	ids = append(ids, uuid.NewV7()) // want random source
+	ids = append(ids, uuid.Nil(), uuid.Max())
+	s.Votes["seeded"] = rand.New(rand.NewPCG(1, 2)).N(5)
+
+	key, _ := mldsa.GenerateKey(mldsa.MLDSA44()) // want random source
+	seed, _ = key.Sign(nil, seed, nil)           // want random source
+	seed, _ = key.SignDeterministic(seed, nil)
+
+	seed, _ = json.Marshal(s)                  // want encodes Go maps in random order
+	_ = json.MarshalWrite(io.Discard, s.Votes) // want json.Deterministic(true)
+	seed, _ = json.Marshal(s, json.Deterministic(true))
+	_, err := json.Marshal(seed)
+	return ids, err
+})
