@@ -102,7 +102,7 @@ func TestBootWaitsForPortsAndDirectory(t *testing.T) {
 		awaitCause(address)
 		b.must(held[address].Close())
 	}
-	awaitCause("no such file")
+	awaitCause(syscall.ENOENT.Error())
 	b.must(os.MkdirAll(b.path("late/wal"), 0o700))
 	lock, err := wal.Lock(vfs.OS{}, b.path("late/wal"))
 	b.must(err)

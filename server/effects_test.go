@@ -171,7 +171,7 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 			t.Errorf("a new item waited %v, want at most 1s", took)
 		}
 		e := statusOf(t, cfg).Groups[0].Effects[0]
-		if e.Pending != 5000 || e.OldestAge < courierTimeout.Seconds() || !strings.Contains(e.LastError, "deadline exceeded") {
+		if e.Pending != 5000 || e.OldestAge < courierTimeout.Seconds() || !strings.Contains(e.LastError, context.DeadlineExceeded.Error()) {
 			t.Errorf("status = %+v, want 5000 pending items and a timeout error", e)
 		}
 		if want := `connect_effects_pending{effect="deliver"} 5000`; !strings.Contains(metricsText(t, cfg, "/metrics"), want) {

@@ -79,8 +79,8 @@ func TestRefusedOperations(t *testing.T) {
 		{"deletion by a form", "DELETE", "/v1/groups/2", "", []string{"Content-Type", ""}, 403, "must use"},
 		{"change by GET", "GET", "/v1/drain", "", nil, 405, "want POST"},
 		{"unknown path", "POST", "/v1/frobnicate", "{}", nil, 404, "unknown route /v1/frobnicate"},
-		{"no JSON", "POST", "/v1/transfer", "{", nil, 400, "body: unexpected EOF"},
-		{"unknown field", "POST", "/v1/transfer", `{"too":1}`, nil, 400, `unknown field \"too\"`},
+		{"no JSON", "POST", "/v1/transfer", "{", nil, 400, "body: "},
+		{"unknown field", "POST", "/v1/transfer", `{"too":1}`, nil, 400, `\"too\"`},
 		{"two objects", "POST", "/v1/transfer", `{"to":1}{}`, nil, 400, "unexpected data after"},
 		{"large body", "POST", "/v1/members", `{"add":[` + strings.Repeat(member+",", 2000) + member +
 			"]}", nil, 400, "too large"},

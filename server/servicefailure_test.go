@@ -89,12 +89,19 @@ func awaitStop(t *testing.T, cfg *config.Config) (text string) {
 	return text
 }
 
+// panicText returns the message with which f panics on an empty slice.
+func panicText(f func([]int)) (text string) {
+	defer func() { text = fmt.Sprint(recover()) }()
+	f(nil)
+	return ""
+}
+
 func TestStoppedServiceReportsCause(t *testing.T) {
 	t.Parallel()
 	const transaction = "multi\r\nother x y\r\ntry panic hunter2\r\nother x y\r\nexec"
-	panics := admin.Stop{Cause: "panic", Command: "try", Message: "slices.Max: empty list"}
+	panics := admin.Stop{Cause: "panic", Command: "try", Message: panicText(func(s []int) { _ = slices.Max(s) })}
 	fails := admin.Stop{Cause: "fatal error", Command: "try", Message: "no room  [2J"}
-	wakes := admin.Stop{Cause: "panic", Function: "server_test.(*clumsy).Wake", Message: "runtime error: index out of range [0] with length 0"}
+	wakes := admin.Stop{Cause: "panic", Function: "server_test.(*clumsy).Wake", Message: panicText(func(s []int) { _ = s[0] })}
 	for name, c := range map[string]struct {
 		service func(*faultSite) server.Service
 		send    string

@@ -190,7 +190,7 @@ func TestGoClientReportsTLSErrors(t *testing.T) {
 		}{
 			"without a certificate": {known["TLS"], client.ErrRefused, "certificate required"},
 			"of another cluster":    {known["client of another cluster"], client.ErrRefused, "bad certificate"},
-			"without a trusted CA":  {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
+			"without a trusted CA":  {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, x509.UnknownAuthorityError{}.Error()},
 			"without TLS":           {nil, client.ErrUnavailable, "this port requires TLS"},
 		} {
 			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.identity,

@@ -207,7 +207,8 @@ func TestBlockedCommandTimesOut(t *testing.T) {
 		if took := time.Since(start); took < 5*time.Second || took > 5100*time.Millisecond {
 			t.Errorf("timed out after %v, want 5s", took)
 		}
-		c.expect("take -1s a\r\ntake soon a\r\n", "*-1", `-ERR time: invalid duration "soon"`)
+		_, invalid := time.ParseDuration("soon")
+		c.expect("take -1s a\r\ntake soon a\r\n", "*-1", "-ERR "+invalid.Error())
 		c.send("hello 3\r\ntake 1ms a\r\n")
 		for c.line() != "_" {
 		}

@@ -138,7 +138,7 @@ func TestSnapshotIsCancelled(t *testing.T) {
 		{"receiver closed", closeReceiver, zeros{}, "no response"},
 		{"peer removed", remove, zeros{}, "removed"},
 		{"body fails", nothing, failing, "disk"},
-		{"body is short", nothing, short, "unexpected EOF"},
+		{"body is short", nothing, short, io.ErrUnexpectedEOF.Error()},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

@@ -387,7 +387,7 @@ func TestMovedPeerIsReachedAtOnce(t *testing.T) {
 			b.Close()
 			time.Sleep(500 * time.Millisecond)
 		}
-		if lines := a.log.lines("peer not connected", "context canceled"); len(lines) > 0 {
+		if lines := a.log.lines("peer not connected", context.Canceled.Error()); len(lines) > 0 {
 			t.Errorf("a dial that the node has given up itself is logged as %s", lines[0])
 		}
 		a.Close()

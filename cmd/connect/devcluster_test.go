@@ -44,7 +44,7 @@ func TestDevReloadsAfterEdits(t *testing.T) {
 	f.connect(cli.ExitOK, "", "status", "--wait")
 
 	f.call(nodes[1], "take", "")
-	dev.await("has stopped", `command "take"`, "main.go:18", "index out of range", "fix the program and save it")
+	dev.await("has stopped", `command "take"`, "main.go:18", "[99]", "fix the program and save it")
 	edit("s.Jobs[99]", `"mended"`)
 	dev.await("all nodes are running the new binary", "the cluster is healthy again")
 

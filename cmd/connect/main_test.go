@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -85,9 +86,9 @@ func TestUsage(t *testing.T) {
 		{[]string{"wal", "verify"}, "1 arg"},
 		{[]string{"wal", "verify", "a", "b"}, "1 arg"},
 		{[]string{"wal", "verify", "--fast", "a"}, "unknown flag: --fast"},
-		{[]string{"wal", "verify", filepath.Join(t.TempDir(), "missing")}, "no such file"},
+		{[]string{"wal", "verify", filepath.Join(t.TempDir(), "missing")}, syscall.ENOENT.Error()},
 		{[]string{"wal", "stat", t.TempDir()}, "no write-ahead log found in"},
-		{[]string{"wal", "stat", file}, "not a directory"},
+		{[]string{"wal", "stat", file}, syscall.ENOTDIR.Error()},
 		{[]string{"wal", "dump", "--group", "x", "."}, "invalid argument"},
 		{[]string{"status", "more"}, "unknown command"},
 		{[]string{"status", "--admin", "localhost"}, "want host:port"},

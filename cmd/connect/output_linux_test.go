@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -30,7 +31,7 @@ func TestUnwritableOutput(t *testing.T) {
 	f := newFake(t, 3, 1)
 	for _, args := range [][]string{{"drain", "1"}, {"status"}, {"member", "list", "--json"}, {"events"}} {
 		code, output := connectInto(t, "/dev/full", append(args, "--admin", f.address(1))...)
-		if code != 3 || strings.Count(output, "no space left on device") != 1 {
+		if code != 3 || strings.Count(output, syscall.ENOSPC.Error()) != 1 {
 			t.Errorf("%q: exit code %d, want 3; stderr = %q", args, code, output)
 		}
 	}

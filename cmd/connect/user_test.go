@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -101,7 +102,7 @@ func TestTokens(t *testing.T) {
 		{nil, append(list, "--token-file", "token"), 0, ""},
 		{[]string{"CONNECT_TOKEN=secret"}, list, 0, ""},
 		{[]string{"CONNECT_TOKEN_FILE=token"}, list, 0, ""},
-		{nil, append(list, "--token-file", "none"), 2, "no such file"},
+		{nil, append(list, "--token-file", "none"), 2, syscall.ENOENT.Error()},
 	} {
 		if r := inDir(t, dir, "", c.environ, c.args...); r.code != c.code || !strings.Contains(r.stderr, c.stderr) {
 			t.Errorf("%q %q: %+v", c.environ, c.args, r)

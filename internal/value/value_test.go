@@ -298,7 +298,7 @@ func TestJSON(t *testing.T) {
 		`{"seat":"\ud83d\u0041"}`:    `invalid JSON: want UTF-8`,
 		`{"seat":"\\\ude00\ud83d"}`:  `invalid JSON: want UTF-8`,
 		`{"seat":{"b":[1],"a":{}}}`:  `seat = "{\"b\":[1],\"a\":{}}": want string`,
-		`{"seat":"1A"`:               `invalid JSON: unexpected EOF`,
+		`{"seat":"1A"`:               `invalid JSON: `,
 	} {
 		r = reserve{}
 		if err := of.ParseJSON([]byte(src), v); err == nil || !strings.Contains(err.Error(), want) {

@@ -151,9 +151,9 @@ func TestMistakesInWrites(t *testing.T) {
 			return true, nil
 		}, want: []string{`the same pointer as state.Shared["a"]`, "refer to it by key"}},
 		"panic": {write: func(d *desk, _ meta, a order) (bool, error) { return d.List[a.Count] == "", nil },
-			want: []string{"failed on command 1, do", "index out of range", here, "Validate"}},
+			want: []string{"failed on command 1, do", outOfRangeText, here, "Validate"}},
 		"nil argument": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] += *a.Limit; return true, nil },
-			want: []string{`"limit":null`, "nil pointer", here, "Validate"}},
+			want: []string{`"limit":null`, nilPointerText, here, "Validate"}},
 		"negative count": {write: func(d *desk, _ meta, a order) (bool, error) { d.Last = strings.Repeat("x", a.Count); return true, nil },
 			want: []string{`"count":-1`, "called by mistakes_test.go:"}},
 		"value receiver": {write: (*desk).setInCopy, want: []string{"value receiver", "func (d *desk) setInCopy", "mistakes_test.go:"}},
@@ -195,6 +195,19 @@ func TestMistakesInWrites(t *testing.T) {
 	}
 }
 
+// These are the runtime's panic messages, up to their first index.
+var (
+	outOfRangeText = panicText(func(d *desk) { _ = d.List[0] }, new(desk))
+	nilMapText     = panicText(func(d *desk) { d.Counts["a"] = 1 }, new(desk))
+	nilPointerText = panicText(func(d *desk) { d.Last = "" }, nil)
+)
+
+func panicText(f func(*desk), d *desk) (text string) {
+	defer func() { text, _, _ = strings.Cut(fmt.Sprint(recover()), "[") }()
+	f(d)
+	return ""
+}
+
 func TestMistakesInNewStates(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	count := statemachine.Write("count", func(d *desk, _ meta, a order) (int, error) { d.Counts[a.Key]++; return d.Counts[a.Key], nil })
@@ -204,7 +217,7 @@ func TestMistakesInNewStates(t *testing.T) {
 	}{
 		"singleton":  {func() *desk { return theDesk }, []string{"new states (mistakes_test.go:", "the same pointer"}},
 		"shared map": {func() *desk { return &desk{Counts: defaults} }, []string{"share memory", `state.Counts["a"]`}},
-		"nil map":    {func() *desk { return new(desk) }, []string{"nil map", "Initialize the map"}},
+		"nil map":    {func() *desk { return new(desk) }, []string{nilMapText, "Initialize the map"}},
 		"clock": {func() *desk { return &desk{Counts: map[string]int{}, Last: time.Now().Format(time.DateOnly)} },
 			[]string{"has a different initial state (mistakes_test.go:", "state.Last", "cause is the clock"}},
 		"random test fixture": {func(key string) func() *desk {

@@ -45,7 +45,7 @@ func TestStrictCheck(t *testing.T) {
 			}
 			objects[a.Key], d.Last = &a, a.Key
 			return d.Last, nil
-		}, []string{"restarted in a new process", "nil pointer", "strict_test.go:"}},
+		}, []string{"restarted in a new process", nilPointerText, "strict_test.go:"}},
 		"cache": {restartSeed, func(d *desk, _ meta, a order) (string, error) {
 			if cache[a.Key] == "" {
 				cache[a.Key] = strings.ToUpper(a.Key)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -54,8 +55,8 @@ func TestLoadErrorsNameTheFile(t *testing.T) {
 		name, key, reason string
 		corrupt           func(t *testing.T, s certDir)
 	}{
-		{"no certificate", "cert", "no such file", func(t *testing.T, s certDir) { _ = os.Remove(s.Cert) }},
-		{"no key", "key", "no such file", func(t *testing.T, s certDir) { _ = os.Remove(s.Key) }},
+		{"no certificate", "cert", syscall.ENOENT.Error(), func(t *testing.T, s certDir) { _ = os.Remove(s.Cert) }},
+		{"no key", "key", syscall.ENOENT.Error(), func(t *testing.T, s certDir) { _ = os.Remove(s.Key) }},
 		{"a directory", "ca", "is a directory (Docker", func(t *testing.T, s certDir) {
 			_ = os.Remove(s.CA)
 			_ = os.Mkdir(s.CA, 0o700)

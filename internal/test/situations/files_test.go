@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/connectraft/connect/internal/operate/overview"
 )
@@ -45,7 +46,7 @@ func fileRows() []row {
 				}
 				d.StartAll()
 			}},
-		{situation: overview.SnapshotsDenied, advice: "not a directory", manualFix: deleteUnder("snap", 3), cause: func(d *drill) {
+		{situation: overview.SnapshotsDenied, advice: syscall.ENOTDIR.Error(), manualFix: deleteUnder("snap", 3), cause: func(d *drill) {
 			deleteUnder("snap", 3)(d)
 			d.must(os.WriteFile(filepath.Join(d.Nodes[2].Dir, "snap"), nil, 0o600)) // unlike permissions, this also blocks root
 			d.try("connect snapshot 3" + d.flags)
