@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -11,7 +12,7 @@ import (
 var (
 	// ErrUnknown means that the write may have been applied, or may be applied later. Retry only if the write is
 	// idempotent.
-	ErrUnknown = errors.New("client: outcome unknown")
+	ErrUnknown = errcode.ErrClientUnknown
 	// ErrUnavailable means that no node accepted the request before the context was done, or that a read ran too long. It is safe to retry.
 	ErrUnavailable = errors.New("client: cluster unavailable")
 	// ErrRefused means that the request was rejected: for example, the command is unknown, its arguments are invalid, or a

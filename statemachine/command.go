@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"sync"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -191,7 +192,8 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 
 // Call sends the command through caller and returns the response. If the command's function returned both a response
 // and an error, Call returns both, and errors.Is matches errors declared with [NewError]. Delivery errors come from the
-// [Caller], and indicate whether the command may have been applied.
+// [Caller], and indicate whether the command may have been applied. If the response to a write cannot be decoded, the error
+// matches ErrUnknown of packages client and node.
 func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, error) {
 	s := c.untyped.scratch.Get().(*scratch)
 	*s.args.(*A) = args
@@ -282,12 +284,23 @@ func (c *untypedCommand) decodeAny(encoded []byte) (any, error) {
 // decode decodes a response into answer, which must be zero.
 func (c *untypedCommand) decode(encoded []byte, answer reflect.Value) error {
 	switch failure, err := c.declaration.ParseResponse(encoded, answer); {
-	case err != nil:
+	case err != nil && failure != nil:
+		return fmt.Errorf("%w; statemachine: %w", errorOf(failure), err)
+	case err != nil && c.declaration.IsRead:
 		return fmt.Errorf("statemachine: %w", err)
+	case err != nil:
+		return undecodedError{fmt.Errorf("statemachine: outcome unknown: %w", err)}
 	case failure != nil:
 		return errorOf(failure)
 	}
 	return nil
+}
+
+// undecodedError wraps the reason why the response to a write cannot be decoded. The write has run, so it must not be retried.
+type undecodedError struct{ error }
+
+func (e undecodedError) Unwrap() []error {
+	return []error{e.error, errcode.ErrClientUnknown, errcode.ErrNodeUnknown}
 }
 
 // On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Index], [Rule], [Upgrade] or [Oldest].

@@ -79,6 +79,7 @@ func AppendFailure(dst []byte, failure *Failure) []byte {
 }
 
 // ParseResponse decodes src into response, which must be addressable and zero. Fields added by a newer service are ignored.
+// It returns the service's error even if the value after it cannot be decoded.
 func (d *Declaration) ParseResponse(src []byte, response reflect.Value) (*Failure, error) {
 	r := codec.NewReader(src)
 	var failure *Failure
@@ -95,7 +96,7 @@ func (d *Declaration) ParseResponse(src []byte, response reflect.Value) (*Failur
 		}
 	}
 	if err := d.response.ParseKnown(r.Rest(), response); err != nil {
-		return nil, fmt.Errorf("decode response to %s: %w", d.Name, err)
+		return failure, fmt.Errorf("decode response to %s: %w", d.Name, err)
 	}
 	return failure, nil
 }
@@ -110,8 +111,11 @@ func (d *Declaration) Tree(src []byte) (_ any, _ *Failure, err error) {
 	}()
 	response := reflect.New(d.response.Go()).Elem()
 	failure, err := d.ParseResponse(src, response)
-	if err != nil || failure != nil && response.IsZero() {
-		return nil, failure.ForClient(), err
+	if err != nil {
+		return nil, nil, err
+	}
+	if failure != nil && response.IsZero() {
+		return nil, failure.ForClient(), nil
 	}
 	return d.response.Tree(response), failure.ForClient(), nil
 }
