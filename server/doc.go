@@ -8,7 +8,7 @@
 //
 //	func main() { server.Main(server.New(NewTally)) }
 //
-// For timers, effects, feeds, shards or disk storage, declare commands with package statemachine, and pass them to [Typed]:
+// To give each command its own types, or to use shards, declare commands with package statemachine, and pass them to [Typed]:
 //
 //	func main() { server.Main(server.Typed(seats.New, seats.Reserve, seats.Holder)) }
 //

@@ -62,7 +62,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}
-	if s.service.isStateMachine {
+	if s.service.hasOwnSnapshots {
 		hooked.emptySnapshot = &emptySnapshotHook{log: s.backend.Logger.With("group", group)}
 	}
 	if store, ok := machine.(typed.StoreAdapter); ok {

@@ -18,8 +18,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A machine of [New] may keep data outside its process, so that its constructor returns the state of the last run. Replaying the
-// log would then apply each command twice. Restoring a snapshot prevents that, and until there is one, this file takes its place:
+// A machine of [New] with its own snapshots may keep data outside its process, so that its constructor returns the state of the last
+// run. Replaying the log would then apply each command twice. Restoring a snapshot prevents that, and until there is one, this file
+// takes its place:
 //
 //	u8 format = 1 │ the output of Snapshot at the first start │ u32 CRC-32 of the preceding bytes, little endian
 //
@@ -31,7 +32,7 @@ const (
 )
 
 // usesInitialState reports whether the service's data directories have the file.
-func (s Service) usesInitialState() bool { return s.isStateMachine && !s.isDurable }
+func (s Service) usesInitialState() bool { return s.hasOwnSnapshots && !s.isDurable }
 
 // prepareInitialState saves the state of group 1 in a new data directory, and restores it if the whole log is about to be replayed.
 func (s *Server) prepareInitialState(machine statemachine.Machine) error {

@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// release07Directory extracts a data directory that commit 869de4af has written. Never regenerate these archives.
-func release07Directory(t *testing.T, name string) string {
+// releasedDirectory extracts a data directory that a release has written: 0.7 is commit 869de4af. Never regenerate these archives.
+func releasedDirectory(t *testing.T, name string) string {
 	t.Helper()
-	archive, err := zip.OpenReader("testdata/release-0.7/" + name)
+	archive, err := zip.OpenReader("testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestRelease07StoreResumes(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := servertest.Start(t, storedJournalService(), 1)
 		c.Kill(0)
-		c.Dirs[0] = release07Directory(t, "store.zip")
+		c.Dirs[0] = releasedDirectory(t, "release-0.7/store.zip")
 
 		c.Restart(0)
 		wantJournal(t, c.Servers[0], "abcdefghijklmnopqrstuvwxyz")
@@ -63,7 +63,7 @@ func TestRelease07ReceivedStateIsInstalled(t *testing.T) {
 		for i := range c.Servers {
 			c.Kill(i)
 		}
-		c.Dirs[2] = release07Directory(t, "received.zip")
+		c.Dirs[2] = releasedDirectory(t, "release-0.7/received.zip")
 		c.RestartWith(2, meteringService(nil), withStorage("disk"))
 
 		if got := readLocally(2); got != want {

@@ -37,6 +37,8 @@ type Service struct {
 	internal []*typed.Declaration
 	// isStateMachine is set by New.
 	isStateMachine bool
+	// hasOwnSnapshots is set by New for a machine with the methods Snapshot and Restore.
+	hasOwnSnapshots bool
 	// isDurable is set by OnDisk, and for a statemachine.Store. Such a service manages its own storage.
 	isDurable bool
 	// hasStore is set for a statemachine.Store.

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// New creates a service from a [statemachine.StateMachine]. The type arguments are inferred:
+// New creates a service from a machine with an Apply method. The type arguments are inferred:
 //
 //	func main() { server.Main(server.New(NewTally)) }
 //
@@ -20,14 +20,17 @@ import (
 // through client.For, and others over HTTP. [statemachine.Command] lists the types that C and R may contain. To use your own
 // encoding, make both []byte. extra adds further declarations, such as a [statemachine.Upgrade].
 //
+// Connect writes the snapshots as for [Typed], unless the machine implements all of [statemachine.StateMachine]. The server fails
+// to start if the machine has only one of Snapshot and Restore, or has neither and cannot be encoded; see [statemachine.Applier].
+//
 // newMachine must return a new machine in its initial state, and have no side effects. It is called for each Raft group, before
-// each Restore, and at startup, to check that a snapshot of the initial state can be restored. A restart resets the machine
-// with Restore before it replays the log, except that a [statemachine.Store] resumes from its last commit.
+// each snapshot is restored, and at startup. A restart resets a StateMachine with Restore before it replays the log, except that
+// a [statemachine.Store] resumes from its last commit.
 //
 // The machine may implement Querier, Waker, Freezer, Hasher and Versioner of package statemachine. The server fails to start if
-// a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, Maps on disk, timers, effects
-// and feeds, which require [Typed].
-func New[M statemachine.StateMachine[C, R], C, R any](newMachine func() M, extra ...statemachine.On[M]) Service {
+// a method Query, Wake, Freeze or Hash does not satisfy its interface. It also rejects shards, which require [Typed].
+// Maps on disk, timers, effects and feeds require that Connect writes the snapshots.
+func New[M statemachine.Applier[C, R], C, R any](newMachine func() M, extra ...statemachine.On[M]) Service {
 	if newMachine == nil {
 		return Service{err: errors.New("server: New requires a function that creates the state machine")}
 	}
@@ -36,7 +39,9 @@ func New[M statemachine.StateMachine[C, R], C, R any](newMachine func() M, extra
 	service := Typed(newMachine, append([]statemachine.On[M]{apply, query}, extra...)...)
 	service.isStateMachine = true
 	if service.err == nil {
-		service.err = checkOptionalMethods(newMachine(), reflect.TypeFor[statemachine.Querier[C, R]]())
+		machine := newMachine()
+		_, service.hasOwnSnapshots = any(machine).(statemachine.Snapshotter)
+		service.err = checkOptionalMethods(machine, reflect.TypeFor[statemachine.Querier[C, R]]())
 	}
 	if service.err == nil && !service.isDurable {
 		service.err = checkRestore(newMachine(), newMachine())
@@ -54,12 +59,18 @@ func warnIfBlocked(constructor any) *time.Timer {
 	})
 }
 
-// checkRestore restores a snapshot of one new machine into another. Otherwise a mistake would surface only at a restart, after
-// the log has been compacted.
-func checkRestore(from, to statemachine.Snapshotter) error {
-	if t := reflect.TypeOf(from); t.Kind() == reflect.Pointer && t.Elem().Size() > 0 && from == to {
-		return fmt.Errorf("server: the function passed to New returned the same %T twice: it must create a machine in each call", from)
+// checkRestore checks that two new machines are distinct. If they write their own snapshots, it restores a snapshot of the first
+// into the second. Otherwise a mistake would surface only at a restart, after the log has been compacted.
+func checkRestore(first, second any) error {
+	if t := reflect.TypeOf(first); t.Kind() == reflect.Pointer && t.Elem().Size() > 0 && first == second {
+		return fmt.Errorf("server: the function passed to New returned the same %T twice: it must create a machine in each call", first)
 	}
+	from, _ := first.(statemachine.Snapshotter)
+	to, _ := second.(statemachine.Snapshotter)
+	if from == nil || to == nil {
+		return nil
+	}
+
 	var snapshot bytes.Buffer
 	if err := from.Snapshot(&snapshot); err != nil {
 		return fmt.Errorf("server: Snapshot of a new %T failed: %w", from, err)

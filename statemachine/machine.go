@@ -87,9 +87,15 @@ func (m *machine) initState() error {
 	if v.Kind() != reflect.Pointer {
 		return fmt.Errorf("statemachine: the state is a %T: want a pointer, or a type that implements Snapshot and Restore", m.state)
 	}
+	if m.usesMethods() {
+		if err := checkSnapshotMethods(m.state); err != nil {
+			return err
+		}
+	}
 	stateType, err := value.Of(v.Type().Elem())
 	if err != nil {
-		return fmt.Errorf("statemachine: cannot encode the state by reflection; implement Snapshot and Restore: %w", err)
+		return fmt.Errorf("statemachine: cannot encode the state by reflection; export its fields and use supported types, or "+
+			"implement Snapshot and Restore: %w", err)
 	}
 	m.stateType, m.tracker = stateType, footprint.New(stateType, v.Elem())
 	m.freezer = value.NewFreezer(stateType)

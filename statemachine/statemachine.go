@@ -2,8 +2,8 @@
 //
 // # State machines
 //
-// Implement [StateMachine] with your own command and response types, and [Querier] for reads. Package server runs it on each
-// node, and package client calls it:
+// Implement [Applier] with your own command and response types, and [Querier] for reads. Connect then writes the snapshots. To write
+// them yourself, implement all of [StateMachine]. Package server runs the machine on each node, and package client calls it:
 //
 //	func main() { server.Main(server.New(NewTally)) }
 //
@@ -101,7 +101,18 @@ type Meta struct {
 	Group uint64
 }
 
-// StateMachine is a state machine with commands of type C and responses of type R. Serve it with server.New.
+// Applier is a [StateMachine] whose Snapshot and Restore methods are optional. Serve it with server.New.
+//
+// Without those methods, Connect encodes the machine like the state of a typed service. The machine must then be a pointer, and its
+// fields must be exported. Snapshots store fields by position, so add new ones only at the end; [Command] has the rules.
+// The methods cannot be added or removed once a snapshot exists.
+type Applier[C, R any] interface {
+	// Apply executes one committed command and returns its response. It must copy any part of command that it retains.
+	Apply(meta Meta, command C) (R, error)
+}
+
+// StateMachine is a state machine with commands of type C and responses of type R, which writes its own snapshots. Serve it with
+// server.New. To let Connect write the snapshots, implement only [Applier].
 //
 // All methods of one machine are called by one goroutine at a time. An error from Apply or Query is the service's
 // response to the client. It is part of the replicated behaviour, not a failure of the node.

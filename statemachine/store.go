@@ -3,7 +3,6 @@ package statemachine
 import (
 	"io"
 	"path/filepath"
-	"slices"
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vfs"
@@ -36,7 +35,7 @@ const storeDir = "store"
 // hasStore reports whether the state is a Store that is served through [Methods].
 func (m *machine) hasStore() bool {
 	_, isStore := m.state.(Store)
-	return isStore && slices.ContainsFunc(m.commands.declarations, func(d *typed.Declaration) bool { return d.Query != nil })
+	return isStore && m.usesMethods()
 }
 
 // storeMachine adapts a machine whose state is a [Store] to [Durable].

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/example/tally/ballot"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) { proctest.Main(m) }
 func TestDeterminism(t *testing.T) {
 	apply, _ := statemachine.Methods(newTally)
 	smtest.Check(t, newTally, func(r *rand.Rand) (statemachine.Request, error) {
-		return apply.With(Vote{Name: fmt.Sprint(r.IntN(5))})
+		return apply.With(ballot.Vote{Name: fmt.Sprint(r.IntN(5))})
 	})
 }
 
@@ -43,12 +44,12 @@ func TestRestoreReplacesInitialValues(t *testing.T) {
 func vote(t *testing.T, c *client.Client, want int) {
 	t.Helper()
 	ctx := t.Context()
-	tally := client.For[Vote, int](c)
-	votes, err := tally.Apply(ctx, Vote{Name: "ann"})
+	tally := client.For[ballot.Vote, int](c)
+	votes, err := tally.Apply(ctx, ballot.Vote{Name: "ann"})
 	if votes != want || err != nil {
 		t.Fatalf("Apply returned %d, %v, want %d", votes, err, want)
 	}
-	if votes, err := tally.Query(ctx, Vote{Name: "ann"}); votes != want || err != nil {
+	if votes, err := tally.Query(ctx, ballot.Vote{Name: "ann"}); votes != want || err != nil {
 		t.Fatalf("Query returned %d, %v, want %d", votes, err, want)
 	}
 }

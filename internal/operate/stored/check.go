@@ -180,6 +180,12 @@ func (c *check) findings(w confidence) (texts []string) {
 
 // advice explains how to fix an incompatible binary.
 func (c *check) advice() string {
+	affectsState := slices.ContainsFunc(c.order, func(f finding) bool { return f.subject == stateSubject })
+	if affectsState && c.record.State.IsOwn() != c.binary.State.IsOwn() {
+		return "Snapshot and Restore cannot be added or removed once a snapshot exists, because Connect's snapshots have their own " +
+			"format. Undo that change, or copy the data to a new cluster with your commands"
+	}
+
 	when := "every member has written two snapshots since the command was last used"
 	if c.isOnDisk {
 		when = "later writes have displaced the command from the log (connect snapshot does not truncate the log of an on-disk state)"

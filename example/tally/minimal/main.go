@@ -1,4 +1,4 @@
-// Typed serves the methods of example/tally without snapshot code.
+// Minimal is the state machine of the README. Connect writes its snapshots.
 package main
 
 import (
@@ -6,10 +6,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Vote is the command. Its fields must be exported.
+// Vote is the command, and Tally the state. Export all their fields, and add new ones at the end.
 type Vote struct{ Name string }
-
-// Tally is the state. Connect snapshots its fields, which must be exported.
 type Tally struct{ Votes map[string]int }
 
 func newTally() *Tally { return &Tally{Votes: map[string]int{}} }
@@ -20,10 +18,7 @@ func (t *Tally) Apply(_ statemachine.Meta, v Vote) (int, error) {
 	return t.Votes[v.Name], nil
 }
 
-// Query serves linearizable reads.
+// Query serves linearizable reads. It is optional, and uses Apply's types.
 func (t *Tally) Query(v Vote) (int, error) { return t.Votes[v.Name], nil }
 
-var apply = statemachine.Write("apply", (*Tally).Apply)
-var query = statemachine.Read("query", (*Tally).Query)
-
-func main() { server.Main(server.Typed(newTally, apply, query)) }
+func main() { server.Main(server.New(newTally)) }
