@@ -43,7 +43,7 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 		"incidents": {"A leader that does not serve", "A lost majority", "A service that has stopped", "Copy lost data back",
 			"Files changed under a node", "Links that connect and stall", "Recover without the majority", "Split brain",
 			"Two clusters with one id", "What to do about damage", "A node that has more than its leader", "Recover a sharded cluster",
-			"Clocks"},
+			"Clocks", "Repair a single voter"},
 		"members":            {"Replace a machine"},
 		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
 		"security":           {"Locked out", "Replace the CA"},

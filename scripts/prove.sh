@@ -133,6 +133,15 @@ oidc_provider() {
 # kubestore_adapter checks a module that is too large for .ci/run. With -trimpath, it shares the build cache with the example's scripts.
 kubestore_adapter() (cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test -count=1 ./adapter)
 
+# older_upgrades fails if one of the steps that it runs has failed.
+older_upgrades() {
+	local results=$work/upgrade-results
+	build_releases "${other_releases[@]}" && upgrades "${other_releases[@]}" && summary
+}
+
+# newer_go COMMAND... runs a command with the newest supported Go, which the go command downloads.
+newer_go() { GOTOOLCHAIN=go1.27.4 "$@"; }
+
 # torture runs in the foreground, or Ctrl-C would not reach it.
 torture() { timeout --foreground "$limit" scripts/torture.sh "$@"; }
 
@@ -165,6 +174,8 @@ real_processes() {
 		-everything.release=af1f6804 -everything.rounds=$((2 * times))
 	prove "torture with everything on, from 0.6" ./internal/test/torture/everything -run '^TestEverything$' \
 		-everything.release=8c8170e7 -everything.rounds="$times"
+	prove "torture with everything on, from 0.7" ./internal/test/torture/everything -run '^TestEverything$' \
+		-everything.release=869de4af -everything.rounds="$times"
 	prove_by "torture, fault schedule" torture -duration $((45 * times))s
 	prove_by "torture, rounds of accidents" torture -rounds $((8 * times))
 	# shellcheck disable=SC2046
@@ -213,5 +224,10 @@ step "prepare" prepare
 concurrently simulations mutants real_processes
 concurrently race_in_server race_and_adapter integrations
 concurrently kubestore archives
+
+# Like a user's commands, these have the machine to themselves. The upgrades start dozens of nodes.
+prove_by "upgrades from older releases" older_upgrades
+prove_by "Go 1.27, scripts/cluster.sh demo" newer_go demo
+prove_by "Go 1.27, go test ./..." newer_go count_tests as_user go test -count=1 -v ./...
 (($(wc -l <"$results") > 1)) || fail "no step matches '$pattern'"
 summary

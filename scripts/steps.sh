@@ -114,8 +114,56 @@ export CONNECT_TESTS=full
 # releases has the commits of all releases, the oldest first.
 releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b09adde0c3193 b827db0d1d8cb669638f66cd39a98bf81434a085
 	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4 af1f6804f20aa14910e4153aa829f8f41b889e41 8c8170e76303a89d31056c8ad17207cf1228b928
-	869de4af3fa73e25fb68a4adaa7b2258341a74c8)
+	869de4af3fa73e25fb68a4adaa7b2258341a74c8 69a17406912d6fea05eb2640a8bf8f16dd28df3c)
 latest_release=${releases[${#releases[@]} - 1]}
+
+# .ci/run tests live upgrades from the first and the last two releases, and scripts/prove.sh from the others.
+ci_releases=("${releases[0]}" "${releases[@]:${#releases[@]}-2}")
+other_releases=("${releases[@]:1:${#releases[@]}-3}")
+
+# release COMMIT makes sure of its sources in $work/COMMIT. It fails in a shallow clone, which does not have them.
+release() {
+	[[ -d $work/$1 ]] && return
+	if ! git cat-file -e "$1" 2>/dev/null; then
+		echo "this clone does not have the release $1: fetch the whole history (git fetch --unshallow)"
+		return 1
+	fi
+	mkdir "$work/$1" && git archive "$1" | tar -x -C "$work/$1"
+}
+
+# build_releases COMMIT... builds the examples of these releases, and the tests that upgrade from them.
+build_releases() {
+	local commit
+	for commit; do
+		release "$commit" && trimmed go build -C "$work/$commit" -o bin/ ./example/{counter,kv} || return 1
+	done
+	go test -c -o "$work/" ./example/{counter,kv}
+}
+
+# upgrade COMMIT
+upgrade() {
+	local name
+	for name in counter kv; do
+		(cd "example/$name" &&
+			"$work/$name.test" -test.run '^TestUpgrade' -test.v -test.timeout "$limit" -released="$work/$1/bin/$name") || return 1
+	done
+}
+
+# upgrades COMMIT... tests the releases concurrently, because the tests mostly wait.
+upgrades() {
+	local commit pid pids=()
+	for commit; do
+		step "upgrade from ${commit:0:8} under load, also with an empty disk, and back" upgrade "$commit" &
+		pids+=($!)
+	done
+	for pid in "${pids[@]}"; do wait "$pid" || return 1; done
+}
+
+# as_user COMMAND... runs a command of the README without the variables that these scripts set, and without extra flags for Go.
+as_user() { env -u CONNECT_ADVICE -u CONNECT_TESTS -u GORACE -u GOFLAGS "$@"; }
+
+# demo runs in the foreground, or Ctrl-C would not reach it.
+demo() { as_user timeout --foreground "$limit" scripts/cluster.sh demo; }
 
 # slow_under_race has the packages that take minutes under the race detector.
 slow_under_race=(./cmd/connect ./internal/storage/diskstate ./internal/test/shards ./internal/test/situations ./internal/test/torture
