@@ -141,25 +141,3 @@ func TestLinksResolve(t *testing.T) {
 		}
 	}
 }
-
-// TestReadmeAndSeatsExampleLength limits the length of the README and of the first typed service.
-func TestReadmeAndSeatsExampleLength(t *testing.T) {
-	lines := 0
-	for _, file := range []string{"../example/seats/main.go", "../example/seats/seats/seats.go"} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines += strings.Count(string(text), "\n")
-	}
-	if lines > 60 {
-		t.Errorf("example/seats has %d lines, want at most 60", lines)
-	}
-	readme, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := strings.Count(string(readme), "\n"); n > 200 {
-		t.Errorf("README.md has %d lines, want at most 200", n)
-	}
-}

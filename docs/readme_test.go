@@ -16,7 +16,7 @@ curl() { command curl -fsS --retry 8 -H "Idempotency-Key: $BASHPID" "$@"; }
 expect() { [[ $1 == "$2" ]] || { echo "got $1, want $2"; exit 1; }; }
 `
 
-// TestReadme follows the numbered sections of the README in a module outside the checkout, with each form of its machine.
+// TestReadme runs the commands of the README in their order, from step 1 on, in a module outside the checkout.
 func TestReadme(t *testing.T) {
 	if !*tutorial {
 		t.Skip("only with -docs.tutorial: it needs the default ports")
@@ -26,19 +26,11 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, sections, hasStart := strings.Cut(string(page), "\n## 1. ")
-	sections, _, hasEnd := strings.Cut(sections, "\n## Typed services\n")
+	sections, _, hasEnd := strings.Cut(sections, "\n## Architecture\n")
 	if !hasStart || !hasEnd {
 		t.Fatal("the headings of README.md have changed")
 	}
-	t.Run("StateMachine", func(t *testing.T) { followReadme(t, sections, false) })
-	t.Run("Typed", func(t *testing.T) { followReadme(t, sections, true) })
-}
 
-// removeSnapshotCode makes the edits that the README describes before its second main function.
-const removeSnapshotCode = `sed -i.old -e 's/votes/Votes/g' -e '/"encoding\/gob"/d' -e '/"io"/d' -e '/^\/\/ Snapshot/,$d' main.go`
-
-// followReadme runs the code blocks of sections. If isTyped is set, it includes the switch to server.Typed.
-func followReadme(t *testing.T, sections string, isTyped bool) {
 	dir := t.TempDir()
 	steps := []string{readmePrelude}
 	responses := []string{"1", "2", "2"} // to the curl commands, in order
@@ -47,8 +39,6 @@ func followReadme(t *testing.T, sections string, isTyped bool) {
 		if language == "go" {
 			if strings.HasPrefix(code, "package ") {
 				steps = append(steps, "printf %s "+quote(code)+" > main.go")
-			} else if isTyped {
-				steps = append(steps, removeSnapshotCode, "printf %s "+quote(code)+" >> main.go")
 			}
 			continue
 		}
@@ -59,7 +49,7 @@ func followReadme(t *testing.T, sections string, isTyped bool) {
 			steps = append(steps, commandStep(line))
 		}
 	}
-	t.Log(guidetest.Run(t, "..", strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster")))
+	t.Log(guidetest.Run(t, "..", strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster"), "GOBIN="+dir))
 }
 
 // An interactive zsh passes a comment to the command as arguments.
