@@ -49,7 +49,7 @@ func TestEveryClientErrorIsDocumented(t *testing.T) {
 		t.Errorf("services must not use the codes\n%v\nand the table of errors.md has\n%v", codes, table)
 	}
 
-	declared := captured(`\b(Err[A-Z]\w*) += errors\.New`, productSources(t, "../client")...)
+	declared := captured(`\b(Err[A-Z]\w*) += (?:errors\.New|errcode\.Err)`, productSources(t, "../client")...)
 	rows := captured("(?m)^\\| `(Err\\w+)` \\|", page)
 	if len(declared) == 0 || !slices.Equal(declared, rows) {
 		t.Errorf("package client has the errors\n%v\nand errors.md has rows for\n%v", declared, rows)
