@@ -36,7 +36,7 @@ func pretendNewerGo(f *devFolder) {
 
 func TestNewerGoIsReportedWithItsRemedy(t *testing.T) {
 	fulltest.Only(t)
-	const remedy = `cannot analyze code of go1.999: to reinstall connect with your Go, run "go install ./cmd/connect"`
+	const remedy = `a newer Go: to reinstall it, run "GOTOOLCHAIN=go1.999.0 go install ./cmd/connect"`
 	f := newDevFolder(t, 1, 0)
 	f.writeService()
 	pretendNewerGo(f)

@@ -28,7 +28,7 @@ const framework = "github.com/connectraft/connect/"
 var ErrNoSource = errors.New("source code not available")
 
 // ErrNewerGo is wrapped by the error of [Check] if this binary cannot read code that a newer Go has compiled.
-var ErrNewerGo = errors.New(`to reinstall connect with your Go, run "go install ./cmd/connect" in a clone of Connect`)
+var ErrNewerGo = errors.New("cannot analyze code of a newer Go")
 
 // listed is a package as go list describes it.
 type listed struct {
@@ -108,12 +108,14 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 func explainVersion(ctx context.Context, dir string, cause error) error {
 	command := exec.CommandContext(ctx, "go", "env", "GOVERSION")
 	command.Dir = dir
-	out, _ := command.Output() // without a version, the cause is returned as it is
-	user, own := version.Lang(strings.TrimSpace(string(out))), version.Lang(runtime.Version())
-	if version.Compare(user, own) <= 0 {
+	out, _ := command.Output()                                     // without a version, the cause is returned as it is
+	user, _, _ := strings.Cut(strings.TrimSpace(string(out)), " ") // experiments follow the version
+	if version.Compare(version.Lang(user), version.Lang(runtime.Version())) <= 0 {
 		return cause
 	}
-	return fmt.Errorf("this binary was built with %s, and cannot analyze code of %s: %w", own, user, ErrNewerGo)
+	// The go command may select another toolchain in the clone than in the user's module.
+	return fmt.Errorf(`this binary was built with %s, and %w: to reinstall it, run "GOTOOLCHAIN=%s go install ./cmd/connect" `+
+		"in a clone of Connect", runtime.Version(), ErrNewerGo, user)
 }
 
 func list(ctx context.Context, dir string, patterns []string, withTests bool) (packages []listed, err error) {

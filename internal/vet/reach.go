@@ -154,14 +154,20 @@ func (p *program) hazardOf(n ast.Node) (*hazard, string) {
 	return nil, ""
 }
 
-// marshalsMapUnordered reports whether c passes a Go map to encoding/json/v2 without any option. Unlike encoding/json, that package
-// does not sort keys by default.
+// marshalsMapUnordered reports whether c passes a Go map to encoding/json/v2, which does not sort keys by default.
 func (p *program) marshalsMapUnordered(c *ast.CallExpr) bool {
-	if p.call(c, "encoding/json/v2.Marshal encoding/json/v2.MarshalWrite") == nil {
+	if p.call(c, "encoding/json/v2.Marshal encoding/json/v2.MarshalWrite encoding/json/v2.MarshalEncode") == nil {
 		return false
 	}
+
+	// The value is the last argument before the options.
+	count := min(p.TypeOf(c.Fun).(*types.Signature).Params().Len()-1, len(c.Args))
+	maySort := func(option ast.Expr) bool {
+		return p.call(option, "encoding/json/v2.* encoding/json/jsontext.*") == nil ||
+			p.call(option, "encoding/json/v2.Deterministic encoding/json/v2.JoinOptions") != nil
+	}
 	isGoMap := func(t types.Type) bool { return is[*types.Map](t.Underlying()) }
-	return containsType(p.TypeOf(c.Args[len(c.Args)-1]), isGoMap, map[types.Type]bool{}) // options follow the value
+	return !slices.ContainsFunc(c.Args[count:], maySort) && containsType(p.TypeOf(c.Args[count-1]), isGoMap, map[types.Type]bool{})
 }
 
 // isLocalTime reports whether a time comes from a function that gives it the machine's zone.

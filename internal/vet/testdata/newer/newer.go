@@ -5,7 +5,9 @@ package newer
 
 import (
 	"crypto/mldsa"
+	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"uuid"
@@ -26,9 +28,15 @@ var Write = statemachine.Write("write", func(s *State, _ statemachine.Meta, seed
 	seed, _ = key.Sign(nil, seed, nil)           // want random source
 	seed, _ = key.SignDeterministic(seed, nil)
 
-	seed, _ = json.Marshal(s)                  // want encodes Go maps in random order
-	_ = json.MarshalWrite(io.Discard, s.Votes) // want json.Deterministic(true)
+	var errs []error
+	seed, _ = json.Marshal(s)                                                   // want encodes Go maps in random order
+	errs = append(errs, json.MarshalWrite(io.Discard, s.Votes))                 // want json.Deterministic(true)
+	errs = append(errs, json.MarshalEncode(jsontext.NewEncoder(io.Discard), s)) // want random order
+	seed, _ = json.Marshal(s, jsontext.WithIndent(" "))                         // want random order
 	seed, _ = json.Marshal(s, json.Deterministic(true))
-	_, err := json.Marshal(seed)
-	return ids, err
+	sorted := json.Deterministic(true)
+	seed, _ = json.Marshal(s, sorted)
+	seed, _ = json.Marshal(seed)
+	s.Votes[string(seed)]++
+	return ids, errors.Join(errs...)
 })
