@@ -218,7 +218,7 @@ build_programs() {
 	before=$(checksum)
 	build_service
 	if [[ $(checksum) != "$before" && -n $before && -d $dir/$(every_node | sed -n 1p) ]]; then
-		echo "the program has changed, and replays the existing data with its new code; 'cluster.sh clean' deletes that data"
+		echo "the program has changed, and replays old commands with its new code: see docs/changing-a-service.md, or run 'cluster.sh clean'"
 	fi
 	build_cli
 }

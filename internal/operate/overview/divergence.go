@@ -168,8 +168,9 @@ func divergenceVerdict(rows []Row) error {
 }
 
 func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice) {
-	const cause = " A command probably depends on time.Now, a random number or map iteration order. Find it with smtest, " +
-		"and deploy the fix one node at a time, running \"connect status --wait --may-differ\" after each restart."
+	const cause = " A command probably depends on time.Now, a random number or map iteration order, or was changed without " +
+		"declaring a version. Find it with smtest, and deploy the fix one node at a time, running " +
+		"\"connect status --wait --may-differ\" after each restart."
 	const guide = " See \"Nodes that differ\" in docs/services.md."
 	all, outliers := divergedMembers(rows, group)
 	for _, id := range outliers {

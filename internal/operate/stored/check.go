@@ -190,7 +190,7 @@ func (c *check) advice() string {
 	if c.isOnDisk {
 		when = "later writes have displaced the command from the log (connect snapshot does not truncate the log of an on-disk state)"
 	}
-	return "Add new fields only at the end. Do not reorder fields or change their types. A command or its " +
+	return "Add new fields only at the end. Do not remove or reorder fields, or change their types. A command or its " +
 		"arguments can change only after " + when + ": see \"Stored types\" in docs/upgrades.md"
 }
 
