@@ -80,6 +80,8 @@ type controlRequest struct {
 
 	// from is the sender's replica ID. The receiver sets it.
 	from uint64
+	// term is membership.ConfStep.Term, for an opChange that this node serves itself.
+	term uint64
 }
 
 // confChangeSingle is the JSON form of a raftpb.ConfChangeSingle.
@@ -168,7 +170,7 @@ func (c *control) execute(ctx context.Context, request membership.GroupRequest) 
 	case membership.TransferLeader:
 		r = controlRequest{Op: opTransfer, To: request.Transferee, Candidates: request.Candidates}
 	case membership.ChangeMembers:
-		r = controlRequest{Op: opChange, Version: request.Version}
+		r = controlRequest{Op: opChange, Version: request.Version, term: request.Term}
 		for _, s := range request.Changes {
 			r.Steps = append(r.Steps, confChangeSingle{s.GetNodeId(), changeTypeNames()[s.GetType()]})
 		}

@@ -22,6 +22,7 @@ func (g *privateGroup) Replica() *Group {
 func newDispatchers(n *Node) (dispatchers []*Group) {
 	for _, id := range shard.Groups(n.options.Shards.Count) {
 		g := &Group{id: id, node: n, eventLoop: n.eventLoopOf(id), log: n.log.With("group", id)}
+		g.termKey = termKey{n.options.ClusterID, id}
 		g.timer.observation = &observation{} // the leader's replica times the writes
 		g.admission.init(g, &n.inflight)
 		env := groupEnvironment{g}

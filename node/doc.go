@@ -15,7 +15,7 @@
 //     call [Node.Drain] and then [Node.Close].
 //
 // [Group.ChangeMembership] and [Group.TransferLeadership] reconfigure a group. [Group.Ready], [Group.Status] and
-// [Node.Subscribe] monitor it.
+// [Node.Subscribe] monitor it. [Group.WithLeadership] restricts writes and membership changes to the current leader.
 //
 // # Guarantees
 //

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -170,16 +171,53 @@ func (g *privateGroup) IsActingLeader() bool {
 	return d.Leader.Load() == d.Node.ID() && !d.Stopped() && !d.Node.Failed.Load() && !d.CutOff.Load()
 }
 
-type termKey struct{ group *privateGroup }
+// WithLeadership returns a context that is bound to this node's current leadership of the group. Use it to act on what only this
+// node has observed, such as the failure of a peer. Without it, a call waits for a leader and is forwarded, so a partitioned node
+// would act on its outdated view as soon as it reconnects.
+//
+// A write or membership change with that context fails with a [NotLeaderError] if this node was not the leader when WithLeadership
+// was called, or has lost that leadership since, even if it was elected again. A write that is already in the log may still be
+// applied; see [AdviceOf]. A change stops before its next step, and sets [ChangeError.Begun] if a step may have been applied. As an
+// exception, a change that removes this node continues after it has transferred leadership.
+//
+// The writes are [Group.Propose], the calls of a [Session], opening and closing sessions, and for group 1 [Node.CreateGroup] and
+// [Node.RemoveGroup]. Reads, [Group.Go], [Group.TransferLeadership] and calls to other groups are not affected. The context is not
+// canceled when leadership ends.
+func (g *Group) WithLeadership(ctx context.Context) context.Context {
+	term := g.drive.Term.Load() // first: if the term changes meanwhile, the context is bound to one that has ended
+	if !g.drive.IsLeader() {
+		term = neverLeader
+	}
+	return (*privateGroup)(g).WithTerm(ctx, term)
+}
+
+// neverLeader is a term that no node reaches.
+const neverLeader = math.MaxUint64
+
+// termKey is the context key of a termBinding. It is the same on all nodes, so that another node in the same process rejects the
+// context instead of ignoring it.
+type termKey struct {
+	cluster string
+	group   uint64
+}
+
+// termBinding restricts a context to one replica, as the leader of term. Term 0 removes the restriction.
+type termBinding struct {
+	replica *privateGroup
+	term    uint64
+}
 
 // WithTerm returns a context whose writes to g are proposed only by this node, as the leader of term. Otherwise they fail with a
 // [NotLeaderError].
 func (g *privateGroup) WithTerm(ctx context.Context, term uint64) context.Context {
-	return context.WithValue(ctx, termKey{g}, term)
+	return context.WithValue(ctx, g.termKey, termBinding{g, term})
 }
 
 // TermOf returns the term that WithTerm has set, or 0.
 func (g *privateGroup) TermOf(ctx context.Context) uint64 {
-	term, _ := ctx.Value(termKey{g}).(uint64)
-	return term
+	binding, _ := ctx.Value(g.termKey).(termBinding)
+	if binding.term != 0 && binding.replica != g {
+		return neverLeader
+	}
+	return binding.term
 }

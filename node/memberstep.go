@@ -23,7 +23,7 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if err := g.checkShardedChange(idsOf(r.Members)); err != nil {
 		return err
 	}
-	step := membership.ConfStep{Version: r.Version, Members: storedMembers(r.Members)}
+	step := membership.ConfStep{Version: r.Version, Members: storedMembers(r.Members), Term: r.term}
 	for _, s := range r.Steps {
 		kind := slices.Index(changeTypeNames(), s.Becomes)
 		if kind < 0 {

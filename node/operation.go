@@ -18,7 +18,8 @@ import (
 
 // ChangeMembership performs a membership change, waits for it to complete and returns the new membership. On
 // failure it returns a [ChangeError]. It may be called on any node and continues across leader changes. Steps that
-// are already in effect are skipped, so a failed change can be retried.
+// are already in effect are skipped, so a failed change can be retried. To make the change only while this node
+// leads, pass a context from [Group.WithLeadership].
 //
 // New members are added as learners. Once they have caught up, all promotions and removals are applied atomically.
 // If the change removes the leader, leadership is transferred first. If progress is not nil, it is called on the
@@ -34,7 +35,8 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	o := &operation{ctx: ctx, group: g, progress: progress}
 	o.changer = membership.NewChanger(g.drive.Group, membership.Change{Version: c.Version, Add: storedMembers(c.Add),
 		Learn: storedMembers(c.Learn), Readdress: storedMembers(c.Readdress), Promote: c.Promote, Remove: c.Remove}, o)
-	err := cmp.Or(c.check(), g.checkShardedChange(idsOf(c.Add)))
+	o.changer.Term = private.Of(g).TermOf(ctx)
+	err := cmp.Or(c.check(), g.checkShardedChange(idsOf(c.Add)), g.drive.CheckTerm(o.changer.Term))
 	if err == nil {
 		err = o.invite(ctx, slices.Concat(c.Add, c.Learn))
 	}
@@ -45,6 +47,7 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	if err == nil {
 		return now, nil
 	}
+	err = public(err)
 	if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 		err = fmt.Errorf("%w, last: %w", context.Cause(ctx), err)
 	}

@@ -45,6 +45,9 @@ type Changer struct {
 	Report GroupReport
 	// Begun is set once a step may have been applied. From then on the version may differ from Change.Version.
 	Begun bool
+	// Term, if not 0, stops the change with a drive.NotLeaderError unless this node is the leader of that term. The caller may set it
+	// before Run. It is cleared when the change has transferred that leadership in order to remove this node.
+	Term uint64
 
 	group      *drive.Group
 	env        Environment
@@ -121,11 +124,15 @@ func (c *Changer) Run() error {
 	}
 }
 
-// inspect updates Report. It waits for a leader if there is none.
+// inspect updates Report. It waits for a leader if there is none, unless Term is set.
 func (c *Changer) inspect(confirm bool) error {
 	for {
 		report, err := GroupReport{}, drive.ErrNoLeader
 		leader := c.group.Leader.Load()
+		// Check after loading the leader, so that a change with a Term never addresses another node.
+		if err := c.group.CheckTerm(c.Term); err != nil {
+			return err
+		}
 		if leader != 0 {
 			report, err = c.env.Call(GroupRequest{Kind: InspectLeader, Peer: leader, Group: c.group.ID,
 				Joining: c.change.joining(), Confirm: confirm})
@@ -265,6 +272,7 @@ func (c *Changer) decide() (action, error) {
 var errReplan = errors.New("node: membership changed concurrently")
 
 func (c *Changer) propose(step ConfStep) error {
+	step.Term = c.Term
 	_, err := c.env.Call(GroupRequest{Kind: ChangeMembers, Peer: c.Report.Leader, Group: c.group.ID, ConfStep: step})
 	if drive.IsAny(err, drive.ErrConflict, drive.ErrTransferFirst) {
 		return errReplan
@@ -317,6 +325,10 @@ func (c *Changer) transfer() error {
 
 	c.transfers++
 	_, err := c.env.Call(request)
+	// The target of a transfer campaigns in the next term. In any later term, leadership may have been lost for another reason.
+	if err == nil && c.group.Term.Load() == c.Term+1 {
+		c.Term = 0
+	}
 	if err == nil || drive.IsAny(err, drive.ErrTransferFailed, drive.ErrInvalidChange) {
 		return errReplan // the next report shows who leads
 	}

@@ -15,6 +15,8 @@ type ConfStep struct {
 	Changes []*pb.ConfChangeSingle
 	// Members holds the addresses and incarnations to store.
 	Members []apply.Member
+	// Term, if not 0, is the only term in which the step may be proposed. It is not sent to other nodes.
+	Term uint64
 }
 
 // Add appends one change of the given kind for each replica.
@@ -27,6 +29,11 @@ func (s *ConfStep) Add(kind pb.ConfChangeType, ids ...uint64) {
 // Propose proposes the step, and must run on the group's event loop. done must not block. The event loop calls it if the step
 // fails, and the apply stage once the step is applied.
 func (s *ConfStep) Propose(core *replica.Replica, done func(error)) {
+	// One check is enough: the core fails a waiting change when it loses leadership, before it can be elected again.
+	if s.Term != 0 && s.Term != core.Status().Term {
+		done(drive.ErrNotLeader)
+		return
+	}
 	core.ChangeMembers(&stepCall{*s, done})
 }
 
