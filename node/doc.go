@@ -6,7 +6,8 @@
 //
 //  1. [Open] the node with a data directory of its own, on a disk that honours fsync. To bootstrap a cluster, give all
 //     initial members the same [Options.Members]. Set [Options.Join] on nodes that are added later.
-//  2. Start group 1 with [Node.StartGroup] and a deterministic state machine; see package statemachine.
+//  2. Start group 1 with [Node.StartGroup] and a deterministic state machine; see package statemachine. Then call
+//     [Group.WaitReady].
 //  3. Write with [Group.Propose] and read with [Group.Read], on any node. [Group.Go] and [Group.GoRead] are their
 //     asynchronous forms; call [Call.Wait] once for each.
 //  4. Check [AdviceOf] before retrying a write: after an [Unknown] outcome it may have been applied. A [Session]
