@@ -34,11 +34,11 @@ type inboundKey struct {
 	lane uint8
 }
 
-// acceptLoop accepts until the listener is closed.
+// acceptLoop accepts until the listener or the transport is closed.
 func (t *Transport) acceptLoop() {
 	lastReason := "" // as last logged; empty while connections can be accepted
 	for number := uint64(0); ; number++ {
-		conn, err := t.options.Listener.Accept()
+		conn, err := t.accept()
 		if t.ctx.Err() != nil {
 			if err == nil {
 				conn.Close()
@@ -64,6 +64,33 @@ func (t *Transport) acceptLoop() {
 			conn.Close()
 			t.logClosed(conn, "handshakes", "too many pending handshakes")
 		}
+	}
+}
+
+// accept is Listener.Accept, but also returns when the transport is closed. Closing a listener that shares its port may not
+// interrupt Accept. The goroutine then outlives the transport, and closes the one connection that it may still get.
+func (t *Transport) accept() (net.Conn, error) {
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	results := make(chan result)
+	go func() {
+		conn, err := t.options.Listener.Accept()
+		select {
+		case results <- result{conn, err}:
+		case <-t.ctx.Done():
+			if err == nil {
+				conn.Close()
+			}
+		}
+	}()
+
+	select {
+	case r := <-results:
+		return r.conn, r.err
+	case <-t.ctx.Done():
+		return nil, ErrClosed
 	}
 }
 

@@ -370,18 +370,20 @@ func (t *Transport) Stats() []PeerStats {
 // Close closes all connections and waits for the transport's goroutines, including running handlers, so a
 // handler must not call it. Queued frames are dropped. No handler is called after Close has returned. It is
 // idempotent.
+//
+// The listener may share its port: Close does not wait for its Accept to return, and succeeds if it is closed already.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	first, started := !t.mu.closed, t.mu.started
 	t.mu.closed = true
 	t.mu.Unlock()
-	var err error
 	if first {
 		t.cancel()
 		if started {
-			err = t.options.Listener.Close()
+			// Multiplexers have their own errors for a port that is closed already, and no error here affects any data.
+			_ = t.options.Listener.Close()
 		}
 	}
 	t.group.Wait()
-	return err
+	return nil
 }
