@@ -21,7 +21,8 @@ import (
 // other nodes do not have to wait for an election timeout. No leadership is transferred to a node that is draining too.
 //
 // If ctx is done first, the error reports how many groups this node still leads. If the node is closed first, Drain
-// returns [ErrClosed].
+// returns [ErrClosed]. If this node is the only voter of a group, Drain transfers the other groups and then returns
+// [ErrTransferFailed] without waiting. The node can be closed after any of these errors.
 func (n *Node) Drain(ctx context.Context) error {
 	withdraw := n.drive.AnnounceStop()
 	defer withdraw()
@@ -53,12 +54,15 @@ func (n *Node) handOver(ctx context.Context, group uint64) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
 	for {
-		led, first := 0, uint64(0)
+		led, alone, first := 0, 0, uint64(0)
 		n.groups.each(func(g *Group) {
 			if isSelected := group == 0 || g.id == group; !isSelected || !g.drive.IsLeader() {
 				return
 			}
 			led++
+			if g.drive.IsOnlyVoter() {
+				alone++
+			}
 			if first == 0 || g.id < first {
 				first = g.id
 			}
@@ -67,6 +71,9 @@ func (n *Node) handOver(ctx context.Context, group uint64) error {
 		})
 		if led == 0 {
 			return nil
+		}
+		if led == alone && !n.drive.Closing.Load() {
+			return fmt.Errorf("%w: node %d is the only voter of group %d", ErrTransferFailed, n.options.ID, first)
 		}
 		select {
 		case <-ticker.C:

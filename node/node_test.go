@@ -665,26 +665,30 @@ func TestDrainHandsLeadershipsOver(t *testing.T) {
 
 func TestDrainTellsWhatIsLeft(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 1, nil)
+		c := newTestCluster(t, 2, nil)
 		c.ready()
+		leader := c.leader()
+		c.stopAllBut(leader)
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
-		if err := c.nodes[1].Drain(ctx); err == nil {
-			t.Error("a single node handed its leadership over")
+		if err := c.nodes[leader].Drain(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout while the other voter is down", err)
 		}
 	})
 }
 
 func TestDrainEndsWithTheNode(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 1, nil)
+		c := newTestCluster(t, 2, nil)
 		c.ready()
-		n := c.nodes[1]
+		leader := c.leader()
+		c.stopAllBut(leader)
+		n := c.nodes[leader]
 		ended := make(chan error, 1)
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		go func() { ended <- n.Drain(ctx) }()
-		c.stop(1)
+		c.stop(leader)
 		select {
 		case err := <-ended:
 			if !errors.Is(err, node.ErrClosed) {
