@@ -24,6 +24,7 @@ func (s groupEnvironment) OnCaughtUp() {
 	signal(s.node.divergence.Wake)
 	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {
+		s.node.membershipLoop.kick() // publishes a new address hint without delay
 		s.node.reconciler.kick()
 	}
 }

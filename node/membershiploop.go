@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/cluster/membership"
@@ -9,7 +10,7 @@ import (
 )
 
 // membershipLoop does a node's periodic work on members, every half election timeout and whenever a peer connects. It
-// disconnects removed members, registers incarnations, tells peers of new addresses, and asks whether this node was
+// disconnects removed members, registers incarnations, publishes addresses, and asks whether this node was
 // removed. One goroutine runs it until the node closes.
 type membershipLoop struct {
 	node *Node
@@ -40,6 +41,7 @@ func (s *membershipLoop) run() {
 		s.node.peerCommands.update()
 		s.node.recordInitialFormat()
 		s.register()
+		s.storeAddressHint()
 		s.tellAddresses()
 		s.askWhetherRemoved()
 	}
@@ -77,6 +79,29 @@ func (s *membershipLoop) register() {
 	}
 	for _, m := range r.Members {
 		g.log.Info("registered member data directory", "member", m.ID, "incarnation", m.Incarnation)
+	}
+}
+
+// storeAddressHint publishes this node's address in the lowest group if it is the only member without a stored one, as when it has
+// bootstrapped alone. Otherwise a member whose options do not name this node could not dial it after a restart.
+func (s *membershipLoop) storeAddressHint() {
+	n, g := s.node, s.node.registry.lowest()
+	if g == nil {
+		return
+	}
+	d := g.drive.Applier.Membership()
+	hint := Member{ID: n.id(), Address: n.options.configuredMember(n.options.ID).Address}
+	isNeeded := len(drive.AllIDs(d.ConfState)) > 1 && slices.Equal(g.membersWithoutAddress(), []uint64{hint.ID})
+	if !isNeeded || Member(d.AddressHint) == hint || !isDialable(hint.Address) {
+		return
+	}
+
+	self, _ := d.Member(hint.ID)
+	self.ID = hint.ID
+	r := controlRequest{Op: opChange, Version: d.Version, Members: []Member{hint, Member(self)},
+		Steps: []confChangeSingle{{hint.ID, becomesUpdated}}}
+	if _, _, err := g.askLeader(n.ctx, r); err != nil {
+		g.log.Debug("failed to publish this node's address; will retry", "error", err)
 	}
 }
 

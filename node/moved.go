@@ -52,6 +52,17 @@ func isDialable(address string) bool {
 	return err != nil || host != "" && port != "0" && !net.ParseIP(host).IsUnspecified()
 }
 
+// resolvePort replaces port 0 in this node's address with the listener's port, and returns the address.
+func (o *Options) resolvePort(listener net.Listener) string {
+	self := &o.Members[slices.Index(idsOf(o.Members), o.ID)]
+	if host, port, _ := net.SplitHostPort(self.Address); port == "0" {
+		if _, port, err := net.SplitHostPort(listener.Addr().String()); err == nil {
+			self.Address = net.JoinHostPort(host, port)
+		}
+	}
+	return self.Address
+}
+
 // hasMoved reports whether this node, with the replica ID self, runs at other addresses than a membership has for it.
 func (o *Options) hasMoved(self uint64, d *apply.Membership) bool {
 	stored, ok := d.Member(self)

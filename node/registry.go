@@ -19,8 +19,9 @@ import (
 // AdmitPeer.
 //
 // A member's address comes from the membership of the lowest group. The first members have no address there until a
-// change stores one; until then this node's options count, or else the member's own handshake. A peer that has applied
-// more of the lowest group may report newer addresses. moved.go says when the options count for more.
+// change stores one; until then this node's options count, or else the membership's AddressHint and the member's own
+// handshake. A peer that has applied more of the lowest group may report newer addresses. moved.go says when the options
+// count for more.
 type registry struct {
 	node *Node
 	// known has the members of the lowest group by id. It is read without the mutex.
@@ -31,6 +32,7 @@ type registry struct {
 		sync.Mutex
 		*peerfilter.Filter
 		moved   bool              // Options.hasMoved for the lowest group
+		hint    apply.Member      // the AddressHint of the lowest group
 		placed  map[uint64]bool   // members whose address the transport has from here
 		refused map[uint64]uint64 // incarnation that was refused last, by id
 		// heard has the addresses that a peer has reported, by id, as of version heardVersion of the lowest group. They count
@@ -110,6 +112,10 @@ func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 	if address != named && (r.mu.moved || isRenumbered) {
 		search = named
 	}
+	if address == "" && r.mu.hint.ID == id {
+		// With search set, the transport also tries the address in the member's handshake, in case the hint is outdated.
+		address, search = r.mu.hint.Address, r.mu.hint.Address
+	}
 	if isRenumbered {
 		address = named
 	}
@@ -165,6 +171,7 @@ func (r *registry) learnLocked(d *apply.Membership) {
 		known[m.ID] = m
 	}
 	r.known.Store(&known)
+	r.mu.hint = d.AddressHint
 	r.mu.moved = r.node.options.hasMoved(r.node.id(), d)
 	r.renumbered.Store(r.node.options.isRenumbered(r.node.id(), d))
 	for _, s := range r.node.transport.Stats() {

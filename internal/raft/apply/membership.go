@@ -35,6 +35,12 @@ type Membership struct {
 	ConfState *pb.ConfState
 	// Removed has the ids of former members, in the order of their removal. Only the last removedMax are kept.
 	Removed []uint64
+	// AddressHint is the ID and the advertised peer address of a member that has no stored Address, or the zero value. Unlike
+	// Member.Address, it never overrides a node's options. It may be outdated or missing, because releases up to 0.8 drop it.
+	//
+	// In an encoded list of members, the hint comes first and the member itself follows later. Every release keeps only the last
+	// element for an ID, and no release up to 0.8 writes an ID twice.
+	AddressHint Member
 }
 
 // removedMax bounds Membership.Removed. It shapes the replicated state, so it must be the same on every replica.
@@ -70,7 +76,26 @@ func (d *Membership) with(version uint64, state *pb.ConfState, changed []Member)
 		}
 	}
 	members = slices.DeleteFunc(members, func(m Member) bool { return !isMember(state, m.ID) })
-	return &Membership{Version: version, Members: members, ConfState: state, Removed: d.removedBy(state)}
+	return &Membership{Version: version, Members: members, ConfState: state, Removed: d.removedBy(state),
+		AddressHint: d.hintAfter(state, changed)}
+}
+
+// hintAfter returns the AddressHint after a change. The hint is dropped when its member is removed or its addresses are replaced.
+// The first registration of an incarnation keeps it.
+func (d *Membership) hintAfter(state *pb.ConfState, changed []Member) Member {
+	hasID := func(list []Member, id uint64) bool {
+		return slices.ContainsFunc(list, func(m Member) bool { return m.ID == id })
+	}
+	if len(changed) > 0 && hasID(changed[1:], changed[0].ID) && isMember(state, changed[0].ID) {
+		return changed[0]
+	}
+
+	stored, _ := d.Member(d.AddressHint.ID)
+	isReplaced := stored.Incarnation != 0 && hasID(changed, stored.ID)
+	if isReplaced || !isMember(state, stored.ID) {
+		return Member{}
+	}
+	return d.AddressHint
 }
 
 // removedBy returns the ids of present and former members that are not in state.
@@ -155,6 +180,9 @@ func ParseMembers(src []byte) ([]Member, error) {
 // all members that are not in the configuration, so it reads the same membership without them.
 func (d *Membership) appendTo(dst []byte) []byte {
 	members := slices.Clip(d.Members)
+	if d.AddressHint.ID != 0 {
+		members = slices.Insert(members, 0, d.AddressHint)
+	}
 	for _, id := range d.Removed {
 		members = append(members, Member{ID: id})
 	}

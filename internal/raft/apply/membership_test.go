@@ -98,3 +98,31 @@ func FuzzParseMembers(f *testing.F) {
 		}
 	})
 }
+
+func TestAddressHint(t *testing.T) {
+	hint, registered := apply.Member{ID: 3, Address: "c:1"}, apply.Member{ID: 3, Incarnation: 7}
+	all := beginning.Members
+	s, l := initializedState(&tape{})
+	for _, step := range []struct {
+		what    string
+		changed []apply.Member
+		state   *pb.ConfState
+		want    apply.Member
+	}{
+		{"stored", []apply.Member{hint, {ID: 3}}, all, hint},
+		{"first registration", []apply.Member{registered}, all, hint},
+		{"another member", []apply.Member{{ID: 2, Address: "b:2"}}, all, hint},
+		{"addresses cleared", []apply.Member{registered}, all, apply.Member{}},
+		{"stored again", []apply.Member{hint, registered}, all, hint},
+		{"removed", nil, &pb.ConfState{Voters: []uint64{1, 2}}, apply.Member{}},
+	} {
+		must(t, s.ApplyEntry(l.change(step.changed...), step.state, nil))
+		d := s.Membership()
+		if m, _ := d.Member(3); d.AddressHint != step.want || m.Address != "" {
+			t.Errorf("%s: %+v, want the hint %+v and no address for member 3", step.what, d, step.want)
+		}
+		if again := restored(t, s, &tape{}).Membership(); !reflect.DeepEqual(again, d) {
+			t.Errorf("%s: %+v is restored as %+v", step.what, d, again)
+		}
+	}
+}
