@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -80,13 +81,16 @@ func (c *counter) Snapshot(w io.Writer) error   { return binary.Write(w, binary.
 func (c *counter) Restore(r io.Reader) error    { return binary.Read(r, binary.BigEndian, &c.n) }
 
 func increment(ctx context.Context, id uint64, dir string, members []node.Member) ([]byte, error) {
-	n, err := node.Open(node.Options{ClusterID: "counter", ID: id, Dir: dir, Members: members})
+	n, err := node.Open(node.Options{ClusterID: "counter", ID: id, Dir: dir, Members: members, SegmentBytes: 4 << 20})
 	if err != nil {
 		return nil, err
 	}
 	defer n.Close()
 	group, err := n.StartGroup(1, new(counter))
 	if err != nil {
+		return nil, err
+	}
+	if err := group.WaitReady(ctx); err != nil {
 		return nil, err
 	}
 	if _, err := group.Propose(ctx, []byte("incr")); err != nil {
@@ -107,4 +111,31 @@ func TestEmbeddedNodeRecovers(t *testing.T) {
 			t.Fatalf("got %q, %v; want %s", got, err, want)
 		}
 	}
+}
+
+func TestEmbeddedNodeBootstrapsThreeMembers(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
+	defer cancel()
+	var members []node.Member
+	for id := range uint64(3) {
+		members = append(members, node.Member{ID: id + 1, Address: nettest.Address(t)})
+	}
+
+	results := make(chan error, len(members))
+	for _, m := range members {
+		dir := t.TempDir()
+		go func() {
+			_, err := increment(ctx, m.ID, dir, members)
+			results <- err
+		}()
+	}
+
+	// Each member closes when it is done, so only the first is sure to have a quorum.
+	if err := <-results; err != nil {
+		t.Error(err)
+	}
+	cancel()
+	<-results
+	<-results
 }

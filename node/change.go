@@ -16,9 +16,12 @@ type Change struct {
 	// Version is the expected [Membership.Version]. On a mismatch the change fails with [ErrConflict]. Zero disables
 	// the check.
 	Version uint64
-	// Add lists new members, which join as learners and become voters after catching up. Their IDs must not have been
-	// used before. Adding an existing member has no effect, but fails with [ErrInvalidChange] if that member has lost its
-	// log and cannot rejoin because its ID is above 65,535.
+	// Add lists new members, which join as learners and become voters after catching up. A removed member may be added
+	// again under its ID, with its previous data directory or an empty one. An ID above 65,535 can be used again only by
+	// a node that is running with its previous directory.
+	//
+	// Adding an existing voter has no effect. It fails with [ErrInvalidChange] if the address differs from the stored one
+	// (use Readdress), or if the member has lost its log and cannot rejoin because its ID is above 65,535.
 	Add []Member
 	// Learn lists new members that remain learners.
 	Learn []Member
