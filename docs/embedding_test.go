@@ -86,6 +86,7 @@ func increment(ctx context.Context, id uint64, dir string, members []node.Member
 		return nil, err
 	}
 	defer n.Close()
+	defer n.Drain(ctx) // transfers leadership before Close
 	group, err := n.StartGroup(1, new(counter))
 	if err != nil {
 		return nil, err
@@ -131,11 +132,16 @@ func TestEmbeddedNodeBootstrapsThreeMembers(t *testing.T) {
 		}()
 	}
 
-	// Each member closes when it is done, so only the first is sure to have a quorum.
-	if err := <-results; err != nil {
-		t.Error(err)
+	// Each member closes when it is done, so the others may lose their leader or the quorum.
+	for range members {
+		err := <-results
+		if err == nil {
+			cancel()
+		} else if ctx.Err() == nil && node.OutcomeOf(err) != node.Unknown {
+			t.Error(err)
+		}
 	}
-	cancel()
-	<-results
-	<-results
+	if ctx.Err() != context.Canceled {
+		t.Error("no member has succeeded")
+	}
 }
