@@ -1,7 +1,9 @@
 package apply_test
 
 import (
+	"bytes"
 	"fmt"
+	"os"
 	"reflect"
 	"slices"
 	"testing"
@@ -123,6 +125,26 @@ func TestAddressHint(t *testing.T) {
 		}
 		if again := restored(t, s, &tape{}).Membership(); !reflect.DeepEqual(again, d) {
 			t.Errorf("%s: %+v is restored as %+v", step.what, d, again)
+		}
+	}
+}
+
+// The golden files have a configuration change that stores a hint, and the snapshot after it. Never regenerate them.
+func TestAddressHintGoldenFiles(t *testing.T) {
+	entry, err := os.ReadFile("testdata/addresshint.entry")
+	must(t, err)
+	snapshot, err := os.ReadFile("testdata/addresshint.snapshot")
+	must(t, err)
+
+	replayed, l := initializedState(&tape{})
+	must(t, replayed.ApplyEntry(l.next(pb.EntryConfChangeV2, entry), beginning.Members, nil))
+	loaded := apply.New(&tape{})
+	must(t, loaded.Restore(replayed.Position(), bytes.NewReader(snapshot)))
+
+	for _, d := range []*apply.Membership{replayed.Membership(), loaded.Membership()} {
+		m, _ := d.Member(3)
+		if d.AddressHint != (apply.Member{ID: 3, Address: "c:1"}) || m != (apply.Member{ID: 3, Incarnation: 7}) {
+			t.Errorf("got %+v, want the hint c:1 and no address for member 3", d)
 		}
 	}
 }
