@@ -183,9 +183,9 @@ func (g *privateGroup) IsActingLeader() bool {
 // would act on its outdated view as soon as it reconnects.
 //
 // A write or membership change with that context fails with a [NotLeaderError] if this node was not the leader when WithLeadership
-// was called, or has lost that leadership since, even if it was elected again. A write that is already in the log may still be
-// applied; see [AdviceOf]. A change stops before its next step, and sets [ChangeError.Begun] if a step may have been applied. As an
-// exception, a change that removes this node continues after it has transferred leadership.
+// was called, or has lost that leadership since, even if it was elected again. A write that is already in the log keeps
+// waiting for its outcome; see [AdviceOf]. A change stops before its next step, and sets [ChangeError.Begun] if a step may have been
+// applied. As an exception, a change that removes this node continues after it has transferred leadership.
 //
 // The writes are [Group.Propose], the calls of a [Session], opening and closing sessions, and for group 1 [Node.CreateGroup] and
 // [Node.RemoveGroup]. Reads, [Group.Go], [Group.TransferLeadership] and calls to other groups are not affected. The context is not
@@ -195,7 +195,7 @@ func (g *Group) WithLeadership(ctx context.Context) context.Context {
 	if !g.drive.IsLeader() {
 		term = neverLeader
 	}
-	return (*privateGroup)(g).WithTerm(ctx, term)
+	return context.WithValue(ctx, g.termKey, termBinding{replica: (*privateGroup)(g), term: term, isStrict: true})
 }
 
 // neverLeader is a term that no node reaches.
@@ -212,19 +212,32 @@ type termKey struct {
 type termBinding struct {
 	replica *privateGroup
 	term    uint64
+	// isStrict is set by WithLeadership. The binding then also covers system commands, membership changes and other replicas.
+	// The contexts of WithTerm must not, because released programs get them from server.Service.WhileLeader.
+	isStrict bool
 }
 
 // WithTerm returns a context whose writes to g are proposed only by this node, as the leader of term. Otherwise they fail with a
 // [NotLeaderError].
 func (g *privateGroup) WithTerm(ctx context.Context, term uint64) context.Context {
-	return context.WithValue(ctx, g.termKey, termBinding{g, term})
+	return context.WithValue(ctx, g.termKey, termBinding{replica: g, term: term})
 }
 
-// TermOf returns the term that WithTerm has set, or 0.
+// TermOf returns the term to which ctx restricts the writes to g, or 0.
 func (g *privateGroup) TermOf(ctx context.Context) uint64 {
-	binding, _ := ctx.Value(g.termKey).(termBinding)
-	if binding.term != 0 && binding.replica != g {
+	switch binding, _ := ctx.Value(g.termKey).(termBinding); {
+	case binding.replica == g:
+		return binding.term
+	case binding.isStrict:
 		return neverLeader
 	}
-	return binding.term
+	return 0
+}
+
+// strictTermOf is like TermOf, for system commands and membership changes.
+func (g *Group) strictTermOf(ctx context.Context) uint64 {
+	if binding, _ := ctx.Value(g.termKey).(termBinding); !binding.isStrict {
+		return 0
+	}
+	return (*privateGroup)(g).TermOf(ctx)
 }

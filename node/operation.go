@@ -35,7 +35,7 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	o := &operation{ctx: ctx, group: g, progress: progress}
 	o.changer = membership.NewChanger(g.drive.Group, membership.Change{Version: c.Version, Add: storedMembers(c.Add),
 		Learn: storedMembers(c.Learn), Readdress: storedMembers(c.Readdress), Promote: c.Promote, Remove: c.Remove}, o)
-	o.changer.Term = private.Of(g).TermOf(ctx)
+	o.changer.Term = g.strictTermOf(ctx)
 	err := cmp.Or(c.check(), g.checkShardedChange(idsOf(c.Add)), g.drive.CheckTerm(o.changer.Term))
 	if err == nil {
 		err = o.invite(ctx, slices.Concat(c.Add, c.Learn))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -139,6 +140,9 @@ func TestBoundChangeStopsInALaterTerm(t *testing.T) {
 			wantStopped(t, err, test.learners != nil)
 			c.add(1, 0)
 			wantMembers(t, g.Membership(), []uint64{1, 2, 3}, test.learners)
+			if leader := c.leader(); leader != 1 {
+				t.Errorf("the stopped change has moved leadership to node %d", leader)
+			}
 		}))
 	}
 }
@@ -176,5 +180,29 @@ func TestBoundChangeStopsIfItsTransferFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantMembers(t, g.Membership(), []uint64{1, 2, 3}, nil)
+	})
+}
+
+// As in release 0.8, the context of server.Service.WhileLeader restricts only the writes to its own replica.
+func TestContextOfWhileLeaderRestrictsOnlyWrites(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		c.lead(1)
+		g := c.groups[1]
+		ctx := private.Of(g).WithTerm(background(t), g.Status().Term)
+		if _, err := c.groups[2].Propose(ctx, number(1)); err != nil {
+			t.Errorf("a write through another node: %v", err)
+		}
+
+		c.lead(2)
+		wantNotLeader(t, "Propose", errorOf(g.Propose(ctx, number(1))))
+		if _, err := g.OpenSession(ctx); err != nil {
+			t.Errorf("OpenSession: %v", err)
+		}
+		if _, err := g.ChangeMembership(ctx, node.Change{Remove: []uint64{3}}, nil); err != nil {
+			t.Errorf("ChangeMembership: %v", err)
+		}
 	})
 }

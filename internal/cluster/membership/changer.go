@@ -323,6 +323,9 @@ func (c *Changer) transfer() error {
 		}
 	}
 
+	if err := c.group.CheckTerm(c.Term); err != nil { // the progress callback may have taken long
+		return err
+	}
 	c.transfers++
 	_, err := c.env.Call(request)
 	// The target of a transfer campaigns in the next term. In any later term, leadership may have been lost for another reason.
