@@ -2,10 +2,7 @@
 
 package vfs
 
-import (
-	"os"
-	"syscall"
-)
+import "syscall"
 
 // SpaceOf returns the space of the file system of a directory, and false if the file system does not tell it.
 func SpaceOf(dir string) (Space, bool) {
@@ -14,12 +11,14 @@ func SpaceOf(dir string) (Space, bool) {
 	if syscall.Statfs(dir, &system) != nil || syscall.Stat(dir, &file) != nil {
 		return Space{}, false
 	}
-	free := system.Bavail
-	if os.Geteuid() == 0 { // root may use the reserved blocks
-		free = max(free, system.Bfree)
-	}
-	block := int64(system.Bsize)
-	s := Space{Free: int64(free) * block, Total: int64(system.Blocks) * block, Device: uint64(file.Dev)}
+	return convertSpace(&system, uint64(file.Dev))
+}
+
+// convertSpace counts free blocks as df does. It omits the reserved ones even for root, which cannot use them in a user namespace
+// or on btrfs.
+func convertSpace(system *syscall.Statfs_t, device uint64) (Space, bool) {
+	block := blockBytes(system)
+	s := Space{Free: int64(system.Bavail) * block, Total: int64(system.Blocks) * block, Device: device}
 	return s, s.Total > 0 && s.Free >= 0 // some FUSE and network file systems report zeros, or all ones
 }
 
