@@ -2,11 +2,11 @@ package access
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"unicode"
 
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // The environment variables from which client programs read their token.
@@ -31,9 +31,9 @@ func OwnToken(environ func(string) string) (string, error) {
 	return "", nil
 }
 
-// ReadToken reads a file that has a token and nothing else.
+// ReadToken reads a file that has a token and nothing else. It has the same size limit as the configuration files.
 func ReadToken(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := tomlfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("cannot read token file %q: %s", path, input.WhyUnreadable(path, err))
 	}
