@@ -26,6 +26,8 @@ type Log struct {
 	worker   *worker
 	// readOnly is set if Options.KeepIfEndLost has taken effect.
 	readOnly bool
+	// possibleLoss is the result of PossibleTailLoss. Only recovery sets it.
+	possibleLoss *CorruptionError
 
 	// writeMu serialises the methods that write, and is held across their I/O. The goroutine that holds it is called
 	// the appender.

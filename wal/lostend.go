@@ -113,8 +113,13 @@ func (r *recovery) smallestSegmentSize() int64 {
 // could never be opened again. An inspection does not count it either.
 func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	region.groupsKnown = !r.log.o.Repair || r.concurrentWriter
+	r.log.possibleLoss = &CorruptionError{File: region.file, Offset: region.offset, Expected: region.expected, Found: region.found}
 	return region
 }
+
+// PossibleTailLoss returns the evidence that the log may have lost its tail, or nil. It is for a group of [ViewStopped], which
+// this evidence does not fence. Open with Options.Repair fences every group for it.
+func (g *privateGroup) PossibleTailLoss() *CorruptionError { return g.log.possibleLoss }
 
 // hasLostTail reports whether a group has corruption that Log.Repair cannot repair.
 func (l *Log) hasLostTail() bool {

@@ -216,7 +216,7 @@ func (c *cursor) knownDurable() (int64, error) {
 
 // checkEndReadable returns the I/O error, if any, from reading the bytes at the apparent end of the log. Unreadable
 // bytes may contain an acknowledged append, so they must not be discarded as a torn write. The error is ignored if a
-// clean shutdown recorded this offset as the end.
+// clean shutdown recorded this offset as the end. With Options.Repair and without FailOnReadError, it counts as a lost tail.
 func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	if s := c.super; s != nil && s.clean && s.segment == c.file.id && s.durable == c.at {
 		return nil
@@ -225,7 +225,14 @@ func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	if status != frameNone {
 		size = h.frameBytes()
 	}
-	return c.file.scan.readError(c.at, c.at+size)
+	err := c.file.scan.readError(c.at, c.at+size)
+	if o := &c.log.o; err == nil || !o.Repair || o.FailOnReadError {
+		return err
+	}
+
+	c.replay.addLostRegion(&lostRegion{file: segmentName(c.file.id), offset: c.at, expected: "a frame or the end of the log",
+		found: "a read error: " + err.Error()})
+	return nil
 }
 
 // checkPreambleEnd handles the cursor reaching the end of the preamble. An intact preamble lists all existing groups,
