@@ -92,6 +92,9 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.log.Close()) }()
+	for id, g := range t.Groups {
+		g.repeatSkip(t.log.Group(id)) // durable together with the membership change
+	}
 	if err := t.check(); err != nil {
 		return err
 	}
@@ -124,10 +127,8 @@ func (t *target) rewriteGroups(v *Verdict) error {
 			if err := t.copyGroup(&c); err != nil {
 				return fmt.Errorf("copy group %d from %s: %w", c.Group, c.Best.Dir, err)
 			}
-		} else if ahead := c.Best.Groups[c.Group].ahead; ahead != nil {
-			if err := t.resetLog(c.Group, ahead); err != nil {
-				return err
-			}
+		} else if err := t.repairStart(c.Group); err != nil {
+			return err
 		}
 		u, err := t.soleMemberUpdate(&c, v.nextTerm(c.Group))
 		if err != nil {
@@ -139,6 +140,41 @@ func (t *target) rewriteGroups(v *Verdict) error {
 		return err
 	}
 	return t.unfence()
+}
+
+// repairStart rewrites the start of a group's log, if the state is ahead of the log or the membership is lost.
+func (t *target) repairStart(group uint64) error {
+	switch g := t.Groups[group]; {
+	case g.ahead != nil:
+		return t.resetLog(group, g.ahead)
+	case g.lacksMembership:
+		return t.replaceMembership(group)
+	}
+	return nil
+}
+
+// replaceMembership gives a log a new initial membership. A mark empties the log, so the same frame repeats the entries. Their size
+// is limited, because the log has not reached its first snapshot.
+func (t *target) replaceMembership(group uint64) error {
+	log := t.log.Group(group)
+	u := wal.Update{Group: group, Mark: new(t.withMembership(log.Mark()))}
+	err := offline.EachEntry(log, log.FirstIndex(), log.LastIndex(), func(e *pb.Entry) error {
+		u.Entries = append(u.Entries, e)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return t.log.Append([]wal.Update{u}, true)
+}
+
+// withMembership makes the target the only voter of a mark that has lost its membership. A node cannot start without one, and
+// the recovery removes all other members anyway.
+func (t *target) withMembership(mark wal.Mark) wal.Mark {
+	if mark.ConfState == nil {
+		mark.ConfState = &pb.ConfState{Voters: []uint64{t.ReplicaID}}
+	}
+	return mark
 }
 
 // segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.

@@ -29,12 +29,13 @@ func (t *target) copyGroup(c *Choice) error {
 		if from.ahead != nil {
 			return t.resetLog(c.Group, from.ahead)
 		}
+		from.repeatSkip(groups[c.Group])
 		return t.copyLog(c.Group, groups[c.Group])
 	})
 }
 
 func (t *target) copyLog(group uint64, log *wal.Group) error {
-	mark, last := log.Mark(), log.LastIndex()
+	mark, last := t.withMembership(log.Mark()), log.LastIndex()
 	state := t.log.Group(group).State()
 	if theirs := log.State(); theirs.Term > state.Term {
 		state.Term, state.Vote = theirs.Term, 0

@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -100,11 +101,16 @@ type reader struct {
 }
 
 func (r *reader) read() error {
-	state := r.log.State()
-	r.Term, r.Commit, r.storedCommit = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
 	if d := r.log.Corruption(); d != nil {
 		r.Corruption, r.isLogCorrupt = d.Error(), true
+		r.skipGaps()
 	}
+	if d := private.Of(r.log).PossibleTailLoss(); d != nil { // a node with peers or an on-disk state does not start on this log
+		r.Corruption = cmp.Or(r.Corruption, fmt.Sprintf("the end of the log is unknown: %s: expected %s, found %s", d.File, d.Expected, d.Found))
+		r.isLogCorrupt, r.hasAllEntries = true, false
+	}
+	state := r.log.State()
+	r.Term, r.Commit, r.storedCommit = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
 	mark := r.log.Mark()
 	r.State, r.at = mark.ConfState, mark.Index
 	r.Last = Position{mark.Term, mark.Index}
@@ -120,7 +126,7 @@ func (r *reader) read() error {
 		return err
 	}
 	if r.State == nil {
-		r.State = &pb.ConfState{}
+		r.State, r.lacksMembership = &pb.ConfState{}, r.isLogCorrupt && !r.hasCustomState
 	}
 	if r.ahead != nil {
 		r.terms = []Position{r.Last}

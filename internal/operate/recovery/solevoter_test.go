@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/wal"
 )
 
 // soleVoter writes the directory of a single node with two groups. The log of group 2 starts after a snapshot.
@@ -67,4 +69,27 @@ func TestLostMembershipIsNotReportedAsAQuorum(t *testing.T) {
 	if v := read(t, d); !strings.Contains(fmt.Sprint(v.Objections), "has lost its membership") {
 		t.Errorf("objections = %q, want one about the membership", v.Objections)
 	}
+}
+
+// fenceBeforeSnapshot corrupts entry 4 of group 1, and makes the fence durable as if the snapshot had been taken afterwards.
+func (d *disk) fenceBeforeSnapshot() {
+	d.corrupt()
+	log, err := wal.Open(wal.Options{Dir: filepath.Join(d.dir, "wal"), SegmentBytes: 64 << 10, Repair: true,
+		Identity: wal.Identity{ClusterID: "test", NodeID: d.id}})
+	d.must(err)
+	d.must(log.Close())
+}
+
+// The survivor with the gap has the newest log of group 1, but the other one becomes the target.
+func TestEntriesAfterACoveredGapAreCopied(t *testing.T) {
+	t.Parallel()
+	short, long := &history{terms: []uint64{1}, commit: 2, voters: five}, &history{terms: []uint64{1, 1}, commit: 2, voters: five}
+	source := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1, 1, 1, 1, 1}, commit: 6, voters: five, snap: 5, keepsPrefix: true}, 2: short, 3: short}}).write()
+	target := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{1: short, 2: long, 3: long}}).write()
+	source.fenceBeforeSnapshot()
+
+	_, err := read(t, source, target).Apply()
+	target.must(err)
+	target.checkServes(map[uint64]string{1: entries(1, 1, 1, 1, 1, 1, 1)})
 }

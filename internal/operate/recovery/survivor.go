@@ -30,6 +30,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
 )
 
 // Survivor is a surviving member: a data directory, a running node, or both.
@@ -83,6 +84,13 @@ type Group struct {
 	terms        []Position     // the first known entry of each term
 	base         *snap.Manifest // snapshot that precedes the log, if one is needed
 	ahead        *snap.Meta     // snapshot or on-disk state that is ahead of the log, which must be reset to it
+	// skipTo is the position of a snapshot or on-disk state that replaces a gap in the log, or nil. The other fields describe the
+	// log as if it were compacted up to there.
+	skipTo *wal.Mark
+	// hasAllEntries is set if skipTo replaces all that the log has lost.
+	hasAllEntries bool
+	// lacksMembership is set if the log has lost its initial membership, and no snapshot or state has a later one.
+	lacksMembership bool
 	// before maps the index of each configuration change in the log to the configuration that it replaces.
 	before map[uint64]*pb.ConfState
 	// isLogCorrupt is set if the log has lost data. Corruption also covers snapshots and states that a node can rebuild.

@@ -43,7 +43,7 @@ are rejected, even if they return. The other directories are renamed, and their 
 Acknowledged writes may be lost. If the directories of a quorum are still available, start those nodes instead.
 
 The command also repairs the corrupt WAL of a single voter. It keeps a copy of the WAL, and discards the entries from the
-corruption onward.
+first corrupt one that no snapshot or on-disk state contains.
 
 A sharded cluster is recovered with --output instead of --apply. Stop all nodes and clients first. The command reports
 the possible loss in each shard, and writes a backup for connect restore. It takes each group from its most advanced
