@@ -316,9 +316,19 @@ func TestSoleVoterRepairDoesNotStartFromAnOlderSnapshot(t *testing.T) {
 		n := newSoleVoter(t, "store", "")
 		n.must(n.start())
 		n.write("(a)", "(b)")
-		n.must(snapshotJournal(t, n.Servers[0]))
+		n.Kill(0)
+
+		// A copy of the node saves the older snapshot. A Store otherwise has one only while a learner or a backup needs it.
+		earlier := newSoleVoter(t, "store", n.Dirs[0])
+		earlier.inject(payloadFault(frameOf(earlier.frames(), "(a)")))
+		if earlier.start() == nil {
+			t.Fatal("the node started with a gap in its log")
+		}
+
+		n.must(n.start())
 		n.write("(c)", "(d)", "(e)")
 		n.Kill(0)
+		n.must(os.CopyFS(filepath.Join(n.Dirs[0], datadir.Snap), os.DirFS(filepath.Join(earlier.Dirs[0], datadir.Snap))))
 		frames := n.frames()
 		n.inject(payloadFault(frameOf(frames, "(a)")))
 		n.inject(payloadFault(frameOf(frames, "(d)")))
