@@ -1,0 +1,68 @@
+package drive
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/snap"
+)
+
+func TestSnapshotIntervalGrowsWithTheState(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		entries, want uint64
+		bytes, size   int64
+		isOnDisk      bool
+	}{
+		"small state":          {entries: 10_000, bytes: 64 * mib, size: mib, want: 10_000},
+		"medium state":         {entries: 10_000, bytes: 64 * mib, size: 10 * mib, want: 20_480},
+		"large state":          {entries: 10_000, bytes: 64 * mib, size: 500 * mib, want: 131_072},
+		"raised byte limit":    {entries: 10_000, bytes: 1024 * mib, size: 500 * mib, want: 1_024_000},
+		"lowered byte limit":   {entries: 10_000, bytes: mib, size: 500 * mib, want: 10_000},
+		"configured threshold": {entries: 10_001, bytes: 64 * mib, size: 500 * mib, want: 10_001},
+		"on-disk state":        {entries: 10_000, bytes: 64 * mib, size: 500 * mib, want: 10_000, isOnDisk: true},
+	} {
+		g := &Group{Node: &Node{Options: Options{SnapshotEntries: c.entries, SnapshotBytes: c.bytes}}}
+		if c.isOnDisk {
+			g.DiskState = struct{ StateStore }{}
+		}
+		if got := g.snapshotEntries(); got != c.entries {
+			t.Errorf("%s: interval before the first snapshot = %d, want %d", name, got, c.entries)
+		}
+		g.Snapshots.newest.Store(&snap.Manifest{Size: c.size})
+		if got := g.snapshotEntries(); got != c.want {
+			t.Errorf("%s: interval = %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// Counted in default intervals, the snapshot would be overdue on every member as soon as it is due.
+func TestPermitsCountInTheGrownInterval(t *testing.T) {
+	const interval = 3 * DefaultSnapshotEntries
+	c := newTestMember(t)
+	c.Node.SnapshotEntries = DefaultSnapshotEntries
+	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: interval * paddedEntryBytes})
+	awaitPermit := func() {
+		for range 3 {
+			c.follow()
+			c.tick(9)
+		}
+	}
+
+	c.apply(interval - 1)
+	awaitPermit()
+	if c.requestedPermit() || len(c.store.list) != 0 {
+		t.Fatal("a snapshot is due before the end of the interval")
+	}
+
+	c.apply(1)
+	awaitPermit()
+	if !c.requestedPermit() || len(c.store.list) != 0 {
+		t.Fatalf("want a permit request and no snapshot after one interval; got %d snapshots", len(c.store.list))
+	}
+
+	c.apply(interval)
+	awaitPermit()
+	if len(c.store.list) != 1 {
+		t.Errorf("%d snapshots were written after two intervals, want 1", len(c.store.list))
+	}
+}
