@@ -341,3 +341,27 @@ func TestSoleVoterRepairDoesNotStartFromAnOlderSnapshot(t *testing.T) {
 		wantJournal(t, n.Servers[0], "(a)(b)(c)(d)(e)")
 	})
 }
+
+// A node cannot save its Store if a sector of the WAL is unreadable, so the first repair runs without the snapshot. The runbook then
+// starts again from the copy of the WAL.
+func TestSoleVoterRepairIsRepeatedFromTheSavedWAL(t *testing.T) {
+	t.Parallel()
+	h := recordHistory(t, "store")
+	nettest.Virtual(t, func(t *testing.T) {
+		n := newSoleVoter(t, "store", h.dir)
+		n.inject(payloadFault(frameOf(h.frames, h.writes[1])))
+		if len(n.repair().Objections) == 0 {
+			t.Error("a repair without the snapshot was not rejected")
+		}
+		if err := n.start(); !strings.Contains(fmt.Sprint(err), "the log has lost its tail") {
+			t.Fatalf("start = %v, want a lost tail", err)
+		}
+
+		walDir := datadir.WALPath(n.Dirs[0])
+		saved, err := filepath.Glob(walDir + ".before-*")
+		n.must(errors.Join(err, os.RemoveAll(walDir)))
+		n.must(os.CopyFS(walDir, os.DirFS(saved[0])))
+		n.must(n.start())
+		wantJournal(t, n.Servers[0], strings.Join(h.writes, ""))
+	})
+}
