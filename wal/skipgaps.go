@@ -12,9 +12,14 @@ package wal
 // The group therefore stays fenced, and [Group.Corruption] describes what it still lacks.
 //
 // Nothing is written, so the group may belong to [ViewStopped]. In an open log, the group's next append makes the compaction
-// durable, and the next Open frees the space. The caller must be the only user of the log.
+// durable, and the next Open frees the space.
 func (p *privateGroup) SkipGaps(m Mark) bool {
 	g := (*Group)(p)
+	g.log.writeMu.Lock()
+	defer g.log.writeMu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
 	isAfterGap := m.Index > g.visible && g.index.has(m.Index)
 	if !isAfterGap || g.termAt(m.Index) != m.Term {
 		return false
