@@ -150,10 +150,16 @@ func (c *Change) planLearners(now *apply.Membership) ConfStep {
 }
 
 // planSwitch promotes and removes members in one step. A leader that is to be removed first transfers leadership to a remaining
-// voter. If no voter remains, the new voters are promoted first.
+// voter. If none remains, or all that remain are down, the new voters are promoted first.
 func planSwitch(report *GroupReport, promote, remove []uint64) action {
 	if slices.Contains(remove, report.Leader) {
-		if keepsVoter(report.Membership, remove) {
+		ineligible := slices.Clone(remove)
+		for _, p := range report.Progress {
+			if !p.Connected && len(promote) > 0 { // without new voters, the transfer waits for this one or fails
+				ineligible = append(ineligible, p.ID)
+			}
+		}
+		if keepsVoter(report.Membership, ineligible) {
 			return action{phase: PhaseTransferring}
 		}
 		remove = nil

@@ -69,6 +69,13 @@ func TestPlan(t *testing.T) {
 	// The leader's options do not name this first member, so a change cannot store its peer address.
 	unnamed := reportAt(0, voters(2))
 	unnamed.Membership.Members, unnamed.WithoutAddress = []apply.Member{{ID: 2, Client: "client:1"}}, []uint64{2}
+	both := Change{Add: membersAt(4, 5), Remove: []uint64{1, 2}}
+	thirdDown := func(report GroupReport) GroupReport {
+		for _, id := range drive.AllIDs(report.Membership.ConfState) {
+			report.Progress = append(report.Progress, Progress{ID: id, Connected: id != 3})
+		}
+		return report
+	}
 	for name, test := range map[string]struct {
 		change Change
 		now    GroupReport
@@ -95,6 +102,11 @@ func TestPlan(t *testing.T) {
 		"an address changes":     {Change{Readdress: moved}, three, 2, nil, "2=known @7"},
 		"it has changed already": {Change{Readdress: membersAt(2)}, three, 2, nil, "complete"},
 		"only a client address":  {Change{Readdress: unnamed.Membership.Members}, unnamed, 2, nil, "complete"},
+
+		"the remaining voter is down":     {both, thirdDown(with(4, 5)), 1, []uint64{4, 5}, "4=voter 5=voter @7"},
+		"then a promoted voter leads":     {both, thirdDown(five), 1, nil, "transfer"},
+		"another remaining voter is up":   {replace, thirdDown(with(4)), 1, []uint64{4}, "transfer"},
+		"no voter can succeed the leader": {Change{Remove: both.Remove}, thirdDown(three), 1, nil, "transfer"},
 	} {
 		test.now.Leader = test.leader
 		s, err := test.change.plan(&test.now, nil, func(id uint64) bool {
