@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/storage/datadir"
@@ -48,8 +49,18 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// archive renames a data directory. If that fails, as it does for a mount point or under a read-only parent, the data is moved
+// isLinkOrMount reports whether a directory that is not empty is a symbolic link or a mount point. Unlike a comparison of device
+// numbers, rmdir also detects a bind mount.
+func isLinkOrMount(dir string) bool {
+	info, err := os.Lstat(dir)
+	return err == nil && (!info.IsDir() || errors.Is(syscall.Rmdir(dir), syscall.EBUSY))
+}
+
+// archive renames a data directory. If it is a symbolic link or a mount point, or its parent is read-only, the data is moved
 // into a subdirectory with the new name.
+//
+// It rejects a directory whose WAL is on another volume. A rename would take the link or the mount along, and leave the WAL on
+// that volume, where the node would find it after the next boot.
 func archive(dir string, g generation.ID) (to string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err
@@ -60,9 +71,14 @@ func archive(dir string, g generation.ID) (to string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+	if isLinkOrMount(datadir.WALPath(dir)) { // it contains at least the lock file
+		return "", errors.New("its WAL is a mount point or a symbolic link (see \"Empty a data directory\" in docs/deploy.md)")
+	}
+
 	to = dir + archiveInfix + string(g)
 	inside := filepath.Join(dir, filepath.Base(to))
-	if isMissing(inside) && files.Rename(dir, to) == nil { // if inside exists, resume the interrupted move
+	mayRename := isMissing(inside) && !isLinkOrMount(dir) // if inside exists, resume the interrupted move
+	if mayRename && files.Rename(dir, to) == nil {
 		return to, files.SyncName(to)
 	}
 	return inside, moveInto(dir, inside)
