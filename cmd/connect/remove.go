@@ -78,13 +78,7 @@ func (e *fewLeftError) Error() string { return e.text + "; to proceed anyway, ad
 // error if no group needs that.
 func (c *cluster) confirmRemoval(ctx context.Context, group uint64, list []uint64) (confirmed bool, err error) {
 	var few error
-	newest := make(map[uint64]*admin.Membership)
-	err = c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
-		m := newest[g.Group]
-		if len(g.Membership.Voters) > 0 && (m == nil || m.Version < g.Membership.Version) {
-			newest[g.Group] = &g.Membership
-		}
-	})
+	newest, err := c.memberships(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -34,6 +34,7 @@ func TestCommandsOnShardedCluster(t *testing.T) {
 
 	added := c.Add(1)[0]
 	c.Start(added)
+	run(0, "member add --learner "+added.Admin, "learners store no shards")
 	run(0, "member add "+added.Admin, "group 1: voters 1 2 3 4")
 	p := decode[overview.Placement](t, run(0, "status --settled --shards --json", `"settled":true`))
 	// These commands must find a shard that the contacted node does not store.
