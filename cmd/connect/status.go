@@ -16,7 +16,7 @@ import (
 
 func newStatus() *cobra.Command {
 	var group uint64
-	var wait, mayDiffer, shards, settled bool
+	var wait, mayDiffer, mayBeFull, shards, settled bool
 	command := &cobra.Command{Use: "status", Short: "Show the status of each cluster member",
 		Args: cobra.NoArgs,
 		Long: `Show each member's ID, role, term, leader, commit index, applied index, lag, log size, latest snapshot
@@ -26,7 +26,7 @@ below the table. One reachable member is enough to discover the others.
 With --wait, the command waits up to --timeout for the cluster to become healthy. It reports a slow leader and
 failing snapshots without waiting or failing. It also does not wait for members that are serving but have diverged,
 or have only partly restored a snapshot. With --may-differ, these do not affect the exit code,
-so that a rolling restart can deploy a fix.
+so that a rolling restart can deploy a fix. Likewise, --may-be-full allows the rolling restart that raises the memory limit.
 
 In a sharded cluster, a summary of the shards follows the table. Moves do not make the cluster unhealthy; use
 --settled to wait until they have ended and the old replicas are deleted.
@@ -36,6 +36,7 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 	f.Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group to show")
 	f.BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	f.BoolVar(&mayDiffer, "may-differ", false, "exit with 0 even if replicas have diverged, as long as all members are serving")
+	f.BoolVar(&mayBeFull, "may-be-full", false, "neither wait nor fail for members whose memory is nearly full")
 	f.BoolVar(&shards, "shards", false, "list every shard; with --json, print the placement instead of the members")
 	f.BoolVar(&settled, "settled", false, "like --wait, but also wait until no shard replica remains to be moved or evicted")
 	command.MarkFlagsMutuallyExclusive("group", "shards")
@@ -48,6 +49,10 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 		}
 		rows := overview.Rows(answers, group)
 		judged := func() []overview.Row { // the rows that decide the exit code
+			rows := rows
+			if mayBeFull {
+				rows = overview.Rows(overview.IgnoreFullMemory(answers), group)
+			}
 			if wait {
 				return overview.IgnoreDegraded(rows)
 			}

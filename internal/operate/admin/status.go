@@ -82,6 +82,11 @@ type Status struct {
 	Log     Log     `json:"log"`
 	Disk    Disk    `json:"disk"`
 	Files   Files   `json:"files,omitzero"`
+	// Unjoined lists the groups of the catalog that do not have this node as a member. It is empty in a sharded cluster, and in
+	// releases up to 0.8.
+	Unjoined []uint64 `json:"unjoined,omitempty"`
+	// ReadOnly is set if the sender of the request lacks the role admin. Releases up to 0.8 omit it.
+	ReadOnly bool `json:"read_only,omitempty"`
 	// Differing has the first groups in which this node differs from another member, at most 16.
 	Differing []uint64 `json:"differing,omitempty"`
 	// CommitError describes the first group that this node leads and whose commits have stalled.

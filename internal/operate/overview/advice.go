@@ -151,6 +151,8 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	switch {
 	case r.Healthy, r.onlyDiverged, r.onlyDegraded, r.ID == 0:
 		return nil
+	case len(r.lostGroups) > 0:
+		return r.lostGroupsAdvice(adminArg)
 	case r.cause == causeNotQueried:
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not yet in this node's membership. To query all members and "+
 			"wait until they are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}

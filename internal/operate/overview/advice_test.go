@@ -24,6 +24,7 @@ func three() []overview.Response {
 			role = "leader"
 		}
 		responses[i] = overview.Response{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
+			Disk:   admin.Disk{Directory: fmt.Sprint("/data/", i+1)},
 			Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Commit: 9, Applied: 9, Membership: m}}}}
 	}
 	return responses

@@ -30,10 +30,17 @@ type ConnectionFlags struct {
 	Admin, Config, TokenFile, Certs string
 	// CertsInUse is the effective certificate directory, whether it came from a flag or from the cluster file.
 	CertsInUse string
+	// ReadOnly is set if the token must be omitted from commands that need the role admin.
+	ReadOnly bool
 }
 
 // Complete appends the connection flags to a suggested command, so that it can be pasted into a shell.
 func (c ConnectionFlags) Complete(command string) string {
+	onlyReads := strings.HasPrefix(command, "connect status") || strings.HasPrefix(command, "connect recover")
+	if c.ReadOnly && !onlyReads {
+		c.TokenFile = ""
+	}
+
 	flags := [][2]string{{"--admin", c.Admin}, {"--config", c.Config}, {"--token-file", c.TokenFile}, {"--certs", c.Certs}}
 	switch {
 	case command == "":

@@ -9,6 +9,19 @@ import (
 // MemoryFull means that a member's live heap is close to its memory limit.
 const MemoryFull Situation = "memory-full"
 
+// IgnoreFullMemory returns a copy of responses in which no member's memory is full. It applies to responses and not to rows,
+// because a row records only a member's first problem, and full memory must not hide another.
+func IgnoreFullMemory(responses []Response) (copied []Response) {
+	for _, a := range responses {
+		if a.Status != nil {
+			a.Status = new(*a.Status)
+			a.Status.Memory.Full = false
+		}
+		copied = append(copied, a)
+	}
+	return copied
+}
+
 // memoryAdvice returns one entry for all members that are low on memory, because equal limits are reached at the same time.
 func memoryAdvice(rows []Row, adminArg string) []Advice {
 	var full []uint64
@@ -39,7 +52,7 @@ func memoryAdvice(rows []Row, adminArg string) []Advice {
 		text += "The heap kept growing, so any timers are suspended. "
 	}
 	text += causes.String() + "To raise the limit, change limits.memory, GOMEMLIMIT or the container limit, and restart the nodes one " +
-		"at a time. If the deletes, timers or effects that would free memory are blocked too, stop the clients that add data, " +
-		"and unblock them with this command:"
+		"at a time, running \"connect status --wait --may-be-full\" after each restart. If the deletes, timers or effects " +
+		"that would free memory are blocked too, stop the clients that add data, and unblock them with this command:"
 	return []Advice{{Situation: MemoryFull, Text: text, Command: "connect snapshot " + IDs(full) + adminArg}}
 }

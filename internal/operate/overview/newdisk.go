@@ -138,11 +138,10 @@ func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, admin
 		return nil
 	}
 	if voters-len(lost) > voters/2 { // a repair could still restore the quorum
-		return []Advice{{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
+		return []Advice{withRecoverCommand(rows, Advice{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
 			"and no peer has supplied the data missing on %s. If a peer has the data, the repair starts within seconds. "+
 			"Otherwise waiting does not help: stop all nodes and recover from their data directories, or restore a backup. "+
-			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted)),
-			Command: "connect recover " + directories(rows)}}
+			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted))})}
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.hasCode(errcode.SegmentsRenamed) }) {
 		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum: %d of the %d voters have lost all or part of their log (%s), "+
@@ -151,25 +150,27 @@ func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, admin
 			"see \"Files changed under a node\" in docs/incidents.md. "+
 			"To wait until all members are ready:", len(lost), voters, IDs(lost)), Command: waitCommand + adminArg}}
 	}
-	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum, and waiting does not help: %d of the %d voters have lost all or "+
-		"part of their log (%s). If a disk is just unmounted, mount it and restart the node. Otherwise stop all nodes and recover from "+
-		"their data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
-		Command: "connect recover " + directories(rows)}}
+	return []Advice{withRecoverCommand(rows, Advice{Situation: LogsLost, Text: fmt.Sprintf("No quorum, and waiting does not help: "+
+		"%d of the %d voters have lost all or part of their log (%s). If a disk is just unmounted, mount it and restart the node. "+
+		"Otherwise stop all nodes and recover from their data directories, or restore a backup: "+
+		"see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost))})}
 }
 
-// directories formats the nodes' data directories as command arguments. It returns a placeholder unless all are known and on one
-// machine.
-func directories(rows []Row) string {
+// withRecoverCommand adds the command that recovers from the nodes' data directories. Unless all are known and on one machine, no
+// command would run as printed, so it only extends the text.
+func withRecoverCommand(rows []Row, a Advice) Advice {
 	var args []string
 	hosts := map[string]bool{}
 	for _, r := range rows {
 		host, _, _ := net.SplitHostPort(r.Admin) // invalid addresses count as one host
 		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(args, ShellQuote(r.dir)) {
-			return "DIR..."
+			a.Text += " Those steps collect the directories on one machine, and run connect recover DIR... there."
+			return a
 		}
 		args = append(args, ShellQuote(r.dir))
 	}
-	return strings.Join(args, " ")
+	a.Command = "connect recover " + strings.Join(args, " ")
+	return a
 }
 
 // hasMoved reports whether a node's peer address differs from the one registered in m, which may be nil.

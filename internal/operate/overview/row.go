@@ -100,6 +100,9 @@ type Row struct {
 	hasDuplicate  bool   // a member is connected to another node with this id
 	dir           string // data directory path on the node
 
+	unjoined   []uint64 // as in admin.Status
+	lostGroups []uint64 // groups that have no member; set only for the leader of group 1
+
 	incarnation uint64    // 0 without a status
 	created     time.Time // as in admin.Status
 	lastIndex   uint64
@@ -201,6 +204,7 @@ func Rows(responses []Response, group uint64) []Row {
 	}
 	markShards(rows, PlacementOf(responses))
 	addHelp(rows, membership)
+	markLostGroups(rows, group)
 	markDiverged(rows, responses, group, membership)
 	markStalledLinks(rows, responses)
 	markDegraded(rows)
@@ -287,7 +291,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.CommitError, s.Files.SnapshotsDenied)
-	r.memory, r.Formats = s.Memory, s.Formats
+	r.memory, r.Formats, r.unjoined = s.Memory, s.Formats, s.Unjoined
 	if r.memory.Full && r.Error == "" {
 		r.Error, r.onlyMemoryFull = "memory is nearly full: writes that may grow the state are rejected", true
 	}

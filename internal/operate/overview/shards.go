@@ -129,10 +129,10 @@ func (p *Placement) advice(rows []Row, adminArg string) (list []Advice) {
 	}
 	if len(lost) > 0 {
 		slices.Sort(members)
-		list = append(list, Advice{Situation: LogsLost, Text: fmt.Sprintf("These shards have no quorum, and waiting does not help: %s. "+
-			"Their replicas on %s are lost, and cannot be replaced. If the previous disks still exist, restart those members on them. "+
-			"Otherwise stop all nodes and recover from their data directories: see \"Recover a sharded cluster\" in docs/incidents.md.",
-			IDs(lost), membersText(slices.Compact(members))), Command: "connect recover " + directories(rows)})
+		list = append(list, withRecoverCommand(rows, Advice{Situation: LogsLost, Text: fmt.Sprintf("These shards have no quorum, "+
+			"and waiting does not help: %s. Their replicas on %s are lost, and cannot be replaced. If the previous disks still exist, "+
+			"restart those members on them. Otherwise stop all nodes and recover from their data directories: "+
+			"see \"Recover a sharded cluster\" in docs/incidents.md.", IDs(lost), membersText(slices.Compact(members)))}))
 	}
 	if len(down) > 0 {
 		list = append(list, Advice{Situation: NoQuorum, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+

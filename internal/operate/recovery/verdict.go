@@ -35,6 +35,8 @@ type Verdict struct {
 	Groups []Choice // sorted by group ID
 	// Unrecoverable lists the groups that cannot be recovered from any survivor, with the reasons.
 	Unrecoverable []string
+	// Missing lists the groups of the catalog that are not in Groups. It is empty for a sharded cluster.
+	Missing []uint64
 	// Behind lists the survivors from an earlier generation, which a previous recovery excluded.
 	Behind []*Survivor
 	// Sources are the other directories of the current generation. The target copies groups from them where they are

@@ -31,4 +31,9 @@ func fillMemory(d *drill) {
 	if reply := d.send(d.Nodes[2], "incr"); !strings.HasPrefix(reply, "-MEMORYFULL") {
 		d.t.Fatalf("write on the full member = %q, want -MEMORYFULL", reply)
 	}
+
+	d.connect("status --wait --may-be-full") // as in the rolling restart that raises the limit
+	if code := d.try("connect status" + d.flags); code != 1 {
+		d.t.Errorf("connect status without --may-be-full: exit code = %d, want 1", code)
+	}
 }

@@ -46,6 +46,7 @@ func table() []row {
 		indexRows(),
 		fullDiskRows(),
 		generationRows(),
+		lostGroupRows(),
 
 		newDiskRows(), rotatedRows(),
 		corruptionRows(),

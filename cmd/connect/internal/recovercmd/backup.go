@@ -56,7 +56,8 @@ func (r *recoverRun) compareBackup(v *recovery.Verdict, path string) error {
 	}
 	for _, group := range slices.Sorted(maps.Keys(verified.Ends)) {
 		hasSurvivor := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
-		if hasSurvivor && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
+		exists := hasSurvivor || slices.Contains(v.Missing, group) // otherwise it was removed after the backup
+		if exists && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
 			r.Logf("the backup contains group %d, which cannot be recovered from any survivor", group)
 			r.saved.isAhead = true
 		}
@@ -92,19 +93,15 @@ func (r *recoverRun) suggestRestore() {
 	}
 }
 
+// printRestoreSteps refers to the restore procedure, with the command for one member as an example.
 func (r *recoverRun) printRestoreSteps(path string) {
-	command := "connect restore " + overview.ShellQuote(path)
-	if r.File != "" {
-		command += " --config " + overview.ShellQuote(r.File)
+	r.Logf("to restore %s, follow all steps of \"Restore\" in docs/backup.md", path)
+	if len(r.stopped) == 0 {
+		return
 	}
-	member := "--id ID --data DIR"
-	if len(r.stopped) > 0 {
-		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.ShellQuote(r.stopped[0].Dir))
-	}
-	r.Logf(`to restore the backup into a new cluster:
-  1. in the cluster file, replace or remove the members whose machines are lost; copy the file to all machines
-  2. stop all nodes, and move their data directories away
-  3. on each member's machine, as the user that runs the node, run this command with that member's --id and --data:
-    %s %s
-  4. start the nodes`, command, member)
+
+	s := r.stopped[0]
+	command := fmt.Sprintf("connect restore %s --id %d --data %s", overview.ShellQuote(path), s.ID, overview.ShellQuote(s.Dir))
+	r.Logf("if member %d runs on %s, and that is not a copy, its command in those steps is:\n    %s", s.ID, s.Dir,
+		overview.ConnectionFlags{Config: r.File}.Complete(command))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
@@ -49,6 +50,10 @@ func (r *recoverRun) rows(v *recovery.Verdict) (rows []survivorRow) {
 
 // print prints the log position of each surviving replica, and the replica chosen for each group.
 func (r *recoverRun) print(v *recovery.Verdict) error {
+	if len(v.Missing) > 0 {
+		r.Logf("warning: no survivor has group %s; a recovery loses all of that data", overview.IDs(v.Missing))
+	}
+
 	rows := r.rows(v)
 	if r.JSON {
 		return remote.PrintLines(r.Cluster, rows)
@@ -149,28 +154,38 @@ func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error 
 	}
 
 	r.Printf("next:\n  start member %d on %s\n", v.Target.ID, v.Target.Dir)
-	if result.SavedWAL != "" && len(r.Configured) == 1 {
-		return nil // there are no other nodes to add
+	if len(v.Missing) > 0 {
+		r.Printf("  remove the groups that no survivor has, because they block membership changes and backups:\n    %s\n",
+			r.adminCommand(v, "connect group remove "+overview.IDs(v.Missing)))
 	}
-	r.Printf("  start each other node with an empty directory, and run:\n    %s\n"+
-		"  omit the addresses of lost machines; to add a new machine, see \"Recover without the majority\" in docs/incidents.md\n",
-		r.addCommand(v.Target.ID))
+	if others := r.otherSurvivors(v); others != "" {
+		r.Printf("  start the other survivors with empty directories, and add them:\n    %s\n", r.adminCommand(v, "connect member add"+others))
+	}
+	if result.SavedWAL == "" || len(r.Configured) != 1 { // a repaired single node needs no others
+		r.Printf("  to add machines, see \"Recover without the majority\" in docs/incidents.md\n")
+	}
 	return nil
 }
 
-// addCommand returns the command that adds the other nodes back to the recovered member. Their addresses come from the cluster
-// file, because recovery has removed them from the membership.
-func (r *recoverRun) addCommand(recovered uint64) string {
-	address, others := "HOST:PORT", []string{}
-	for _, m := range r.Endpoints {
-		if m.ID == recovered {
-			address = overview.ShellQuote(m.Admin)
-		}
-	}
+// otherSurvivors returns the admin addresses of the survivors besides the target, each after a space. They come from the cluster
+// file, because recovery has removed them from the membership. A command would wait in vain for the file's other members.
+func (r *recoverRun) otherSurvivors(v *recovery.Verdict) (addresses string) {
 	for _, m := range remote.EndpointsOf(r.Configured) {
-		if m.ID != recovered {
-			others = append(others, overview.ShellQuote(m.Admin))
+		hasSurvived := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.ID == m.ID })
+		if hasSurvived && m.ID != v.Target.ID {
+			addresses += " " + overview.ShellQuote(m.Admin)
 		}
 	}
-	return r.ConnectionFlags().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
+	return addresses
+}
+
+// adminCommand completes a command that changes the recovered cluster. A recovery needs only the role read, so its token is
+// included only if it is known to suffice.
+func (r *recoverRun) adminCommand(v *recovery.Verdict, command string) string {
+	if i := slices.IndexFunc(r.Endpoints, func(m admin.Member) bool { return m.ID == v.Target.ID }); i >= 0 {
+		command += " --admin " + overview.ShellQuote(r.Endpoints[i].Admin)
+	}
+	flags := r.ConnectionFlags()
+	flags.ReadOnly = !r.IsListedAdmin()
+	return flags.Complete(command)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/system/input"
 )
 
@@ -35,6 +37,8 @@ type Cluster struct {
 	JSON    bool
 	Timeout time.Duration
 	auth    credentials
+	// isReadOnly is set once a member has reported that the token lacks the role admin.
+	isReadOnly atomic.Bool
 
 	ID        string         // cluster ID, from the cluster file or the first response
 	Endpoints []admin.Member // members to contact; a member's ID is 0 if only its address is known
@@ -187,7 +191,20 @@ func EndpointsOf(members []config.Member) (list []admin.Member) {
 // ConnectionFlags returns this invocation's connection flags, for use in suggested commands.
 func (c *Cluster) ConnectionFlags() overview.ConnectionFlags {
 	return overview.ConnectionFlags{Admin: strings.Join(c.admin, ","), Config: c.File, TokenFile: c.auth.file, Certs: c.certs,
-		CertsInUse: c.Transport.certs}
+		CertsInUse: c.Transport.certs, ReadOnly: c.isReadOnly.Load()}
+}
+
+// IsListedAdmin reports whether the cluster file's users file gives the token the role admin. It needs no running member.
+func (c *Cluster) IsListedAdmin() bool {
+	if c.loaded == nil {
+		return false
+	}
+	users, err := access.Open(c.loaded.Access.Users, os.Getenv, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return false
+	}
+	grant, err := users.Token(c.auth.token)
+	return err == nil && grant.Has(access.Admin.String())
 }
 
 // Clone returns a copy with the same endpoints, for use by another goroutine.

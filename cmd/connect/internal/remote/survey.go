@@ -211,6 +211,9 @@ func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin
 		return nil, err
 	}
 	s.ToMembers()
+	if s.ReadOnly {
+		c.isReadOnly.Store(true)
+	}
 	return s, nil
 }
 

@@ -45,7 +45,7 @@ func adminRules() auth.Rules {
 	}
 	return auth.Rules{Port: metrics.PortAdmin, RequiredRole: requiredRole, Reject: reject,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true,
-		NeedsUser: func(r *http.Request) bool { return r.URL.Path == "/v1/cluster" }}
+		NeedsUser: func(r *http.Request) bool { return r.URL.Path == "/v1/cluster" || r.URL.Path == "/v1/status" }}
 }
 
 // requireCertificate enforces mutual TLS, if configured, on all requests except health probes.

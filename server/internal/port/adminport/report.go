@@ -27,10 +27,14 @@ func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
+	report := a.report
 	if recent {
-		return writeJSON(w, a.reportWithHistory(only))
+		report = a.reportWithHistory
 	}
-	return writeJSON(w, a.report(only))
+	st := report(only)
+	st.ReadOnly = !a.backend.Auth.IsAdmin(r)
+	return writeJSON(w, st)
 }
 
 // getGroups answers the groups that run on this node; with ?catalog=true also which exist in the cluster, as
@@ -105,6 +109,9 @@ func (a *Port) report(only uint64) *admin.Status {
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
 		st.TimeOffset = max(st.TimeOffset, private.Of(g).TimeOffset().Round(time.Second).Seconds())
+		if st.Sharding == nil && isOutsideGroup(notReady) && status.Group != backend.FirstGroup {
+			st.Unjoined = append(st.Unjoined, status.Group)
+		}
 		if !status.Moving {
 			addToSummary(&st.Summary, &status, notReady)
 			st.ApplyBacklog, st.Overloaded = max(st.ApplyBacklog, status.ApplyBacklog), st.Overloaded || status.Overloaded
@@ -188,9 +195,15 @@ func stateOf(notReady error) string {
 	return admin.StateNotReady
 }
 
+// isOutsideGroup reports whether a group's readiness error means that this node is not one of its members.
+func isOutsideGroup(notReady error) bool {
+	isWaiting := errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrRejoining)
+	return isWaiting || errors.Is(notReady, node.ErrRemoved)
+}
+
 // addToSummary counts a group, unless this node is no member of it.
 func addToSummary(s *admin.Summary, group *node.Status, notReady error) {
-	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrRejoining) || errors.Is(notReady, node.ErrRemoved) {
+	if isOutsideGroup(notReady) {
 		return
 	}
 	s.Groups++

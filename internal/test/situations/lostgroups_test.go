@@ -1,0 +1,32 @@
+package situations
+
+import (
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+func lostGroupRows() []row {
+	return []row{{situation: overview.GroupLost, hasTable: true, cause: recoverFromIncompleteLearner,
+		advice: "no member: 20.", command: "connect group remove 20 "},
+		{situation: overview.GroupLost, variant: "on disk", hasTable: true, cause: recoverFromIncompleteLearner,
+			config: smallSegments + "[state]\nstorage = \"disk\"\n", advice: "no member: 20.", command: "connect group remove 20 "}}
+}
+
+// recoverFromIncompleteLearner creates a group after a learner has joined, and then loses all voters.
+func recoverFromIncompleteLearner(d *drill) {
+	learner := d.Add(1)[0]
+	d.enableBug(learner, usesTable)
+	d.Start(learner)
+	d.connect("member add --learner " + learner.Admin)
+	if d.connect("group create 20"); !strings.Contains(d.shown, "member 4 does not replicate group 20") {
+		d.t.Errorf("connect group create did not warn:\n%s", d.shown)
+	}
+	d.Await("the learner has the new catalog", func() bool { return len(learner.Report().Unjoined) > 0 })
+	d.connect("snapshot 4") // the entry is then durable
+	d.connect("status --wait")
+
+	kill(1, 2, 3, 4)(d)
+	d.connect("recover --apply " + overview.ShellQuote(learner.Dir))
+	d.Start(learner)
+}
