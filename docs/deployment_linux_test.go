@@ -27,6 +27,7 @@ type deployment struct {
 	network     string            // replaces the prefix "10.0.0."
 	exports     string            // starts every shell on the workstation
 	running     map[int]*exec.Cmd // by node ID
+	mayMount    bool              // the test has its own mount namespace
 }
 
 var (
@@ -45,7 +46,7 @@ func newDeployment(t *testing.T) *deployment {
 
 	// The number of a reserved port selects a network that no concurrent run uses, so the documented ports are free.
 	port := netip.MustParseAddrPort(porttest.Address(t)).Port()
-	d := &deployment{T: t, ctx: ctx, dir: t.TempDir(), running: map[int]*exec.Cmd{},
+	d := &deployment{T: t, ctx: ctx, dir: t.TempDir(), running: map[int]*exec.Cmd{}, mayMount: hasOwnMounts(),
 		network: fmt.Sprintf("127.%d.%d.", port/256, port%256)}
 	t.Cleanup(func() {
 		for id := range d.running {
@@ -53,6 +54,9 @@ func newDeployment(t *testing.T) *deployment {
 			if t.Failed() {
 				t.Logf("log of node %d:\n%s", id, d.read(d.root(id)+"/log"))
 			}
+		}
+		for id := range layouts {
+			d.unmountVolumes(id)
 		}
 	})
 
@@ -233,11 +237,13 @@ func (d *deployment) supervise(id int, action string) {
 	}
 }
 
-// start starts a node as its installed unit specifies, unless it is running.
+// start starts a node as its installed unit specifies, unless it is running. It mounts the volumes again, as a boot would.
 func (d *deployment) start(id int) {
 	if d.running[id] != nil {
 		return
 	}
+	d.mountVolumes(id)
+
 	unit := map[string]string{}
 	for line := range strings.Lines(d.read(d.root(id) + "/etc/systemd/system/queue.service")) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")

@@ -23,20 +23,26 @@ func TestRunbooks(t *testing.T) {
 	if !*runbooks {
 		t.Skip("needs -docs.runbooks: it builds a service and takes a minute")
 	}
+	if runWithOwnMounts(t) {
+		return
+	}
+
 	o := &operator{deployment: newDeployment(t)}
 	for _, runbook := range []struct {
 		name   string
 		follow func()
 	}{
 		{"deploy", o.deploy},
+		{"standby", o.failOverAndReturn},
 		{"add", o.addMember},
 		{"remove", o.removeMember},
 		{"replace", o.replaceMember},
 		{"renew", o.renewCertificates},
 		{"upgrade", o.upgrade},
+		{"copy", o.copyDirectories},
 		{"restore", o.restoreBackup},
-		{"point-in-time", o.restorePointInTime},
 		{"recover", o.recoverMajority},
+		{"point-in-time", o.restorePointInTime}, // on other machines, whose layouts differ
 	} {
 		start := time.Now()
 		runbook.follow()
@@ -126,6 +132,7 @@ func (o *operator) editConfig(pattern, replacement string) {
 
 func (o *operator) install(id int) {
 	o.must(os.MkdirAll(o.root(id)+"/root", 0o700))
+	o.createVolumes(id)
 	o.distribute("", id)
 	if found := o.run("find " + quote(o.root(id)) + " -name ca.key -o -name ops.token"); found != "" {
 		o.Fatalf("node %d must not have %s", id, found)
@@ -223,13 +230,31 @@ func (o *operator) upgrade() {
 	o.jobs = slices.Insert(o.jobs, 0, "iron")
 }
 
-// restore follows "Restore" with the given backup and restore command.
-func (o *operator) restore(backup, command string) {
+func (o *operator) emptyDirectories(ids ...int) {
+	o.runOn(o.steps("deploy.md", "Empty a data directory", 1)[0], ids...)
+}
+
+// copyDirectories replaces the data of all members with copies, so that the data survives only if those are complete.
+func (o *operator) copyDirectories() {
+	o.runOn(o.steps("deploy.md", "Copy a data directory", 1)[0], o.members...)
+	o.emptyDirectories(o.members...)
+	o.runOn(o.steps("deploy.md", "Put a copy back", 1)[0], o.members...)
+	for _, id := range o.members {
+		o.start(id)
+	}
+}
+
+// restore follows "Restore" with the given backup, and the arguments that select it on the nodes.
+func (o *operator) restore(backup, arguments string) {
 	steps := o.steps("backup.md", "Restore", 4)
+	if empty := o.steps("deploy.md", "Empty a data directory", 1)[0]; !slices.Equal(strings.Fields(steps[0]), strings.Fields(empty)) {
+		o.Errorf("backup.md and deploy.md empty a directory differently:\n%s\n%s", steps[0], empty)
+	}
+
 	o.editConfig(`join = true`, "")
 	o.upload(backup, "/root/", o.members...)
 	o.runOn(steps[0], o.members...)
-	printed := o.runOn(command, o.members...)
+	printed := o.runOn(strings.Replace(steps[1], "/root/queue.backup", arguments, 1), o.members...)
 	o.runOn(steps[2], o.members...)
 	o.confirmGeneration(printed, o.run(steps[3]))
 }
@@ -240,7 +265,7 @@ func (o *operator) restoreBackup() {
 
 	o.run(o.steps("backup.md", "Take a backup", 1)[0])
 	o.write("unsaved", "push", `{"job":"unsaved"}`)
-	o.restore("queue.backup", o.steps("backup.md", "Restore", 4)[1])
+	o.restore("queue.backup", "/root/queue.backup")
 }
 
 func (o *operator) restorePointInTime() {

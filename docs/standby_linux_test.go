@@ -1,0 +1,94 @@
+package docs_test
+
+import (
+	"regexp"
+	"slices"
+	"syscall"
+)
+
+const standby = 9
+
+// printedCommand returns the indented command with the given prefix in a command's output.
+func (o *operator) printedCommand(output, prefix string) string {
+	o.Helper()
+	command := regexp.MustCompile(`(?m)^ +` + prefix + `.*`).FindString(output)
+	if command == "" {
+		o.Fatalf("no %s command in:\n%s", prefix, output)
+	}
+	return command
+}
+
+// failOverAndReturn follows standby.md. The standby replicates group 20, but the operator ignores the warning about group 21.
+func (o *operator) failOverAndReturn() {
+	primary := slices.Clone(o.members)
+	o.startNewNode(standby)
+	o.members = primary
+	o.runRepeatable(o.steps("standby.md", "Set up", 1)[0])
+	o.runRepeatable(o.printedCommand(o.runRepeatable("connect group create 20"), "connect member add"))
+	o.checkStandby()
+	o.runRepeatable("connect group create 21")
+
+	o.push("replicated")
+	o.call(standby, "size", "") // a linearizable read waits for the preceding writes
+	o.stop(standby, syscall.SIGTERM)
+	o.write("lost", "push", `{"job":"lost"}`)
+	for _, id := range primary {
+		o.stop(id, syscall.SIGKILL)
+	}
+	o.start(standby)
+
+	o.failOver()
+	o.push("at-the-standby")
+	o.check()
+
+	for _, id := range primary { // the machines boot
+		o.start(id)
+	}
+	o.await(`(connect status 2>&1 || true) | grep -F '[split-brain]'`)
+	o.returnTo(primary)
+	o.checkStandby()
+
+	o.runRepeatable("connect member remove 9\nconnect group remove 20")
+	o.retire(standby)
+}
+
+// checkStandby requires that the standby is a learner in groups 1 and 20, and that there are no others.
+func (o *operator) checkStandby() {
+	o.Helper()
+	block := o.steps("standby.md", "Check the standby", 1)[0]
+	o.await(block)
+	out := o.run(block)
+	groups := submatches(regexp.MustCompile(`(?m)^(\d+) .* 1 2 3 +9 +ok$`), out)
+	if !slices.Equal(groups, []string{"1", "20"}) || !regexp.MustCompile(`(?m)^9 +learner .* ok$`).MatchString(out) {
+		o.Fatalf("want the standby as a learner of groups 1 and 20:\n%s", out)
+	}
+}
+
+func (o *operator) failOver() {
+	steps := o.steps("standby.md", "Fail over", 3)
+	o.runOn(steps[0], standby)
+	printed := o.runOn(steps[1], standby)
+	o.members = []int{standby}
+
+	// The remedy must not include the nodes' token, which lacks the role.
+	const status = `(connect status --token-file node.token 2>&1 || true)`
+	o.await(status + ` | grep -F '[group-lost]'`)
+	o.runRepeatable(o.printedCommand(o.run(status), "connect group remove 21 "))
+	o.confirmGeneration(printed, o.run(steps[2]))
+}
+
+func (o *operator) returnTo(primary []int) {
+	steps := o.steps("standby.md", "Return to the primary site", 5)
+	o.emptyDirectories(primary...)
+	o.members = append(slices.Clone(primary), standby)
+	o.editConfig(`(?m)\[\[member\]\]\s+id = [123]$`, "$0\njoin = true")
+	o.runOn(steps[0], primary...)
+	o.runRepeatable(steps[1])
+	o.check()
+
+	o.runRepeatable(steps[2])
+	o.members = primary
+	o.emptyDirectories(standby)
+	o.runOn(steps[3], standby)
+	o.runRepeatable(steps[4])
+}
