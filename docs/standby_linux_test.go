@@ -3,6 +3,7 @@ package docs_test
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -70,10 +71,15 @@ func (o *operator) failOver() {
 	printed := o.runOn(steps[1], standby)
 	o.members = []int{standby}
 
-	// The remedy must not include the nodes' token, which lacks the role.
+	// Status prints the same remedy as the recovery. Neither may include the nodes' token, which lacks the role.
 	const status = `(connect status --token-file node.token 2>&1 || true)`
 	o.await(status + ` | grep -F '[group-lost]'`)
-	o.runRepeatable(o.printedCommand(o.run(status), "connect group remove 21 "))
+	for _, output := range []string{printed, o.run(status)} {
+		if command := o.printedCommand(output, "connect group remove 21 "); strings.Contains(command, "node.token") {
+			o.Errorf("the command has a token that lacks its role: %s", command)
+		}
+	}
+	o.runRepeatable(o.printedCommand(printed, "connect group remove 21 "))
 	o.confirmGeneration(printed, o.run(steps[2]))
 }
 

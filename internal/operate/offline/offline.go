@@ -2,6 +2,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -117,14 +118,12 @@ func (s Snapshots) Ends(group uint64) (ends []wal.Mark) {
 	return ends
 }
 
-// Check verifies a snapshot, and returns the number of shards in its catalog.
-func (s Snapshots) Check(group, index uint64) (shards int, err error) {
+// Check verifies a snapshot, and returns its catalog.
+func (s Snapshots) Check(group, index uint64) (*apply.Catalog, error) {
 	opened, err := s.Store.Load(group, index)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	if catalog, err := apply.ReadCatalog(opened); err == nil { // an unknown format is not corruption
-		shards, _ = catalog.Sharding()
-	}
-	return shards, opened.Close()
+	catalog, _ := apply.ReadCatalog(opened) // an unknown format is not corruption
+	return cmp.Or(catalog, new(apply.Catalog)), opened.Close()
 }

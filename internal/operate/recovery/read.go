@@ -138,14 +138,16 @@ func (r *reader) read() error {
 // findBase finds the base to which the log applies: the newest intact snapshot that leaves no gap, or an on-disk state.
 func (r *reader) findBase(mark wal.Mark) error {
 	covered := mark.Index <= 1
+	r.catalog = new(apply.Catalog)
 	for _, m := range r.store.Since(r.group, mark.Index) {
 		if r.base != nil {
 			break
 		}
-		if shards, corruption := r.store.Check(r.group, m.Index); corruption != nil {
+		if catalog, corruption := r.store.Check(r.group, m.Index); corruption != nil {
 			r.Corruption = corruption.Error()
 		} else if r.tryBase(&m.Meta) {
-			r.base, r.Shards, covered = &m, shards, true
+			r.base, r.catalog, covered = &m, catalog, true
+			r.Shards, _ = catalog.Sharding()
 		}
 	}
 	dir := diskstate.Locate(r.dir, r.group, r.log.Mark().Index)
@@ -164,6 +166,9 @@ func (r *reader) findBase(mark wal.Mark) error {
 		if at.Index >= mark.Index && r.tryBase(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
 			covered = true
+			if r.at == at.Index { // otherwise the snapshot is newer
+				r.catalog = catalog
+			}
 			if r.ahead != before { // entries are in the log before they are applied
 				r.isLogCorrupt = true
 				r.Corruption = cmp.Or(r.Corruption, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
@@ -207,6 +212,9 @@ func (r *reader) scanEntry(e *pb.Entry) (err error) {
 	index := e.GetIndex()
 	if e.GetTerm() != r.terms[len(r.terms)-1].Term {
 		r.terms = append(r.terms, Position{e.GetTerm(), index})
+	}
+	if index > r.at {
+		r.updateCatalog(e)
 	}
 	switch {
 	case index <= r.at:

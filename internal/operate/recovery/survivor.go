@@ -27,6 +27,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/snap"
@@ -95,6 +96,9 @@ type Group struct {
 	before map[uint64]*pb.ConfState
 	// isLogCorrupt is set if the log has lost data. Corruption also covers snapshots and states that a node can rebuild.
 	isLogCorrupt bool
+	// catalog is the list of groups after Last. It is nil for a running node, and empty except in group 1. If only the service can
+	// read the state, it may lack the groups that were created before the log's first entry.
+	catalog *apply.Catalog
 	// hasCustomState is set if only the service can read the on-disk state, so that its applied index is unknown.
 	hasCustomState bool
 }

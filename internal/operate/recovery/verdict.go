@@ -75,6 +75,7 @@ func Assess(survivors []*Survivor) (*Verdict, error) {
 			}
 		}
 	}
+	v.findMissingGroups(current)
 	v.chooseTarget(current)
 	v.preferTarget()
 	v.findObjections(current)

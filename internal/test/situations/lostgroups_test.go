@@ -25,8 +25,14 @@ func recoverFromIncompleteLearner(d *drill) {
 	d.Await("the learner has the new catalog", func() bool { return len(learner.Report().Unjoined) > 0 })
 	d.connect("snapshot 4") // the entry is then durable
 	d.connect("status --wait")
+	d.backUp()
 
 	kill(1, 2, 3, 4)(d)
+	d.connect("recover --backup " + overview.ShellQuote(d.file("backup")) + " " + overview.ShellQuote(learner.Dir))
+	if !strings.Contains(d.shown, "no survivor has group 20;") || !strings.Contains(d.shown, "the backup contains group 20") {
+		d.t.Errorf("the dry run does not name the lost group:\n%s", d.shown)
+	}
 	d.connect("recover --apply " + overview.ShellQuote(learner.Dir))
+	d.printed("connect group remove 20 ")
 	d.Start(learner)
 }
