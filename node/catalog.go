@@ -420,7 +420,10 @@ func (n *Node) firstGroup() (*Group, error) {
 // changeCatalog replicates a command of the catalog. It returns the error of the replication, or else the catalog's
 // refusal.
 func (g *Group) changeCatalog(ctx context.Context, command []byte) error {
-	result, err := g.proposeSystem(ctx, command)
+	result, uncertain, err := g.proposeSystem(ctx, command)
+	if err != nil && uncertain && !errors.Is(err, ErrUnknown) {
+		return fmt.Errorf("%w: an earlier attempt may have been applied: %w", ErrUnknown, err)
+	}
 	if err != nil {
 		return err
 	}

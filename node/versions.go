@@ -114,6 +114,9 @@ func (n rolloutNode) propose(ctx context.Context, group uint64, command []byte) 
 	if g == nil {
 		return ErrNoGroup
 	}
-	_, err := g.proposeSystem(ctx, command)
+	_, uncertain, err := g.proposeSystem(ctx, command)
+	if err != nil && uncertain {
+		return fmt.Errorf("%w: an earlier attempt may have been applied: %w", ErrUnknown, err)
+	}
 	return err
 }
