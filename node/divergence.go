@@ -30,8 +30,8 @@ func divergenceAdvice(otherBinary bool) string {
 			"stop the rollout and roll back"
 	}
 	return "the state machine is nondeterministic (for example, it uses time.Now or map iteration order), " +
-		"or a host has faulty memory; find the cause with package smtest, deploy a fixed binary, and " +
-		"replace the member that diverged from the majority"
+		"a command has changed without a new service version, or a host has faulty memory; find the cause with package smtest, " +
+		"deploy a fixed binary, and replace the member that diverged from the majority"
 }
 
 // Divergences returns the members whose replica is known to have diverged from the local replica, sorted by ID. An entry is
