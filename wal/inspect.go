@@ -25,6 +25,8 @@ type InspectOptions struct {
 	// Progress, if not nil, is called after about every 64 MiB read, with the bytes read and the
 	// bytes to read.
 	Progress func(done, total int64)
+	// FenceUnreadableEnd is like the field of [Options].
+	FenceUnreadableEnd bool
 }
 
 const (
@@ -116,7 +118,7 @@ func startInspection(o InspectOptions) (*inspection, error) {
 
 func newInspection(o InspectOptions) *inspection {
 	l := newLog(Options{FS: readOnlyFS{orOS(o.FS)}, Dir: o.Dir, Repair: true, Inline: true, Now: time.Now,
-		Progress: o.Progress, Logger: slog.New(slog.DiscardHandler)}, nil)
+		Progress: o.Progress, Logger: slog.New(slog.DiscardHandler), FenceUnreadableEnd: o.FenceUnreadableEnd}, nil)
 	n := &inspection{visit: o.Visit, segments: make(map[uint64]*SegmentReport),
 		damagedFrames: make(map[*lostRegion]header)}
 	n.recovery = &recovery{log: l, sequence: 1, concurrentWriter: true,

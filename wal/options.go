@@ -54,6 +54,9 @@ type Options struct {
 	// FailOnReadError makes Open return the error of a failed read, and modify nothing, if the log needs the unreadable data. Otherwise
 	// that data counts as corrupt, and with Repair its group stays fenced even after the error has passed.
 	FailOnReadError bool
+	// FenceUnreadableEnd makes unreadable bytes at the end of the log count as a lost tail. Otherwise Open returns the read error,
+	// even with Repair, because those bytes may hold the last acknowledged append.
+	FenceUnreadableEnd bool
 	// Existing requires the log to exist: Open returns ErrMissing instead of creating it.
 	Existing bool
 	// Snapshots, if not nil, lists a group's intact snapshots in any order. Open calls it if entries are missing. If a

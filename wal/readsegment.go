@@ -216,7 +216,7 @@ func (c *cursor) knownDurable() (int64, error) {
 
 // checkEndReadable returns the I/O error, if any, from reading the bytes at the apparent end of the log. Unreadable
 // bytes may contain an acknowledged append, so they must not be discarded as a torn write. The error is ignored if a
-// clean shutdown recorded this offset as the end. With Options.Repair and without FailOnReadError, it counts as a lost tail.
+// clean shutdown recorded this offset as the end. With Options.FenceUnreadableEnd, it counts as a lost tail.
 func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	if s := c.super; s != nil && s.clean && s.segment == c.file.id && s.durable == c.at {
 		return nil
@@ -226,7 +226,7 @@ func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 		size = h.frameBytes()
 	}
 	err := c.file.scan.readError(c.at, c.at+size)
-	if o := &c.log.o; err == nil || !o.Repair || o.FailOnReadError {
+	if err == nil || !c.log.o.FenceUnreadableEnd {
 		return err
 	}
 

@@ -87,11 +87,19 @@ func TestUnreadableEndCountsAsALostTailInARepair(t *testing.T) {
 			t.Fatalf("Open with Repair = %t: %v, want the read error", o.Repair, err)
 		}
 	}
-	if report, err := wal.Inspect(wal.InspectOptions{FS: o.FS, Dir: o.Dir}); err != nil || report.Intact() {
-		t.Fatalf("Inspect = %+v, %v, want corruption", report, err)
+	o.FailOnReadError = false
+	if _, err := wal.Inspect(wal.InspectOptions{FS: o.FS, Dir: o.Dir}); !errors.Is(err, crashfs.ErrIO) {
+		t.Errorf("Inspect = %v, want the read error, for which connect wal verify exits with 2", err)
+	}
+	if _, err := wal.Open(o); !errors.Is(err, crashfs.ErrIO) {
+		t.Fatalf("Open with Repair alone = %v, want the read error", err)
 	}
 
-	o.FailOnReadError = false
+	report, err := wal.Inspect(wal.InspectOptions{FS: o.FS, Dir: o.Dir, FenceUnreadableEnd: true})
+	if err != nil || report.Intact() {
+		t.Fatalf("Inspect = %+v, %v, want corruption", report, err)
+	}
+	o.FenceUnreadableEnd = true
 	l = open(t, o)
 	if d := l.Group(1).Corruption(); d == nil || !d.OpenEnd {
 		t.Errorf("corruption = %v, want a lost tail", d)
@@ -100,7 +108,7 @@ func TestUnreadableEndCountsAsALostTailInARepair(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	o.FailOnReadError = true
+	o.FailOnReadError, o.FenceUnreadableEnd = true, false
 	l = reopen(t, l, o)
 	expectEntries(t, l.Group(1), entries(1, 1, 7, 3, 40))
 	closeLog(t, l)

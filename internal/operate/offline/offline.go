@@ -56,7 +56,7 @@ func ViewStopped(dir string, view func(wal.Identity, map[uint64]*wal.Group, Snap
 	if err != nil {
 		return err
 	}
-	o := wal.InspectOptions{FS: vfs.OS{}, Dir: datadir.WALPath(dir)}
+	o := wal.InspectOptions{FS: vfs.OS{}, Dir: datadir.WALPath(dir), FenceUnreadableEnd: true}
 	err = wal.ViewStopped(o, store.Ends, func(id wal.Identity, logs map[uint64]*wal.Group) error { return view(id, logs, store) })
 	return errors.Join(err, store.Close())
 }
