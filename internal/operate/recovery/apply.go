@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -42,7 +43,9 @@ func (v *Verdict) Apply() (*Result, error) {
 	r := &Result{Generation: v.Target.Generation, Archived: map[string]string{}}
 	if !v.Done {
 		r.Generation = generation.New(v.Target.Generation)
-		if v.repairsLog {
+		// A log without a membership may belong to a sole voter too.
+		lacksMembership := slices.ContainsFunc(v.Groups, func(c Choice) bool { return len(c.Voters) == 0 })
+		if v.repairsLog || lacksMembership {
 			r.SavedWAL = datadir.WALPath(v.Target.Dir) + archiveInfix + string(r.Generation)
 			if err := saveWAL(v.Target.Dir, r.SavedWAL); err != nil {
 				_ = os.RemoveAll(r.SavedWAL) // a partial copy only takes space
@@ -87,7 +90,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 	defer func() { err = errors.Join(err, t.snaps.Close()) }()
 	t.log, err = wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.WALPath(t.Dir), Existing: true, Repair: true,
 		Identity: wal.Identity{ClusterID: t.Cluster, NodeID: t.ReplicaID}, SegmentBytes: segmentBytes(t.Dir),
-		Snapshots: offline.Snapshots{Store: t.snaps}.Ends})
+		Snapshots: offline.Snapshots{Store: t.snaps}.Ends, FenceUnreadableEnd: true})
 	if err != nil {
 		return err
 	}
@@ -147,17 +150,18 @@ func (t *target) repairStart(group uint64) error {
 	switch g := t.Groups[group]; {
 	case g.ahead != nil:
 		return t.resetLog(group, g.ahead)
-	case g.lacksMembership:
-		return t.replaceMembership(group)
+	case g.assumedFirst != nil:
+		return t.replaceMembership(group, g.assumedFirst)
 	}
 	return nil
 }
 
 // replaceMembership gives a log a new initial membership. A mark empties the log, so the same frame repeats the entries. Their size
 // is limited, because the log has not reached its first snapshot.
-func (t *target) replaceMembership(group uint64) error {
+func (t *target) replaceMembership(group uint64, members *pb.ConfState) error {
 	log := t.log.Group(group)
-	u := wal.Update{Group: group, Mark: new(t.withMembership(log.Mark()))}
+	u := wal.Update{Group: group, Mark: new(log.Mark())}
+	u.Mark.ConfState = members
 	err := offline.EachEntry(log, log.FirstIndex(), log.LastIndex(), func(e *pb.Entry) error {
 		u.Entries = append(u.Entries, e)
 		return nil
@@ -166,15 +170,6 @@ func (t *target) replaceMembership(group uint64) error {
 		return err
 	}
 	return t.log.Append([]wal.Update{u}, true)
-}
-
-// withMembership makes the target the only voter of a mark that has lost its membership. A node cannot start without one, and
-// the recovery removes all other members anyway.
-func (t *target) withMembership(mark wal.Mark) wal.Mark {
-	if mark.ConfState == nil {
-		mark.ConfState = &pb.ConfState{Voters: []uint64{t.ReplicaID}}
-	}
-	return mark
 }
 
 // segmentBytes returns the size of the largest log file, or 0 if it is too small for a segment because files were truncated.
@@ -219,7 +214,8 @@ func (t *target) resetLog(group uint64, m *snap.Meta) error {
 // The change uses joint consensus, because it may remove any number of members. A leader of the new term could have
 // written the same entries.
 func (t *target) soleMemberUpdate(c *Choice, term uint64) (wal.Update, error) {
-	state, last := c.Best.Groups[c.Group].State, t.log.Group(c.Group).LastIndex()
+	best := c.Best.Groups[c.Group]
+	state, last := cmp.Or(best.assumedLast, best.State), t.log.Group(c.Group).LastIndex()
 	u := wal.Update{Group: c.Group}
 	add := func(change *pb.ConfChangeV2) error {
 		data, err := proto.Marshal(change)

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -30,12 +31,13 @@ func (t *target) copyGroup(c *Choice) error {
 			return t.resetLog(c.Group, from.ahead)
 		}
 		from.repeatSkip(groups[c.Group])
-		return t.copyLog(c.Group, groups[c.Group])
+		return t.copyLog(c.Group, groups[c.Group], from)
 	})
 }
 
-func (t *target) copyLog(group uint64, log *wal.Group) error {
-	mark, last := t.withMembership(log.Mark()), log.LastIndex()
+func (t *target) copyLog(group uint64, log *wal.Group, from *Group) error {
+	mark, last := log.Mark(), log.LastIndex()
+	mark.ConfState = cmp.Or(mark.ConfState, from.assumedFirst)
 	state := t.log.Group(group).State()
 	if theirs := log.State(); theirs.Term > state.Term {
 		state.Term, state.Vote = theirs.Term, 0

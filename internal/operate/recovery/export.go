@@ -21,7 +21,7 @@ func (s *Survivor) Export(w *backup.Writer, groups []uint64, scratch string, don
 	return offline.ViewStopped(s.Dir, func(_ wal.Identity, logs map[uint64]*wal.Group, store offline.Snapshots) error {
 		for _, id := range groups {
 			// Read the group again, because a node may have run since Read released the lock.
-			r := &reader{dir: s.Dir, group: id, log: logs[id], store: store}
+			r := &reader{dir: s.Dir, replica: s.ReplicaID, group: id, log: logs[id], store: store}
 			if r.log == nil || r.read() != nil || r.Last != s.Groups[id].Last {
 				return errors.New("the log changed during recovery: run the command again")
 			}

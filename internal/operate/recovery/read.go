@@ -74,7 +74,7 @@ func read(dir string) (*Survivor, error) {
 			if _, isEvicted := record.Tombstones[group]; isEvicted { // its files may be partly deleted
 				continue
 			}
-			r := &reader{dir: dir, group: group, log: log, store: store}
+			r := &reader{dir: dir, replica: s.ReplicaID, group: group, log: log, store: store}
 			if err := r.read(); err != nil {
 				return fmt.Errorf("%s: group %d: %w", dir, group, err)
 			}
@@ -92,6 +92,7 @@ func read(dir string) (*Survivor, error) {
 type reader struct {
 	Group
 	dir     string
+	replica uint64 // the survivor's Raft ID
 	group   uint64
 	log     *wal.Group
 	store   offline.Snapshots
@@ -125,14 +126,20 @@ func (r *reader) read() error {
 	if err := r.findBase(mark); err != nil {
 		return err
 	}
-	if r.State == nil {
-		r.State, r.lacksMembership = &pb.ConfState{}, r.isLogCorrupt && !r.hasCustomState
+	if r.State == nil && r.isLogCorrupt && !r.hasCustomState {
+		r.assumedFirst = &pb.ConfState{Voters: []uint64{r.replica}}
 	}
+	r.State = cmp.Or(r.State, r.assumedFirst, &pb.ConfState{})
 	if r.ahead != nil {
 		r.terms = []Position{r.Last}
 		return nil
 	}
-	return offline.EachEntry(r.log, r.log.FirstIndex(), r.Last.Index, r.scanEntry)
+
+	err := offline.EachEntry(r.log, r.log.FirstIndex(), r.Last.Index, r.scanEntry)
+	if r.assumedFirst != nil {
+		r.assumedLast, r.State = r.State, &pb.ConfState{}
+	}
+	return err
 }
 
 // findBase finds the base to which the log applies: the newest intact snapshot that leaves no gap, or an on-disk state.

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/connectraft/connect/wal"
 )
 
@@ -92,4 +95,57 @@ func TestEntriesAfterACoveredGapAreCopied(t *testing.T) {
 	_, err := read(t, source, target).Apply()
 	target.must(err)
 	target.checkServes(map[uint64]string{1: entries(1, 1, 1, 1, 1, 1, 1)})
+}
+
+// The node replays the membership changes on top of the initial membership that the repair has assumed. The repair must remove
+// the members that this replay adds.
+func TestRepairOfALostMembershipRemovesLaterMembers(t *testing.T) {
+	t.Parallel()
+	learner, err := proto.Marshal(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{
+		{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(2))}}})
+	d := &disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{1: {terms: []uint64{1, 1, 1}, commit: 4, voters: []uint64{1},
+		other: map[uint64]*pb.Entry{3: {Type: pb.EntryConfChangeV2.Enum(), Data: learner}}}}}
+	d.must(err)
+	d.write().corruptFirstMark()
+
+	v := read(t, d)
+	if !strings.Contains(fmt.Sprint(v.Objections), "has lost its membership") {
+		t.Errorf("objections = %q, want one about the membership", v.Objections)
+	}
+	result, err := v.Apply()
+	d.must(err)
+	if result.SavedWAL == "" {
+		t.Error("the repair kept no copy of the WAL")
+	}
+	d.checkServes(map[uint64]string{1: command(1, 1, 2) + command(1, 1, 4)})
+}
+
+// corruptFirstMark flips a bit in the first frame, which has the initial membership.
+func (d *disk) corruptFirstMark() {
+	var frames []wal.Frame
+	dir := filepath.Join(d.dir, "wal")
+	_, err := wal.Inspect(wal.InspectOptions{Dir: dir, Visit: func(f *wal.Frame) error {
+		frames = append(frames, *f)
+		return nil
+	}})
+	d.must(err)
+
+	path := filepath.Join(dir, frames[0].File)
+	data, err := os.ReadFile(path)
+	d.must(err)
+	data[frames[0].Offset+frames[0].Length-1] ^= 1
+	d.must(os.WriteFile(path, data, 0o600))
+}
+
+func TestRepairOfAStoreWithoutMembershipKeepsTheWAL(t *testing.T) {
+	t.Parallel()
+	d := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{1: {terms: []uint64{1}, commit: 2, voters: []uint64{1}}}}).write()
+	d.must(os.MkdirAll(filepath.Join(d.dir, "state", "1", "store"), 0o700))
+	d.corruptFirstMark()
+
+	result, err := read(t, d).Apply()
+	d.must(err)
+	if result.SavedWAL == "" {
+		t.Error("the repair kept no copy of the WAL")
+	}
 }

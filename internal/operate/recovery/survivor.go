@@ -90,8 +90,9 @@ type Group struct {
 	skipTo *wal.Mark
 	// hasAllEntries is set if skipTo replaces all that the log has lost.
 	hasAllEntries bool
-	// lacksMembership is set if the log has lost its initial membership, and no snapshot or state has a later one.
-	lacksMembership bool
+	// assumedFirst replaces the log's initial membership, if that is lost and no snapshot or state has a later one. A node cannot
+	// start without one. assumedLast is the result of the log's membership changes. State is then empty, because it is unknown.
+	assumedFirst, assumedLast *pb.ConfState
 	// before maps the index of each configuration change in the log to the configuration that it replaces.
 	before map[uint64]*pb.ConfState
 	// isLogCorrupt is set if the log has lost data. Corruption also covers snapshots and states that a node can rebuild.
