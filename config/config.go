@@ -145,8 +145,8 @@ type State struct {
 }
 
 // Snapshot configures snapshots and log compaction. A node takes a snapshot when the log has grown by Entries entries
-// or by Bytes bytes, whichever comes first. If Entries has its default value and the state is in memory, that threshold grows to one
-// entry per 512 bytes of the last snapshot, up to Bytes / 512.
+// or by Bytes bytes, whichever comes first. If Entries has its default value and the state is in memory, that threshold grows with
+// the size of the last snapshot, up to Bytes / 512.
 type Snapshot struct {
 	Entries uint64
 	Bytes   int64

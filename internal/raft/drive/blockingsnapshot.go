@@ -105,7 +105,7 @@ func (a *Applier) tryStartBlocking(requested bool) bool {
 		return true
 	}
 	o := &g.Node.Options
-	s.intervals.Store(max(int64(a.entriesSince/max(1, g.snapshotEntries())), a.bytesSince/max(1, o.SnapshotBytes)))
+	s.intervals.Store(max(int64(a.entriesSince/max(1, a.snapshotEntries())), a.bytesSince/max(1, o.SnapshotBytes)))
 	s.requested.Store(requested)
 	if s.phase.CompareAndSwap(phaseIdle, phaseDue) {
 		g.Wake(g.Node.ID())
@@ -138,7 +138,7 @@ func (a *Applier) finishBlocking(paused time.Duration) {
 	g.Wake(g.Node.ID())
 }
 
-// A snapshot interval is Group.snapshotEntries entries or Options.SnapshotBytes bytes, whichever is reached first. These
+// A snapshot interval is Applier.snapshotEntries entries or Options.SnapshotBytes bytes, whichever is reached first. These
 // constants are the number of intervals after which a member stops deferring its snapshot.
 const (
 	// intervalsUncoordinated applies to a member that has had no response from a leader for an election timeout, and to a

@@ -25,11 +25,11 @@ func TestSnapshotIntervalGrowsWithTheState(t *testing.T) {
 		if c.isOnDisk {
 			g.DiskState = struct{ StateStore }{}
 		}
-		if got := g.snapshotEntries(); got != c.entries {
+		if got := (&Applier{group: g}).snapshotEntries(); got != c.entries {
 			t.Errorf("%s: interval before the first snapshot = %d, want %d", name, got, c.entries)
 		}
 		g.Snapshots.newest.Store(&snap.Manifest{Size: c.size})
-		if got := g.snapshotEntries(); got != c.want {
+		if got := (&Applier{group: g}).snapshotEntries(); got != c.want {
 			t.Errorf("%s: interval = %d, want %d", name, got, c.want)
 		}
 	}
@@ -40,7 +40,7 @@ func TestPermitsCountInTheGrownInterval(t *testing.T) {
 	const interval = 3 * DefaultSnapshotEntries
 	c := newTestMember(t)
 	c.Node.SnapshotEntries = DefaultSnapshotEntries
-	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: interval * paddedEntryBytes})
+	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: interval * paddingBytes})
 	awaitPermit := func() {
 		for range 3 {
 			c.follow()
@@ -64,5 +64,25 @@ func TestPermitsCountInTheGrownInterval(t *testing.T) {
 	awaitPermit()
 	if len(c.store.list) != 1 {
 		t.Errorf("%d snapshots were written after two intervals, want 1", len(c.store.list))
+	}
+}
+
+// An entry of 400 bytes occupies 1,024 bytes if it is written alone. The disk formula assumes intervals of about SnapshotBytes.
+func TestGrownIntervalCountsThePaddingOfEachEntry(t *testing.T) {
+	const limit, entryBytes, writeBytes = 16 << 20, 400, 1024
+	c := newTestMember(t)
+	c.Node.SnapshotEntries, c.Node.SnapshotBytes = DefaultSnapshotEntries, limit
+	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: 1 << 30})
+	isDueAt := func(walBytes int64) bool {
+		c.Applier.entriesSince, c.Applier.bytesSince = uint64(walBytes/writeBytes), walBytes/writeBytes*entryBytes
+		c.Applier.maybeSnapshot(false)
+		return c.blockingSnapshot.phase.Load() == phaseDue
+	}
+
+	if isDueAt(limit * 3 / 4) {
+		t.Error("a snapshot is due after three quarters of the limit")
+	}
+	if !isDueAt(limit * 6 / 5) {
+		t.Error("no snapshot is due, although the WAL has grown by 1.2 times the limit")
 	}
 }

@@ -129,7 +129,7 @@ func (a *Applier) maybeSnapshot(isNewRequest bool) {
 	if a.followerWaiting && g.Snapshots.sendable(a.Membership().ConfState) != nil {
 		a.followerWaiting = false // a usable snapshot was taken after the request
 	}
-	overThreshold := a.entriesSince >= g.snapshotEntries() || a.bytesSince >= o.SnapshotBytes
+	overThreshold := a.entriesSince >= a.snapshotEntries() || a.bytesSince >= o.SnapshotBytes
 	due := !onDisk && (overThreshold || a.dryRunPassed)
 	hasWaiters := a.followerWaiting || len(a.snapshotWaiters) > 0
 	if due || hasWaiters {
