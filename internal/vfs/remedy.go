@@ -23,13 +23,22 @@ func Remedy(err error, dir string) string {
 }
 
 // accessRemedy looks for what keeps a user from writing to path, at path and in its parents up to dir. It names
-// that, and ends with a command for a shell that corrects all of dir. It returns "" if it finds nothing.
+// that, and ends with a command for a shell that corrects all of dir, or of the link in it that leads to path.
+// It returns "" if it finds nothing.
 func accessRemedy(path, dir string, user int) string {
 	path, pathErr := filepath.Abs(path)
 	dir, dirErr := filepath.Abs(dir)
 	if pathErr != nil || dirErr != nil {
 		return ""
 	}
+
+	// The commands do not follow a link below dir, so they must name it instead.
+	for p := path; strings.HasPrefix(p, dir+string(filepath.Separator)); p = filepath.Dir(p) {
+		if _, err := os.Readlink(p); err == nil {
+			dir = p
+		}
+	}
+
 	// With the slash at its end, the commands follow a link to the directory.
 	quoted := "'" + strings.ReplaceAll(dir, "'", `'\''`) + "/'"
 	for ; path == dir || strings.HasPrefix(path, dir+string(filepath.Separator)); path = filepath.Dir(path) {

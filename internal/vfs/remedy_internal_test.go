@@ -38,6 +38,24 @@ func TestRemedy(t *testing.T) {
 	}
 }
 
+// A recursive chmod or chown does not follow a link below the directory that it is given.
+func TestRemedyForLinkedSubdirectory(t *testing.T) {
+	dir, volume := t.TempDir(), t.TempDir()
+	log := filepath.Join(dir, "wal")
+	if err := errors.Join(os.Symlink(volume, log), os.Chmod(volume, 0o500)); err != nil {
+		t.Fatal(err)
+	}
+
+	denied := &fs.PathError{Op: "open", Path: filepath.Join(log, "lock"), Err: syscall.EACCES}
+	_, command, _ := strings.Cut(Remedy(denied, dir), "0500: ")
+	if out, err := exec.Command("/bin/sh", "-c", command).CombinedOutput(); command == "" || err != nil {
+		t.Fatalf("%q: %v: %s", command, err, out)
+	}
+	if got := Remedy(denied, dir); got != "" {
+		t.Errorf("remedy after running %q = %q, want none", command, got)
+	}
+}
+
 func TestLockIsHeldAfterFileIsRemoved(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
 	first, err := OS{}.Lock(name)
