@@ -19,7 +19,7 @@ func describeClusterMismatch(a uint64, identityA string, b uint64, identityB str
 		a, generationA, b, generationB = b, generationB, a, generationA
 	}
 	return fmt.Sprintf("cluster %q was restored or recovered without node %d: its data is from generation %s, "+
-		"but node %d has generation %s; move the outdated node's data directory aside and restart it with an empty directory",
+		"but node %d has generation %s; restart the outdated node with an empty data directory, and keep its old data",
 		clusterA, a, generationA, b, generationB)
 }
 

@@ -192,8 +192,9 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return r.newIDAdvice("restarted with a different data directory and is excluded from the cluster. If the other members were "+
 			"bootstrapped by mistake, restart them with their previous directories and skip the following steps", adminArg)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
-		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically: stop it and move its "+
-			"data directory aside. To add it again, start it with an empty directory; connect status then shows the command to run.", r.ID)}
+		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically: stop it and empty its "+
+			"data directory. To add it again, start it with an empty directory; connect status then shows the command to run.",
+			r.ID) + emptyGuide}
 	case !r.member: // removed from this group only
 		return nil
 	case r.full, r.onlyMemoryFull: // see diskAdvice and memoryAdvice

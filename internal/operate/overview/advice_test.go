@@ -241,7 +241,7 @@ func TestNext(t *testing.T) {
 		{"only one member was restored", func(a []overview.Response) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			isolate(a[2:])
-		}, []string{"Either stop the other members, move their data directories aside and restore them from the same backup", ""}},
+		}, []string{"Either stop the other members, empty their data directories and restore them from the same backup", ""}},
 		{"all were restored from different backups", func(a []overview.Response) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")

@@ -9,6 +9,9 @@ import (
 // waitCommand blocks until all members are ready. The default timeout is too short for a member that rejoins with a new disk.
 const waitCommand = "connect status --wait --timeout 10m"
 
+// emptyGuide ends advice to empty a data directory. A rename would take a mounted WAL along, and the next boot would bring it back.
+const emptyGuide = " Keep the old data, and do not rename a directory: see \"Empty a data directory\" in docs/deploy.md."
+
 // replaceCommand returns the command that replaces the member with the node now running at its address.
 func (r *Row) replaceCommand(adminArg string) string {
 	return fmt.Sprintf("connect member replace %d=%s%s", r.ID, ShellQuote(r.Admin), adminArg)

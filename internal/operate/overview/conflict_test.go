@@ -44,7 +44,7 @@ func TestConflicts(t *testing.T) {
 			isolate(a[2:])
 		}, overview.TwoClusters, "Cluster new (members 1 2) is newer"},
 		{"a member has bootstrapped alone", func(a []overview.Response) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
-			overview.TwoClusters, "move their current directories aside, keep them"},
+			overview.TwoClusters, "empty their current directories"},
 		{"a restore has left out a member", func(a []overview.Response) {
 			restored(a[:2], restoredIn2021)
 			bootstrapped(a[2:], "old", 2020)

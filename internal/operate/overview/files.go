@@ -26,8 +26,8 @@ func allLogsDeletedAdvice(rows []Row, adminArg string) []Advice {
 	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all reachable members were deleted " +
 		"or moved, so the last copy of the data may be in their memory. If the directories were renamed, rename them back; " +
 		"restoring copies does not help. Otherwise start the members that are down. If none of those has its data, take a backup now. " +
-		"Then stop all nodes, move their data directories aside even if they were empty, and see \"Restore\" in docs/backup.md. " +
-		"To take the backup:",
+		"Then stop all nodes, and follow all steps of \"Restore\" in docs/backup.md, which empty their data directories. " +
+		"Do not skip that, even if they were empty. To take the backup:",
 		Command: "connect backup --output rescue.backup" + adminArg}}
 }
 

@@ -19,15 +19,15 @@ func TestNoInodes(t *testing.T) {
 	}
 }
 
-// If every member's log was deleted, the advice must include moving the data directories aside. Taking a backup writes snapshots
+// If every member's log was deleted, the advice must include emptying the data directories. Taking a backup writes snapshots
 // into them, and a restore rejects a directory that contains snapshots.
 func TestAdviceWhenAllLogsAreDeleted(t *testing.T) {
 	responses := three()
 	for i := range responses {
 		responses[i].Status.Files.LogDeleted = true
 	}
-	if next := overview.Next(responses, overview.Rows(responses, 1), 1); len(next) != 1 || !strings.Contains(next[0].Text, "directories aside") {
-		t.Errorf("advice = %+v, want advice to move the directories aside", next)
+	if next := overview.Next(responses, overview.Rows(responses, 1), 1); len(next) != 1 || !strings.Contains(next[0].Text, "empty their data directories") {
+		t.Errorf("advice = %+v, want advice to empty the directories", next)
 	}
 }
 

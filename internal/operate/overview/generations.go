@@ -57,8 +57,8 @@ func mixedGenerationsAdvice(rows []Row) *Advice {
 		step = "First restart the unreachable members, which may restore quorum. Only if they are permanently lost, stop the others"
 	}
 	return &Advice{Situation: GenerationMismatch, Text: "The cluster is unavailable because its members come from different restores or " +
-		"recoveries (generations) and reject each other. " + step + ", move their data directories aside, and restore all of them from the newest backup " +
-		"that passes connect backup verify: see docs/backup.md."}
+		"recoveries (generations) and reject each other. " + step + ", and restore all of them from the newest backup " +
+		"that passes connect backup verify: follow all steps of \"Restore\" in docs/backup.md."}
 }
 
 // generationAdvice returns the advice for a member whose data comes from a different restore or recovery, or nil.
@@ -66,16 +66,16 @@ func (r *Row) generationAdvice(current string) *Advice {
 	switch isBound := r.hasData() || r.retainsGeneration(); {
 	case isBound && r.Generation < current:
 		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has data from an earlier generation and is excluded: "+
-			"the cluster was restored or recovered without it. To make it rejoin, stop it, move its data directory aside, "+
-			"and start it with an empty directory.", r.ID)}
+			"the cluster was restored or recovered without it. To make it rejoin, stop it, "+
+			"and start it with an empty directory.", r.ID) + emptyGuide}
 	case isBound && r.Generation > current:
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
-			"not, or were restored from a different backup. Either stop the other members, move their data directories aside and restore "+
-			"them from the same backup, or stop member %d, move its data directory aside, and start it with an empty directory.", r.ID, r.ID)}
+			"not, or were restored from a different backup. Either stop the other members, empty their data directories and restore "+
+			"them from the same backup, or stop member %d, and start it with an empty directory.", r.ID, r.ID) + emptyGuide}
 	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
 			"have changed. If they were restored again without it, it may hold the only copy of some writes: stop it, "+
-			"move its data directory aside, and start it with an empty directory. Keep the old directory.", r.ID)}
+			"and start it with an empty directory.", r.ID) + emptyGuide}
 	}
 	return nil
 }

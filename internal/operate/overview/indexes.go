@@ -48,7 +48,7 @@ func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
 		if isMismatchIsolated(rows, m) {
 			remedy = "If other members have also run an edited function, keep all data directories and follow the manual. " +
 				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also stop it, " +
-				"move its data directory aside, and let it rejoin with an empty directory."
+				"empty its data directory, and let it rejoin." + emptyGuide
 		}
 		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/tables.md.",
 			rows[i].ID, rows[i].indexMismatch, remedy)

@@ -10,7 +10,7 @@ import (
 
 func TestOnlyAnIsolatedIndexMismatchRejoins(t *testing.T) {
 	const mismatch = "the index name does not match its key function"
-	const rejoin, replace = "move its data directory aside", "also replace the index"
+	const rejoin, replace = `see "Empty a data directory"`, "also replace the index"
 	for name, test := range map[string]struct {
 		change func([]overview.Response)
 		want   string

@@ -61,9 +61,9 @@ func splitBrainAdvice(rows []Row) (list []Advice) {
 	}
 	for _, side := range all[1:] {
 		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, one with %s and one with %s. "+
-			"Send all clients to %[1]s. Then stop %[2]s, move each data directory aside and keep it, "+
-			"and restart each stopped node with an empty directory. See \"Split brain\" in docs/incidents.md to recover "+
-			"the missing writes.", names(all[0]), names(side))}
+			"Send all clients to %[1]s. Then stop %[2]s, empty each data directory, and restart each stopped node.%[3]s "+
+			"If the clients have failed over to %[2]s, swap the two sides in these steps. "+
+			"See \"Split brain\" in docs/incidents.md to recover the missing writes.", names(all[0]), names(side), emptyGuide)}
 		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // connect backup always uses the latest generation
 			a.Text += fmt.Sprintf(" Before you stop %s, take a backup of that cluster:", names(side))
 			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, ShellQuote(leader.Admin))

@@ -47,8 +47,8 @@ func addHelp(rows []Row, m *admin.Membership) {
 			continue
 		}
 		if r.Stop.hasCode(errcode.AheadOfLeader) {
-			r.Stop.Help = "A restart does not help. Stop the node, move its data directory aside, and start it with an empty directory. " +
-				"Keep the old directory: to recover writes that exist only there, see \"A node that has more than its leader\" in " +
+			r.Stop.Help = "A restart does not help. Stop the node, and start it with an empty directory." + emptyGuide +
+				" To recover writes that exist only in the old data, see \"A node that has more than its leader\" in " +
 				"docs/incidents.md."
 			continue
 		}

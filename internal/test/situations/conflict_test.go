@@ -56,7 +56,7 @@ func conflictRows() []row {
 				d.connect("recover " + overview.ShellQuote(d.Nodes[0].Dir))
 				recoverAndAddMembers(d)
 			}},
-		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, advice: "move their current directories aside",
+		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, advice: "empty their current directories",
 			manualFix: func(d *drill) {
 				d.Wipe(d.Nodes[2])
 				d.Nodes[2].Config = ""
