@@ -54,7 +54,8 @@ func conflictRows() []row {
 				d.Wipe(d.Nodes[1])
 				d.Wipe(d.Nodes[2])
 				d.connect("recover " + overview.ShellQuote(d.Nodes[0].Dir))
-				recoverAndAddMembers(d)
+				recoverAndStart(d)
+				d.connect("member add " + d.Nodes[1].Admin + " " + d.Nodes[2].Admin) // recover prints this only for survivors
 			}},
 		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, advice: "empty their current directories",
 			manualFix: func(d *drill) {

@@ -42,12 +42,17 @@ func newDiskRows() []row {
 
 // recoverAndAddMembers follows the steps that a dry run of connect recover has printed.
 func recoverAndAddMembers(d *drill) {
+	recoverAndStart(d)
+	d.mustRun(d.printed("connect member add"))
+}
+
+// recoverAndStart applies the recovery that a dry run has printed, and starts all nodes.
+func recoverAndStart(d *drill) {
 	d.mustRun(d.printed("connect recover --apply"))
 	d.StartAll()
 	for _, n := range d.Nodes {
 		d.Await("the node has started", func() bool { return n.Report().Self.ID != 0 })
 	}
-	d.mustRun(d.printed("connect member add"))
 }
 
 // loseHighID adds a member whose id is too high for random replica IDs, and restarts it on an empty directory.
