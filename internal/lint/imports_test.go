@@ -17,6 +17,7 @@ var layers = [][]string{
 	{"internal/storage", "snap", "statemachine", "transport", "wal"},
 	{"internal/raft"},
 	{"internal/cluster"},
+	{"node/internal"},
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},
 	{"internal/operate", "internal/vet"},

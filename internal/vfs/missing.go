@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"syscall"
 )
 
@@ -18,4 +19,14 @@ func IgnoreMissing(err error) error {
 func IsIOError(err error) bool {
 	_, ok := errors.AsType[*fs.PathError](IgnoreMissing(err))
 	return ok && !errors.Is(err, syscall.EISDIR)
+}
+
+// AnyExists reports whether one of the paths exists.
+func AnyExists(paths ...string) (bool, error) {
+	for _, path := range paths {
+		if _, err := os.Lstat(path); err == nil || IsIOError(err) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }

@@ -123,7 +123,7 @@ func (m *durableMachine) Quick([]byte) bool { return m.write != nil || m.g.w.rng
 
 func (m *durableMachine) Close() error { return nil }
 
-// stateStore is the in-memory counterpart of node/state.go.
+// stateStore is the in-memory counterpart of statestore.Store.
 type stateStore struct {
 	g       *group
 	machine *durableMachine

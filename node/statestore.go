@@ -1,0 +1,37 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/node/internal/statestore"
+)
+
+// newStateManager connects package statestore to the node. n.space must be set.
+func newStateManager(n *Node) *statestore.Manager {
+	return &statestore.Manager{
+		Dir: n.options.Dir, Layout: n.options.stateLayout, Memory: n.options.Memory, SpaceOf: n.options.spaceOf,
+		RecordWrite: n.space.RecordWrite, GroupCount: n.groups.count, Stopping: n.stopping,
+		EachGroup: func(visit func(*drive.Driver)) { n.groups.each(func(g *Group) { visit(g.drive) }) },
+	}
+}
+
+// ScrubbedBytes returns the total size of the entries that the scrub has verified.
+func (n *privateNode) ScrubbedBytes() int64 { return n.states.ScrubbedBytes() }
+
+// isSuperseded reports whether a group's own state has reached the index of a received file, which Raft has therefore ignored.
+func (n *Node) isSuperseded(group, index uint64) bool {
+	g := n.Group(group)
+	return g != nil && !statestore.IsPartial(group, index) && index <= g.drive.Applier.PersistedIndex()
+}
+
+// closeState closes the state on disk. The caller has stopped everything else of the group.
+func (g *Group) closeState() error {
+	if g.state == nil {
+		return nil
+	}
+	if err := g.state.Close(); err != nil {
+		return fmt.Errorf("node %d: close the state of group %d: %w", g.node.options.ID, g.id, err)
+	}
+	return nil
+}
