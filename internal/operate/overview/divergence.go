@@ -175,8 +175,8 @@ func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice)
 	all, outliers := divergedMembers(rows, group)
 	for _, id := range outliers {
 		list = append(list, Advice{Situation: MembersDiverged, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
-			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, move its data directory aside, "+
-			"and start it with an empty directory.%s", id, cause, guide)})
+			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, "+
+			"and start it with an empty directory.%s%s", id, cause, emptyGuide, guide)})
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.inRollout }) {
 		list = append(list, Advice{Situation: MembersDiverged, Text: "The diverged members run different binaries, so a command may have " +

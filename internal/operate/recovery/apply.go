@@ -65,8 +65,7 @@ func (v *Verdict) Apply() (*Result, error) {
 		}
 		to, err := archive(s.Dir, r.Generation)
 		if err != nil {
-			return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and move the contents of "+
-				"the directory away",
+			return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and empty the directory",
 				v.Target.ID, s.Dir, err)
 		}
 		r.Archived[s.Dir] = to

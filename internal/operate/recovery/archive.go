@@ -49,18 +49,20 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// isLinkOrMount reports whether a directory that is not empty is a symbolic link or a mount point. Unlike a comparison of device
-// numbers, rmdir also detects a bind mount.
-func isLinkOrMount(dir string) bool {
-	info, err := os.Lstat(dir)
-	return err == nil && (!info.IsDir() || errors.Is(syscall.Rmdir(dir), syscall.EBUSY))
+// isMountPoint reports whether a directory that is not empty is a mount point. Unlike a comparison of device numbers, rmdir also
+// detects a bind mount.
+func isMountPoint(dir string) bool { return errors.Is(syscall.Rmdir(dir), syscall.EBUSY) }
+
+func isLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
 }
 
 // archive renames a data directory. If it is a symbolic link or a mount point, or its parent is read-only, the data is moved
 // into a subdirectory with the new name.
 //
-// It rejects a directory whose WAL is on another volume. A rename would take the link or the mount along, and leave the WAL on
-// that volume, where the node would find it after the next boot.
+// It rejects a directory whose WAL is a mount point. A rename would take the mount along, and the next boot would bring the old WAL
+// back. A link to the WAL stays in the renamed directory, where it does no harm.
 func archive(dir string, g generation.ID) (to string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err
@@ -71,13 +73,13 @@ func archive(dir string, g generation.ID) (to string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if isLinkOrMount(datadir.WALPath(dir)) { // it contains at least the lock file
-		return "", errors.New("its WAL is a mount point or a symbolic link (see \"Empty a data directory\" in docs/deploy.md)")
+	if isMountPoint(datadir.WALPath(dir)) { // it contains at least the lock file
+		return "", errors.New("its WAL is a mount point (see \"Empty a data directory\" in docs/deploy.md)")
 	}
 
 	to = dir + archiveInfix + string(g)
 	inside := filepath.Join(dir, filepath.Base(to))
-	mayRename := isMissing(inside) && !isLinkOrMount(dir) // if inside exists, resume the interrupted move
+	mayRename := isMissing(inside) && !isLink(dir) && !isMountPoint(dir) // if inside exists, resume the interrupted move
 	if mayRename && files.Rename(dir, to) == nil {
 		return to, files.SyncName(to)
 	}

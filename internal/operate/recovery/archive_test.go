@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/recovery"
@@ -78,33 +77,38 @@ func TestDirectoryThatCannotBeEmptied(t *testing.T) {
 	}
 }
 
-// A rename would leave the WAL on its volume, or replace the link to the data directory with a plain directory at the next start.
-func TestArchiveKeepsLinks(t *testing.T) {
+// A rename would replace the link to the data directory with a plain directory at the next start.
+func TestArchiveKeepsALinkedDirectory(t *testing.T) {
 	t.Parallel()
-	for name, linked := range map[string]string{"data directory": ".", "WAL": "wal"} {
-		t.Run(name, func(t *testing.T) {
-			one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
-				1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
-			two := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{
-				1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
-			link, volume := filepath.Join(two.dir, linked), filepath.Join(t.TempDir(), "volume")
-			two.must(os.Rename(link, volume))
-			two.must(os.Symlink(volume, link))
-
-			_, err := read(t, one, two).Apply()
-			if target, _ := os.Readlink(link); target != volume {
-				t.Errorf("%s no longer links to its volume", link)
-			}
-			if linked == "wal" {
-				if err == nil || !strings.Contains(err.Error(), "Empty a data directory") {
-					t.Errorf("Apply: %v, want an error that names the runbook", err)
-				}
-				return
-			}
-			two.must(err)
-			if to := recovery.ArchivePath(two.dir); filepath.Dir(to) != two.dir {
-				t.Errorf("archived in %q, want a subdirectory of %s", to, two.dir)
-			}
-		})
+	two, volume := recoverWithLink(t, ".")
+	if target, _ := os.Readlink(two.dir); target != volume {
+		t.Errorf("%s no longer links to its volume", two.dir)
 	}
+	if to := recovery.ArchivePath(two.dir); filepath.Dir(to) != two.dir {
+		t.Errorf("archived in %q, want a subdirectory of %s", to, two.dir)
+	}
+}
+
+// As in release 0.8, the recovery succeeds, and the old WAL remains reachable.
+func TestArchiveTakesALinkedWALAlong(t *testing.T) {
+	t.Parallel()
+	two, volume := recoverWithLink(t, "wal")
+	if target, _ := os.Readlink(filepath.Join(recovery.ArchivePath(two.dir), "wal")); target != volume {
+		t.Errorf("the archived WAL links to %q, want %s", target, volume)
+	}
+}
+
+// recoverWithLink recovers from two survivors. In the one that is archived, the given path is a link to volume.
+func recoverWithLink(t *testing.T, path string) (archived *disk, volume string) {
+	one := (&disk{t: t, dir: filepath.Join(t.TempDir(), "1"), id: 1, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
+	two := (&disk{t: t, dir: filepath.Join(t.TempDir(), "2"), id: 2, groups: map[uint64]*history{
+		1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
+	link, volume := filepath.Join(two.dir, path), filepath.Join(t.TempDir(), "volume")
+	two.must(os.Rename(link, volume))
+	two.must(os.Symlink(volume, link))
+
+	_, err := read(t, one, two).Apply()
+	two.must(err)
+	return two, volume
 }
