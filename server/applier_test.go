@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -185,11 +186,14 @@ func TestUndecodableResponseToAWriteIsUnknown(t *testing.T) {
 		if _, err := mistyped.Apply(t.Context(), ballot{"ann"}); !errors.Is(err, client.ErrUnknown) {
 			t.Errorf("a write returned %v, want ErrUnknown", err)
 		}
+		if _, err := client.For[ballot, string](s).Apply(t.Context(), ballot{"ann"}); !errors.Is(err, node.ErrUnknown) {
+			t.Errorf("a write in the process returned %v, want ErrUnknown", err)
+		}
 		apply, _ := statemachine.Methods[statemachine.Applier[ballot, string]](nil)
 		if _, err := apply.Start(t.Context(), remote, ballot{"ann"})(t.Context()); !errors.Is(err, client.ErrUnknown) {
 			t.Errorf("a started write returned %v, want ErrUnknown", err)
 		}
-		wantVotes(t, s, 3)
+		wantVotes(t, s, 4)
 
 		if _, err := mistyped.Query(t.Context(), ballot{"ann"}); err == nil || errors.Is(err, client.ErrUnknown) {
 			t.Errorf("a read returned %v, want another error than ErrUnknown", err)
