@@ -183,9 +183,10 @@ func (g *privateGroup) IsActingLeader() bool {
 // would act on its outdated view as soon as it reconnects.
 //
 // A write or membership change with that context fails with a [NotLeaderError] if this node was not the leader when WithLeadership
-// was called, or has lost that leadership since, even if it was elected again. A write that is already in the log keeps
-// waiting for its outcome; see [AdviceOf]. A change stops before its next step, and sets [ChangeError.Begun] if a step may have been
-// applied. As an exception, a change that removes this node continues after it has transferred leadership.
+// was called, or has lost that leadership since, even if it was elected again. A write that was accepted before waits until ctx is
+// done or a leader is known, and may still be applied if it is in the log; see [AdviceOf]. A change stops before its next step, and
+// sets [ChangeError.Begun] if a step may have been applied. As an exception, a change that removes this node continues after it has
+// transferred leadership.
 //
 // The writes are [Group.Propose], the calls of a [Session], opening and closing sessions, and for group 1 [Node.CreateGroup] and
 // [Node.RemoveGroup]. Reads, [Group.Go], [Group.TransferLeadership] and calls to other groups are not affected. The context is not
