@@ -185,9 +185,10 @@ func (d *Driver) tickDispatcher() {
 }
 
 func (d *Driver) queueRetries() {
-	for _, p := range d.takeRetries() {
+	for _, p := range d.retries {
 		d.dispatcher.queue = append(d.dispatcher.queue, p.(*Call))
 	}
+	d.retries = nil
 }
 
 // failQueued fails the calls in the dispatcher's queue that match.
