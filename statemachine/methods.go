@@ -44,9 +44,9 @@ func attributeToMethods(machine reflect.Type, apply, query *typed.Declaration) {
 	}
 }
 
-// usesMethods reports whether the state is served through [Methods].
+// usesMethods reports whether the state is served through [Methods]. It is false if the declarations are invalid.
 func (m *machine) usesMethods() bool {
-	return slices.ContainsFunc(m.commands.declarations, func(d *typed.Declaration) bool { return d.Query != nil })
+	return m.commands != nil && slices.ContainsFunc(m.commands.declarations, func(d *typed.Declaration) bool { return d.Query != nil })
 }
 
 // checkSnapshotMethods returns an error if a machine that is not a [Snapshotter] was evidently meant to be one. Encoding it by
