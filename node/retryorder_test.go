@@ -17,10 +17,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// numberRecorder keeps the commands that are numbers. Other commands take 50 ms.
-type numberRecorder struct{ numbers []int }
+// orderRecorder keeps the commands that are numbers. Other commands take 50 ms.
+type orderRecorder struct{ numbers []int }
 
-func (r *numberRecorder) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
+func (r *orderRecorder) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
 	if n, err := strconv.Atoi(string(command)); err == nil {
 		r.numbers = append(r.numbers, n)
 	} else {
@@ -29,16 +29,16 @@ func (r *numberRecorder) Apply(_ statemachine.Meta, command []byte) ([]byte, err
 	return nil, nil
 }
 
-func (*numberRecorder) Query([]byte) ([]byte, error) { return nil, nil }
-func (*numberRecorder) Snapshot(io.Writer) error     { return nil }
-func (*numberRecorder) Restore(io.Reader) error      { return nil }
+func (*orderRecorder) Query([]byte) ([]byte, error) { return nil, nil }
+func (*orderRecorder) Snapshot(io.Writer) error     { return nil }
+func (*orderRecorder) Restore(io.Reader) error      { return nil }
 
 // During an overload, a follower retries blocking writes, newest first if they are about to time out. Commands of Go, which carry
 // Redis pipelines, must stay out of that queue.
 func TestGoKeepsItsOrderAmongRetriedWrites(t *testing.T) {
 	fulltest.Only(t)
 	const timeout = 10 * time.Second
-	var recorders [3]numberRecorder
+	var recorders [3]orderRecorder
 	nettest.Virtual(t, func(t *testing.T) {
 		var members []node.Member
 		for id := range uint64(3) {
