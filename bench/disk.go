@@ -13,9 +13,11 @@ import (
 // measures the joins of that commit.
 func disk(chosen []system, gigabytes float64, baseline string) *study {
 	s := &study{name: "disk", render: func(r *report.Report, _ string) report.Sections { return report.Sections{"disk": r.Disk(write4KiB)} }}
+	s.repetitionFactor = 1.5 // The p99 varies widely, so the default of three runs becomes five.
+
 	addResize := func(of system, binary string, flags ...string) {
 		of.binary, of.flags = binary, flags
-		s.jobs = append(s.jobs, job{system: of, rows: []trial.Row{stateRow(gigabytes)}, runsOnce: true})
+		s.jobs = append(s.jobs, job{system: of, rows: []trial.Row{stateRow(gigabytes)}})
 	}
 	for _, each := range chosen {
 		switch each.Name {

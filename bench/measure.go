@@ -86,9 +86,6 @@ func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info
 		running.SetLimit(max(1, s.concurrency))
 		for offset := range s.jobs { // rotate which system goes first
 			j := &s.jobs[(i+offset)%len(s.jobs)]
-			if j.runsOnce && i > 0 {
-				continue
-			}
 			running.Go(func() error {
 				runs, err := j.measure(ctx, duration, binDir, fmt.Sprint(directory, offset), o.profiles)
 				mu.Lock()

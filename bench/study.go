@@ -35,8 +35,6 @@ func allStudies(chosen []system, gigabytes float64, baseline string) []*study {
 type job struct {
 	system
 	rows []trial.Row
-	// runsOnce excludes a slow job from all repetitions but the first.
-	runsOnce bool
 }
 
 func (j *job) title() string {

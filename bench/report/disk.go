@@ -17,14 +17,20 @@ func (r *Report) Disk(writes string) string {
 		}
 		cells[[2]string{line, system}] = text
 	}
+
+	samples := map[[2]string][]float64{}
 	for _, run := range r.Runs {
 		for _, metric := range run.Metrics {
-			set(run.Row+": "+metric.Name, run.System, digits(metric.Value))
+			line := run.Row + ": " + metric.Name
+			cell := [2]string{line, run.System}
+			samples[cell] = append(samples[cell], metric.Value)
+			set(line, run.System, medianAndRange(samples[cell]))
 		}
 	}
+
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "Writes are the median of %s of %v s. The rest was measured once.\n%s\n| case |", Count(r.Repetitions, "run"), r.Seconds,
-		r.excludedRuns())
+	fmt.Fprintf(b, "The median of %s, each with new nodes, and the range in parentheses. Writes without a join last %v s.\n%s\n| case |",
+		Count(r.Repetitions, "run"), r.Seconds, r.excludedRuns())
 	for _, system := range r.Systems {
 		fmt.Fprintf(b, " %s |", system.Title)
 		if s, ok := r.summary(system.Name, writes); ok {
@@ -41,4 +47,13 @@ func (r *Report) Disk(writes string) string {
 		b.WriteString("\n")
 	}
 	return b.String()
+}
+
+// medianAndRange omits the range if it disappears in rounding.
+func medianAndRange(values []float64) string {
+	lowest, highest := digits(slices.Min(values)), digits(slices.Max(values))
+	if lowest == highest {
+		return lowest
+	}
+	return fmt.Sprintf("%s (%s–%s)", digits(median(values)), lowest, highest)
 }

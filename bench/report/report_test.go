@@ -189,3 +189,18 @@ func TestUpdate(t *testing.T) {
 		}
 	}
 }
+
+func TestDiskTableHasMedianAndRange(t *testing.T) {
+	r := &report.Report{Repetitions: 5, Seconds: 5, Systems: []report.System{{Name: "a", Title: "A"}, {Name: "b", Title: "B"}}}
+	for _, p99 := range []float64{18, 40, 12, 20, 277} {
+		varying, constant := trial.Outcome{Row: "1 GB"}, trial.Outcome{Row: "1 GB"}
+		varying.Record("p99", p99)
+		constant.Record("p99", 25)
+		r.Runs = append(r.Runs, report.Run{System: "a", Outcome: varying}, report.Run{System: "b", Outcome: constant})
+	}
+
+	want := "| 1 GB: p99 | 20 (12–277) | 25 |\n"
+	if got := r.Disk("writes"); !strings.HasSuffix(got, want) {
+		t.Errorf("Disk() =\n%s\nwant the last line %q", got, want)
+	}
+}
