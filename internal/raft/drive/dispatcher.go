@@ -184,6 +184,7 @@ func (d *Driver) tickDispatcher() {
 	d.deliverQueued()
 }
 
+// queueRetries queues all calls that await a retry, because a dispatcher has no WriteCapacity to limit them.
 func (d *Driver) queueRetries() {
 	for _, p := range d.takeRetries() {
 		d.dispatcher.queue = append(d.dispatcher.queue, p.(*Call))

@@ -13,7 +13,7 @@
 //   - [Store.Replace] renames a state that may have a commit, instead of deleting it. That state may be the last copy, so the Store
 //     keeps it until its replacement is committed.
 //   - A group never starts from a state whose cluster file names another cluster. That file is written only after a commit. If it
-//     is missing or predates a recovery, the state is trusted as cluster.go describes.
+//     is missing, is corrupted or predates a recovery, the state is trusted as cluster.go describes.
 //   - A received file replaces the state only after the log has been reset to its index. From then on it is the group's state,
 //     whatever the state directory contains, and [Maps.Open] finishes an interrupted installation; see receive.go.
 //   - The state machine's Close is called at most once for each call of its Open, including one that failed.
