@@ -41,10 +41,14 @@ func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adm
 		". To wait until all members are ready:", Command: waitCommand + adminArg}, rows
 }
 
-// otherGroupsAdvice reports other groups that are leaderless according to this group's leader. The rows do not show the cause,
-// and per-member advice would only suggest waiting.
+// otherGroupsAdvice reports other groups that are leaderless. The rows do not show the cause, and per-member advice would only
+// suggest waiting. Followers count too, because this group's leader need not be a member of the other groups. A follower that is
+// cut off or rejoining does not, because it may lack a leader that exists.
 func otherGroupsAdvice(rows []Row) []Advice {
-	i := slices.IndexFunc(rows, func(r Row) bool { return r.Role == "leader" && r.Groups.NoLeader > 0 })
+	i := slices.IndexFunc(rows, func(r Row) bool {
+		isIntactFollower := r.Leader != 0 && r.NewDisk == ""
+		return (r.Role == "leader" || isIntactFollower) && r.Groups.NoLeader > 0
+	})
 	if i < 0 || HasPlacement(rows) || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
 		return nil
 	}

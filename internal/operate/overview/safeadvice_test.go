@@ -51,6 +51,17 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"another group has no leader", 1, func(a []overview.Response) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
+		{"a group without this group's leader has no leader", 1, func(a []overview.Response) {
+			a[1].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
+		}, "Member 2 has no leader in 1 of its groups", "[logs-lost]"},
+		{"a new disk has yet to rejoin another group", 1, func(a []overview.Response) {
+			s := a[2].Status
+			s.State, s.NewDisk, s.Summary = admin.StateNotReady, true, admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
+		}, "connect status --wait", "recover"},
+		{"a follower is cut off from all groups", 1, func(a []overview.Response) {
+			leaderless(a[2:])
+			a[2].Status.Summary = admin.Summary{Groups: 2, NoLeader: 2, NotReady: 2}
+		}, "[cut-off]", "recover"},
 		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
 		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); setDown(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},

@@ -30,6 +30,14 @@ func memberRows() []row {
 		{situation: overview.NoQuorum, cause: kill(2, 3), advice: "start the missing members", manualFix: startAll},
 		{situation: overview.NoResponse, cause: kill(1, 2, 3), advice: "start the missing members", manualFix: startAll},
 		{situation: overview.NoLeader, cause: blockPeers(1, 2, 3), advice: "reach each other", manualFix: restoreFiles, command: statusWait},
+		{situation: overview.NoLeader, variant: "in another group", hasTable: true, replaceAfter: "1h", cause: loseQuorumOfSmallerGroup,
+			advice: "connect status --group ID", manualFix: func(d *drill) {
+				flags := d.flags
+				d.flags += " --group 2"
+				d.awaitAdvice(overview.LogsLost, "mount it and restart the node")
+				d.flags = flags
+				restoreFiles(d)
+			}},
 		{situation: overview.Partitioned, cause: cutOff, advice: "check the network", manualFix: restoreFiles, command: statusWait},
 		{situation: overview.NotAdded, advice: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
@@ -50,6 +58,15 @@ func memberRows() []row {
 				restoreFiles(d)
 			}},
 	}
+}
+
+// loseQuorumOfSmallerGroup empties the disk of one of the two voters of group 2, while a node outside that group leads group 1.
+func loseQuorumOfSmallerGroup(d *drill) {
+	d.connect("group create 2")
+	d.connect("member remove 2 --group 2")
+	d.connect("status --wait")
+	d.connect("transfer 2")
+	d.restartEmpty(d.Nodes[2])
 }
 
 // edit gives a node its own copy of the cluster file, with the given replacements. It takes effect at the node's next start.
