@@ -61,6 +61,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 	if p := placementIn(rows); p != nil {
 		list = append(list, p.advice(rows, adminArg)...)
 	}
+	otherGroups := otherGroupsAdvice(rows)
 	for i := range rows {
 		r := &rows[i]
 		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only
@@ -68,8 +69,9 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 		}
 		a := cmp.Or(r.filesAdvice(rows, m, adminArg), r.learnerAdvice(m, adminArg), r.downAdvice(rows, adminArg),
 			r.formerMemberAdvice(rows, m), r.advice(adminArg, m != nil && (hasLeader || hasStopped), current))
-		if a != nil && a.waitOnly && r.blocksShard() {
-			continue // waiting does not restore the shard's quorum
+		mayBlockGroup := r.blocksShard() || r.NewDisk != "" && otherGroups != nil
+		if a != nil && a.waitOnly && mayBlockGroup {
+			continue // waiting does not restore that group's quorum
 		}
 		if a != nil && (serves || !hasStopped || !a.waitOnly) {
 			a.Member = rows[i].ID
@@ -82,7 +84,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 	list = append(list, replacementAdvice(list, rows, adminArg)...)
 	list = append(list, diskAdvice(responses, rows, adminArg)...)
 	list = append(list, memoryAdvice(rows, adminArg)...)
-	list = append(list, otherGroupsAdvice(rows)...)
+	list = append(list, otherGroups...)
 	list = append(list, snapshotAdvice(rows)...)
 	list = append(list, indexAdvice(rows, m)...)
 	hasKnownCause := slices.ContainsFunc(rows, Row.isPartlyRestored) || slices.ContainsFunc(rows, Row.hasIndexMismatch)

@@ -43,7 +43,7 @@ func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adm
 
 // otherGroupsAdvice reports other groups that are leaderless. The rows do not show the cause, and per-member advice would only
 // suggest waiting. Followers count too, because this group's leader need not be a member of the other groups. A follower that is
-// cut off or rejoining does not, because it may lack a leader that exists.
+// rejoining or cut off from this group's leader does not, because it has advice of its own.
 func otherGroupsAdvice(rows []Row) []Advice {
 	i := slices.IndexFunc(rows, func(r Row) bool {
 		isIntactFollower := r.Leader != 0 && r.NewDisk == ""
@@ -53,7 +53,8 @@ func otherGroupsAdvice(rows []Row) []Advice {
 		return nil
 	}
 	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d has no leader in %d of its groups. If this persists, "+
-		"run connect group list to find the groups, and connect status --group ID for advice. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
+		"run connect group list to find the groups, and connect status --group ID for advice. If all groups have a leader, "+
+		"check that member's links to its peers. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
 }
 
 // isStarting reports whether the member has yet to open its data or to replay its log.

@@ -54,6 +54,10 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"a group without this group's leader has no leader", 1, func(a []overview.Response) {
 			a[1].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "Member 2 has no leader in 1 of its groups", "[logs-lost]"},
+		{"a new disk cannot rejoin a group without a leader", 1, func(a []overview.Response) {
+			newDisk(a)
+			a[1].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
+		}, "[no-leader]", "[new-disk]"},
 		{"a new disk has yet to rejoin another group", 1, func(a []overview.Response) {
 			s := a[2].Status
 			s.State, s.NewDisk, s.Summary = admin.StateNotReady, true, admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
