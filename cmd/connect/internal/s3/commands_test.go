@@ -102,8 +102,8 @@ func (s *store) testGuide(t *testing.T) {
 	t.Setenv("PATH", work+":"+os.Getenv("PATH"))
 	s.proxy(t, unreliable())
 	blocks := guidetest.Blocks(t, root+"docs/object-stores.md", "sh", "https://s3.example.com", os.Getenv("AWS_ENDPOINT_URL"),
-		"2026-12-22T14:03:12Z", "$UNTIL")
-	exports, single, follow, restore := blocks[0], blocks[1], blocks[2], blocks[3]
+		"TIME", "$UNTIL")
+	exports, single, follow, inspect, restoreArguments := blocks[0], blocks[1], blocks[2], blocks[3], strings.TrimSpace(blocks[4])
 	if !strings.Contains(exports, "AWS_ENDPOINT_URL=http://127.0.0.1:") {
 		t.Fatalf("the guide's endpoint was not replaced:\n%s", exports)
 	}
@@ -128,13 +128,15 @@ func (s *store) testGuide(t *testing.T) {
 		t.Errorf("got %d objects after %v, error %v; want at most one new object per 10s", len(files), time.Since(started), err)
 	}
 
-	output := guidetest.Run(t, work, exports+restore, "UNTIL="+until)
+	output := guidetest.Run(t, work, exports+inspect)
 	if got, want := strings.Count(output, " deposit\n"), accounts*int(balance-1); got < want {
 		t.Errorf("the log lists %d deposits, want %d", got, want)
 	}
 	for _, n := range c.Nodes {
 		c.Kill(n)
 		n.Dir = filepath.Join(work, "restored", fmt.Sprint(n.ID))
+		restore := fmt.Sprintf(`connect restore %s --id %d --data "$DATA"`, restoreArguments, n.ID) // as in docs/backup.md
+		guidetest.Run(t, work, exports+restore, "UNTIL="+until, "DATA="+n.Dir)
 	}
 	c.StartAll()
 	deposit(3)
