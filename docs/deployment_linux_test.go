@@ -201,6 +201,13 @@ func (d *deployment) upload(file, destination string, ids ...int) {
 	for _, id := range ids {
 		to := d.localize(id, destination)
 		d.must(os.MkdirAll(filepath.Dir(to), 0o700))
+
+		// A node that is starting must not read a partly written file, because no supervisor would restart it.
+		if info, err := os.Stat(to); err == nil && info.Mode().IsRegular() {
+			d.run("cp " + withID(id, file) + " " + quote(to+".new"))
+			d.must(os.Rename(to+".new", to))
+			continue
+		}
 		d.run("cp -R " + withID(id, file) + " " + quote(to))
 	}
 }
