@@ -211,7 +211,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is replaying its WAL; its status shows the progress. "+
 			"To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	}
-	if r.isPartitioned {
+	if r.isPartitioned && r.Role != admin.StateRemoved { // a leader sends nothing to a replica that was replaced
 		return &Advice{Situation: Partitioned, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
 			"If this persists, check the network between their peer addresses in both directions, and check their log output for errors. "+
 			"To wait until all members are ready:", r.ID),

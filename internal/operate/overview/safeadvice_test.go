@@ -66,6 +66,12 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			leaderless(a[2:])
 			a[2].Status.Summary = admin.Summary{Groups: 2, NoLeader: 2, NotReady: 2}
 		}, "[cut-off]", "recover"},
+		{"an old disk returns after it was replaced in this group", 1, func(a []overview.Response) {
+			leaderless(a[2:])
+			s := a[2].Status
+			s.State, s.Summary = admin.StateRemoved, admin.Summary{Groups: 2, NotReady: 1}
+			s.Groups[0].Role = admin.StateRemoved
+		}, "[not-ready] Member 3", "[cut-off]"},
 		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
 		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); setDown(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
