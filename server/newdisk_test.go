@@ -55,7 +55,7 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 			return s.NewDisk && !s.Manual && s.State == admin.StateRefused && strings.Contains(s.NotReady, "30s")
 		})
 		dial(t, lost).expect("incr\r\nselect 2\r\nincr\r\n", ":2", "+OK", ":2")
-		if view := viewOf(t, configs[0]); view.Members[2].NewDisk != "new disk, not admitted yet" || view.FailureTolerance != 0 ||
+		if view := viewOf(t, configs[0]); view.Members[2].NewDisk != "new disk, not admitted to this group yet" || view.FailureTolerance != 0 ||
 			len(view.Advice) != 2 || strings.Contains(view.Advice[0].Command, "replace") { // only the second suggests not waiting
 			t.Errorf("overview row = %+v, advice = %+v", view.Members[2].Row, view.Advice)
 		}

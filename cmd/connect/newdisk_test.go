@@ -325,7 +325,7 @@ func TestOperatorReplacesADisk(t *testing.T) {
 		s.awaitReadyz(2, command)
 		s.fetchAdminPages()
 		if r := s.try("status"); r.code != 1 || !strings.Contains(r.stderr, command) ||
-			!strings.Contains(r.stdout, "member 2 (new disk, not admitted yet)\n") {
+			!strings.Contains(r.stdout, "member 2 (new disk, not admitted to this group yet)\n") {
 			t.Errorf("status: exit code %d\n%s%s", r.code, r.stdout, r.stderr)
 		}
 		if r := s.try("member", "add", s.admin(2)); r.code != 1 || !strings.Contains(r.stderr, command) {

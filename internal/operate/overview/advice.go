@@ -69,7 +69,7 @@ func Next(responses []Response, rows []Row, group uint64) []Advice {
 		}
 		a := cmp.Or(r.filesAdvice(rows, m, adminArg), r.learnerAdvice(m, adminArg), r.downAdvice(rows, adminArg),
 			r.formerMemberAdvice(rows, m), r.advice(adminArg, m != nil && (hasLeader || hasStopped), current))
-		mayBlockGroup := r.blocksShard() || r.NewDisk != "" && otherGroups != nil
+		mayBlockGroup := r.blocksShard() || (otherGroups != nil && !r.isStarting())
 		if a != nil && a.waitOnly && mayBlockGroup {
 			continue // waiting does not restore that group's quorum
 		}
@@ -174,8 +174,9 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it exited on its own, check its log output "+
 			"for the reason. %s. To wait until all members are ready:", r.restartText(), lastResort), Command: waitCommand + adminArg}
 	case r.isUnresponsive():
-		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, or with an empty directory if the data is lost. If it exited on its "+
-			"own, check its log output. If it is still running, check its log output, the network and the addresses in its cluster file. "+
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s. If it exited on its own, check its log output. "+
+			"If it is still running, check its log output, the network and the addresses in its cluster file. "+
+			"Only if its data is lost, keep a copy of any remaining files, and start it with an empty directory. "+
 			"Only if its machine is permanently lost, see \"Replace a machine\" in docs/members.md. "+
 			"To wait until all members are ready:", r.restartText()),
 			Command: waitCommand + adminArg}
@@ -186,7 +187,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,
 		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // about to reset its WAL
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d is waiting to be added. If it should replace a member, "+
-			"see \"Replace a machine\" in docs/members.md instead.", r.ID),
+			"see \"Replace a machine\" in docs/members.md instead. If it is a standby, append --learner. To add it as a voter:", r.ID),
 			Command: "connect member add " + ShellQuote(r.Admin) + adminArg}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
 		return r.newDiskAdvice(adminArg)
@@ -194,9 +195,9 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return r.newIDAdvice("restarted with a different data directory and is excluded from the cluster. If the other members were "+
 			"bootstrapped by mistake, restart them with their previous directories and skip the following steps", adminArg)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
-		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically: stop it and empty its "+
-			"data directory. To add it again, start it with an empty directory; connect status then shows the command to run.",
-			r.ID) + emptyGuide}
+		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically. "+
+			"If the removal was intended and its command has finished, stop it. To add it again, %s "+
+			"connect status then shows the command to run.", r.ID, rejoinEmpty)}
 	case !r.member: // removed from this group only
 		return nil
 	case r.full, r.onlyMemoryFull: // see diskAdvice and memoryAdvice
@@ -211,7 +212,12 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is replaying its WAL; its status shows the progress. "+
 			"To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	}
-	if r.isPartitioned && r.Role != admin.StateRemoved { // a leader sends nothing to a replica that was replaced
+	// The membership has another replica of this member. The node's state shows that only for group 1.
+	if r.Role == admin.StateRemoved || strings.HasPrefix(r.Error, "node: removed") {
+		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d runs on a disk that this group has replaced. Leave it running: "+
+			"other groups may need its vote, and it rejoins this one like a new disk, after replace_after.", r.ID)}
+	}
+	if r.isPartitioned {
 		return &Advice{Situation: Partitioned, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
 			"If this persists, check the network between their peer addresses in both directions, and check their log output for errors. "+
 			"To wait until all members are ready:", r.ID),

@@ -105,7 +105,7 @@ func TestRowShowsRejoinProgress(t *testing.T) {
 	}
 	expect("")
 	loseLog(responses, 2)
-	expect("new disk, not admitted yet")
+	expect("new disk, not admitted to this group yet")
 	responses[0].Status.Groups[0].Membership.NewDisks = []uint64{2}
 	s := responses[1].Status
 	s.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Done: 340<<20 + 5, Bytes: 1 << 30}}
@@ -241,7 +241,7 @@ func TestNext(t *testing.T) {
 		{"only one member was restored", func(a []overview.Response) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			isolate(a[2:])
-		}, []string{"Either stop the other members, empty their data directories and restore them from the same backup", ""}},
+		}, []string{"with the backup that member 3 was restored from", ""}},
 		{"all were restored from different backups", func(a []overview.Response) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")

@@ -10,7 +10,10 @@ import (
 const waitCommand = "connect status --wait --timeout 10m"
 
 // emptyGuide ends advice to empty a data directory. A rename would take a mounted WAL along, and the next boot would bring it back.
-const emptyGuide = " Keep the old data, and do not rename a directory: see \"Empty a data directory\" in docs/deploy.md."
+const emptyGuide = " Do not rename a directory: see \"Empty a data directory\" in docs/deploy.md, whose commands keep the copy."
+
+// rejoinEmpty ends a sentence that has stated the condition under which a node's data may be replaced.
+const rejoinEmpty = "stop it, keep a copy of its data, and start it with an empty directory." + emptyGuide
 
 // replaceCommand returns the command that replaces the member with the node now running at its address.
 func (r *Row) replaceCommand(adminArg string) string {

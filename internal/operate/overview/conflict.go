@@ -84,14 +84,16 @@ func conflictAdvice(rows []Row) (list []Advice) {
 	const caution = "Do not delete any directory or change the membership: see \"Two clusters with one id\" in docs/incidents.md."
 	if histories := Histories(rows); len(histories) > 1 {
 		oldest := histories[0]
-		otherwise := "stop all nodes, and run connect recover on the directories of the older cluster only."
+		otherwise := "stop all nodes, keep a copy of their data, and run connect recover on the directories of the older cluster only."
 		if oldest.hasLeader {
-			otherwise = "empty their current directories, and start the nodes with the older cluster's file." + emptyGuide
+			otherwise = "stop those nodes, keep a copy of their data, empty their current directories, and start them " +
+				"with the older cluster's file." + emptyGuide
 		}
 		for _, h := range histories[1:] {
 			list = append(list, Advice{Situation: TwoClusters, Text: fmt.Sprintf("Cluster %s (%s) is newer than cluster %s (%s), "+
-				"and both use the same name (cluster.id). If a cluster file has a wrong address, correct it. Otherwise the newer cluster was probably "+
-				"bootstrapped by mistake: restart its nodes with their previous data directories. If those no longer exist, %s %s",
+				"and both use the same name (cluster.id). If a cluster file has a wrong address, correct it. Otherwise each may have "+
+				"the only copy of some writes. If the newer cluster was bootstrapped by mistake, restart its nodes with their previous "+
+				"data directories. Only if those no longer exist, %s %s",
 				h.UUID, membersText(h.Members), oldest.UUID, membersText(oldest.Members), otherwise, caution)})
 		}
 		return list

@@ -168,23 +168,24 @@ func divergenceVerdict(rows []Row) error {
 }
 
 func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice) {
-	const cause = " A command probably depends on time.Now, a random number or map iteration order, or was changed without " +
-		"declaring a version. Find it with smtest, and deploy the fix one node at a time, running " +
-		"\"connect status --wait --may-differ\" after each restart."
-	const guide = " See \"Nodes that differ\" in docs/services.md."
+	const steps = " Divergence alone does not stop a member from serving clients. Restart no running member yet, because the only " +
+		"correct state may be in its memory. First read the affected data from each member, and save the values that differ. " +
+		"Then find the cause with smtest: a snapshot that loses data, a command that depends on time.Now, a random number or map " +
+		"iteration order, or a change without a declared version. Keep a copy of each data directory before you deploy the fix, " +
+		"and run \"connect status --wait --may-differ\" after each restart. Replace only data that you know to be wrong. " +
+		"See \"Nodes that differ\" in docs/services.md."
 	all, outliers := divergedMembers(rows, group)
 	for _, id := range outliers {
-		list = append(list, Advice{Situation: MembersDiverged, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
-			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, "+
-			"and start it with an empty directory.%s%s", id, cause, emptyGuide, guide)})
+		list = append(list, Advice{Situation: MembersDiverged, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority, "+
+			"but may be the correct one, for example if the others have restored a snapshot that lacks data.%s", id, steps)})
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.inRollout }) {
 		list = append(list, Advice{Situation: MembersDiverged, Text: "The diverged members run different binaries, so a command may have " +
-			"changed without a new service version. Stop the rollout and roll back. The majority may be wrong, so keep all data " +
-			"directories. See \"Divergence during a rollout\" in docs/undeclared-changes.md."})
+			"changed without a new service version. The majority may be wrong, so keep all data directories. " +
+			"Stop the rollout and roll back. See \"Divergence during a rollout\" in docs/undeclared-changes.md."})
 	} else if len(all) > 0 && len(outliers) == 0 {
 		list = append(list, Advice{Situation: MembersDiverged, Text: "Replicas have diverged and no majority is known to agree, " +
-			"so the faulty member cannot be identified. All members are still serving clients." + cause + guide})
+			"so the faulty member cannot be identified." + steps})
 	}
 	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Divergence != "" && r.divergedGroup != group }); i >= 0 {
 		other := rows[i].divergedGroup

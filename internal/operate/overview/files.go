@@ -26,8 +26,8 @@ func allLogsDeletedAdvice(rows []Row, adminArg string) []Advice {
 	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all reachable members were deleted " +
 		"or moved, so the last copy of the data may be in their memory. If the directories were renamed, rename them back; " +
 		"restoring copies does not help. Otherwise start the members that are down. If none of those has its data, take a backup now. " +
-		"Then stop all nodes, and follow all steps of \"Restore\" in docs/backup.md, which empty their data directories. " +
-		"Do not skip that, even if they were empty. To take the backup:",
+		"Only after connect backup verify has passed, stop all nodes, and follow all steps of \"Restore\" in docs/backup.md, " +
+		"which empty their data directories. Do not skip that, even if they were empty. To take the backup:",
 		Command: "connect backup --output rescue.backup" + adminArg}}
 }
 
@@ -66,17 +66,17 @@ func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, adminArg string)
 	}
 	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while the member was running, "+
 		"so its writes are not durable. If the log was renamed, rename it back. If it was replaced with a copy, "+
-		"delete the copy, which is stale. ", r.ID)}
+		"move that stale copy out of the data directory. ", r.ID)}
+	const restart = "If the log cannot be moved back, first run connect backup, in case no peer has all of this member's groups. " +
+		"Then restart the member: it will copy the data from its peers. "
 	switch {
 	case len(repairFirst) > 0:
 		a.Text += fmt.Sprintf("Do not restart this member yet, because the quorum may depend on it: repair %s first.", membersText(repairFirst))
 	case isLast:
-		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. " +
-			"To wait until all members are ready:"
+		a.Text += restart + "To wait until all members are ready:"
 		a.Command = waitCommand + adminArg
 	default: // waitCommand would block on the other affected members
-		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. connect status then " +
-			"shows when to restart the next member."
+		a.Text += restart + "connect status then shows when to restart the next member."
 	}
 	return a
 }

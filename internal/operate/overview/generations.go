@@ -57,7 +57,8 @@ func mixedGenerationsAdvice(rows []Row) *Advice {
 		step = "First restart the unreachable members, which may restore quorum. Only if they are permanently lost, stop the others"
 	}
 	return &Advice{Situation: GenerationMismatch, Text: "The cluster is unavailable because its members come from different restores or " +
-		"recoveries (generations) and reject each other. " + step + ", and restore all of them from the newest backup " +
+		"recoveries (generations) and reject each other. If a restore is in progress, complete it. Otherwise each member may have " +
+		"writes that no backup has. " + step + ", keep a copy of each data directory, and restore all of them from the newest backup " +
 		"that passes connect backup verify: follow all steps of \"Restore\" in docs/backup.md."}
 }
 
@@ -66,16 +67,18 @@ func (r *Row) generationAdvice(current string) *Advice {
 	switch isBound := r.hasData() || r.retainsGeneration(); {
 	case isBound && r.Generation < current:
 		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has data from an earlier generation and is excluded: "+
-			"the cluster was restored or recovered without it. To make it rejoin, stop it, "+
-			"and start it with an empty directory.", r.ID) + emptyGuide}
+			"the cluster was restored or recovered without it. It may have the only copy of some writes. If that was a mistake, "+
+			"keep all data directories, and see \"Copy lost data back\" in docs/incidents.md. To make it rejoin, %s", r.ID, rejoinEmpty)}
 	case isBound && r.Generation > current:
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
-			"not, or were restored from a different backup. Either stop the other members, empty their data directories and restore "+
-			"them from the same backup, or stop member %d, and start it with an empty directory.", r.ID, r.ID) + emptyGuide}
+			"not, or were restored from a different backup. Each side may have the only copy of some writes. "+
+			"If the whole cluster was to be restored, back up the serving members, and follow \"Restore\" in docs/backup.md on them, "+
+			"with the backup that member %[1]d was restored from. If it has taken over in a failover, send all clients to it, "+
+			"and see \"Split brain\" in docs/incidents.md. Only if member %[1]d has the wrong data, %s", r.ID, rejoinEmpty)}
 	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
-			"have changed. If they were restored again without it, it may hold the only copy of some writes: stop it, "+
-			"and start it with an empty directory.", r.ID) + emptyGuide}
+			"have changed. It may have the only copy of some writes. If they run on the wrong directories, restart them on the "+
+			"right ones. Only if they were deliberately restored again without it, %s", r.ID, rejoinEmpty)}
 	}
 	return nil
 }

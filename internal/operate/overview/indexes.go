@@ -47,8 +47,7 @@ func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
 		// A member that has replayed its whole log with the edit reports no mismatch, so the operator must rule that out.
 		if isMismatchIsolated(rows, m) {
 			remedy = "If other members have also run an edited function, keep all data directories and follow the manual. " +
-				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also stop it, " +
-				"empty its data directory, and let it rejoin." + emptyGuide
+				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also " + rejoinEmpty
 		}
 		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/tables.md.",
 			rows[i].ID, rows[i].indexMismatch, remedy)

@@ -16,5 +16,5 @@ func (r *Row) learnerAdvice(m *admin.Membership, adminArg string) *Advice {
 		return nil
 	}
 	return &Advice{Situation: LearnerDown, Text: fmt.Sprintf("%s. It is a learner, so quorum is not affected. "+
-		"If it is permanently lost, remove it:", r.restartText()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, adminArg)}
+		"Only if it is permanently lost, remove it:", r.restartText()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, adminArg)}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// GroupLost means that a group of the catalog has no member, as after a recovery from a learner that lacked it.
+// GroupLost means that a group of the catalog has no running member. Its nodes may be stopped, or a recovery has lost it.
 const GroupLost Situation = "group-lost"
 
 // markLostGroups marks the leader of group 1 as unhealthy if its catalog has groups that no node has joined. A member that has not
@@ -23,12 +23,14 @@ func markLostGroups(rows []Row, group uint64) {
 		}
 	}
 	if leader := &rows[i]; len(lost) > 0 {
-		leader.Healthy, leader.Error, leader.lostGroups = false, "groups without a member: "+IDs(lost), lost
+		leader.Healthy, leader.Error, leader.lostGroups = false, "groups without a running member: "+IDs(lost), lost
 	}
 }
 
 func (r *Row) lostGroupsAdvice(adminArg string) *Advice {
-	return &Advice{Situation: GroupLost, Text: fmt.Sprintf("These groups have no member: %s. Backups and membership changes fail "+
-		"while they exist. To get their data back, see \"Restore\" in docs/backup.md. To continue without it, remove them; "+
-		"their IDs cannot be reused:", IDs(r.lostGroups)), Command: "connect group remove " + IDs(r.lostGroups) + adminArg}
+	return &Advice{Situation: GroupLost, Text: fmt.Sprintf("These groups have no running member: %s. If a stopped node has "+
+		"them, and no recovery or restore has excluded it, start it with its data directory, which loses nothing. "+
+		"Backups and membership changes fail meanwhile. Otherwise keep every data directory and backup that has their data, "+
+		"and see \"Copy lost data back\" in docs/incidents.md. Only if no such node can return, remove the groups. "+
+		"That deletes their data, and cannot be undone:", IDs(r.lostGroups)), Command: "connect group remove " + IDs(r.lostGroups) + adminArg}
 }

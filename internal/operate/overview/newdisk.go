@@ -38,8 +38,8 @@ func newDiskOf(a *Response, r *Row, m *admin.Membership) string {
 		return "new disk, unreachable"
 	case a.Status == nil || !a.Status.NewDisk:
 		return ""
-	case !isLearner && r.lostLog && r.Leader == 0:
-		return "new disk, not admitted yet"
+	case !isLearner && r.lostLog && r.Leader == 0: // each group admits the disk separately
+		return "new disk, not admitted to this group yet"
 	}
 	const text = "new disk, catching up"
 	if done, all := snapshotProgress(a.Status); all > 0 {
@@ -140,7 +140,7 @@ func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, admin
 	if voters-len(lost) > voters/2 { // a repair could still restore the quorum
 		return []Advice{withRecoverCommand(rows, Advice{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
 			"and no peer has supplied the data missing on %s. If a peer has the data, the repair starts within seconds. "+
-			"Otherwise waiting does not help: stop all nodes and recover from their data directories, or restore a backup. "+
+			"Otherwise waiting does not help: stop all nodes, keep a copy of their data directories, and recover from them or restore a backup. "+
 			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted))})}
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.hasCode(errcode.SegmentsRenamed) }) {
@@ -152,7 +152,7 @@ func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, admin
 	}
 	return []Advice{withRecoverCommand(rows, Advice{Situation: LogsLost, Text: fmt.Sprintf("No quorum, and waiting does not help: "+
 		"%d of the %d voters have lost all or part of their log (%s). If a disk is just unmounted, mount it and restart the node. "+
-		"Otherwise stop all nodes and recover from their data directories, or restore a backup: "+
+		"Otherwise stop all nodes, keep a copy of their data directories, and recover from them or restore a backup: "+
 		"see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost))})}
 }
 
@@ -216,7 +216,8 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 			waitOnly: true}
 	case r.needsReplace:
 		return &Advice{Situation: NewDiskWaiting, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
-			"Make sure that its previous disk is permanently lost, then admit the new disk.", r.ID), Command: r.replaceCommand(adminArg)}
+			"If its disk is just unmounted, mount it and restart the node. Only if its previous disk is permanently lost, "+
+			"admit the new one:", r.ID), Command: r.replaceCommand(adminArg)}
 	}
 	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log and will rejoin automatically; its status shows the "+
 		"progress. To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}

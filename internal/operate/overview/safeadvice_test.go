@@ -2,6 +2,7 @@ package overview_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,6 +19,16 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			a.Status.State, a.Status.Groups[0].NotReady = admin.StateNotReady, "group 1: the state machine has not returned for 6s"
 		}
 	}
+	const later = "20261222063105-0123456789abcdef"
+	lossyMajority := func(a []overview.Response) { diverge(a, 3, 1, 2) }
+	oldDisk := func(a []overview.Response) {
+		leaderless(a[2:])
+		s := a[2].Status
+		s.State, s.Summary = admin.StateRemoved, admin.Summary{Groups: 2, NotReady: 1}
+		s.Groups[0].Role = admin.StateRemoved
+	}
+
+	// In wantText, " ... " separates phrases that must appear in that order.
 	for _, test := range []struct {
 		name               string
 		group              uint64
@@ -34,7 +45,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"a log is deleted while another member has a new disk", 1, func(a []overview.Response) {
 			loseLog(a, 3)
 			a[1].Status.Files.LogDeleted = true
-		}, "repair member 3 first", "restart the member now"},
+		}, "repair member 3 first", "Then restart the member"},
 		{"two logs are deleted", 1, func(a []overview.Response) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
 			"repair member 2 first", "--wait"},
 		{"two full disks prevent an election", 1, func(a []overview.Response) {
@@ -66,12 +77,53 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			leaderless(a[2:])
 			a[2].Status.Summary = admin.Summary{Groups: 2, NoLeader: 2, NotReady: 2}
 		}, "[cut-off]", "recover"},
-		{"an old disk returns after it was replaced in this group", 1, func(a []overview.Response) {
+		{"an old disk returns after it was replaced in this group", 1, oldDisk, "[not-ready] Member 3 ... Leave it running", "[cut-off]"},
+		{"an old disk returns, and another group has no quorum", 1, func(a []overview.Response) {
+			oldDisk(a)
+			a[1].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
+		}, "Leave it running ... [no-leader]", "--wait"},
+		{"the members of a group are only stopped", 1, func(a []overview.Response) {
+			for i := range a {
+				a[i].Status.Unjoined = []uint64{20}
+			}
+		}, "If a stopped node ... start it ... keep every ... Only if ... cannot be undone ... group remove 20", `"Restore"`},
+		{"a majority has restored a lossy snapshot", 1, lossyMajority,
+			"may be the correct one ... Restart no ... save the values ... Keep a copy ... deploy", "empty"},
+		{"a diverged member has panicked", 1, func(a []overview.Response) {
+			lossyMajority(a)
+			a[2].Status.State, a[2].Status.Groups[0].Role, a[2].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
+		}, "[service-stopped] ... [members-differ]", "still serving"},
+		{"no majority agrees, and a member is down", 1, func(a []overview.Response) { diverge(a, 1, 2); setDown(a, 3) },
+			"Only if its data is lost, keep a copy ... empty ... [members-differ]", "still serving"},
+		{"the primary site returns after a failover", 1, func(a []overview.Response) {
+			restored(a[2:], later)
+			a[2].Status.Groups[0].Role, a[2].Status.Groups[0].Leader = "leader", 3
+		}, "intended, send all clients to member 3 ... keep a copy ... split-3.backup", "empty"},
+		{"an old disk returns after it was replaced only in another group", 2, func(a []overview.Response) {
 			leaderless(a[2:])
-			s := a[2].Status
-			s.State, s.Summary = admin.StateRemoved, admin.Summary{Groups: 2, NotReady: 1}
-			s.Groups[0].Role = admin.StateRemoved
-		}, "[not-ready] Member 3", "[cut-off]"},
+			for i := range a {
+				g := &a[i].Status.Groups[0]
+				g.Group, g.Membership.Group = 2, 2
+			}
+			a[2].Status.Groups[0].Role, a[2].Status.Groups[0].NotReady = "absent", "node: removed: group 2: replaced"
+		}, "Leave it running", "[cut-off]"},
+		{"a majority was restored by mistake", 1, func(a []overview.Response) { restored(a[:2], later); isolate(a[2:]) },
+			"only copy ... mistake ... keep a copy ... empty directory", "--wait"},
+		{"one member was restored, and the others have later writes", 1, func(a []overview.Response) {
+			restored(a[2:], later)
+			isolate(a[2:])
+		}, "only copy ... back up the serving members ... Only if member 3 ... keep a copy ... empty directory", "empty their"},
+		{"a member with a deleted log may have a group of its own", 1, func(a []overview.Response) { a[2].Status.Files.LogDeleted = true },
+			"rename it back ... connect backup ... restart", "delete the"},
+		{"two disks are only unmounted", 1, func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },
+			"mount it ... keep a copy ... connect recover", "--apply"},
+		{"a waiting node may be a standby", 1, func(a []overview.Response) {
+			for i := range 2 {
+				m := &a[i].Status.Groups[0].Membership
+				m.Voters = m.Voters[:2]
+			}
+			a[2].Status.State, a[2].Status.Groups = admin.StateWaiting, nil
+		}, "--learner ... connect member add", "empty"},
 		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
 		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); setDown(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
@@ -88,7 +140,8 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		for _, a := range overview.Next(responses, overview.Rows(responses, test.group), test.group) {
 			fmt.Fprintln(&text, a.Lines(""))
 		}
-		if !strings.Contains(text.String(), test.wantText) || strings.Contains(text.String(), test.unwanted) {
+		want := regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(test.wantText), regexp.QuoteMeta(" ... "), "(?s:.*)"))
+		if !want.MatchString(text.String()) || strings.Contains(text.String(), test.unwanted) {
 			t.Errorf("%s: want %q and not %q:\n%s", test.name, test.wantText, test.unwanted, &text)
 		}
 	}

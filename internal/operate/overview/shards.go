@@ -131,7 +131,7 @@ func (p *Placement) advice(rows []Row, adminArg string) (list []Advice) {
 		slices.Sort(members)
 		list = append(list, withRecoverCommand(rows, Advice{Situation: LogsLost, Text: fmt.Sprintf("These shards have no quorum, "+
 			"and waiting does not help: %s. Their replicas on %s are lost, and cannot be replaced. If the previous disks still exist, "+
-			"restart those members on them. Otherwise stop all nodes and recover from their data directories: "+
+			"restart those members on them. Otherwise stop all nodes, keep a copy of their data directories, and recover from them: "+
 			"see \"Recover a sharded cluster\" in docs/incidents.md.", IDs(lost), membersText(slices.Compact(members)))}))
 	}
 	if len(down) > 0 {

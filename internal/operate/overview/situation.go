@@ -7,6 +7,9 @@ package overview
 type Situation string
 
 // Advice is the recommended action for a situation.
+//
+// Advice that can destroy data first states the condition that Connect cannot check, then the harmless step, and keeps a copy
+// before it empties anything. A majority does not prove which side is right. Log messages and commands follow the same rule.
 type Advice struct {
 	Situation Situation `json:"situation"`
 	Member    uint64    `json:"member,omitempty"` // 0 for cluster-wide advice

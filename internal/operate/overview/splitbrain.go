@@ -14,7 +14,7 @@ const SplitBrain Situation = "split-brain"
 
 var errSplitBrain = errors.New("split brain: several generations of the cluster have a leader and accept writes independently")
 
-// sides returns the members of each generation that has a leader, largest side first. It returns nil unless there are several.
+// sides returns the members of each generation that has a leader, latest first. It returns nil unless there are several.
 func sides(rows []Row) [][]*Row {
 	members := map[string][]*Row{}
 	for i := range rows {
@@ -27,7 +27,7 @@ func sides(rows []Row) [][]*Row {
 		return nil
 	}
 	return slices.SortedFunc(maps.Values(members), func(a, b []*Row) int {
-		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(b[0].Generation, a[0].Generation))
+		return cmp.Compare(b[0].Generation, a[0].Generation)
 	})
 }
 
@@ -46,7 +46,8 @@ func markSplitBrain(rows []Row) {
 	}
 }
 
-// splitBrainAdvice recommends keeping the largest side of a split brain. It overrides all other advice.
+// splitBrainAdvice leaves the choice of a side to the operator, because a standby is smaller than the site that it replaces.
+// It overrides all other advice.
 func splitBrainAdvice(rows []Row) (list []Advice) {
 	all := sides(rows)
 	if all == nil {
@@ -59,16 +60,14 @@ func splitBrainAdvice(rows []Row) (list []Advice) {
 		}
 		return membersText(ids)
 	}
+
+	leader := leaderOf(all[0]) // connect backup always uses the latest generation
 	for _, side := range all[1:] {
-		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, one with %s and one with %s. "+
-			"Send all clients to %[1]s. Then stop %[2]s, empty each data directory, and restart each stopped node.%[3]s "+
-			"If the clients have failed over to %[2]s, swap the two sides in these steps. "+
-			"See \"Split brain\" in docs/incidents.md to recover the missing writes.", names(all[0]), names(side), emptyGuide)}
-		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // connect backup always uses the latest generation
-			a.Text += fmt.Sprintf(" Before you stop %s, take a backup of that cluster:", names(side))
-			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, ShellQuote(leader.Admin))
-		}
-		list = append(list, a)
+		list = append(list, Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, and each may have the only copy "+
+			"of some writes. If the failover, recovery or restore was intended, send all clients to %s. If it was a mistake, send them "+
+			"to %s. Take the backup below, then stop all nodes of the side without clients, and keep a copy of their data directories. "+
+			"To add them again and recover their writes, see \"Split brain\" in docs/incidents.md. To back up %[1]s:", names(all[0]), names(side)),
+			Command: fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, ShellQuote(leader.Admin))})
 	}
 	return list
 }

@@ -47,7 +47,8 @@ func addHelp(rows []Row, m *admin.Membership) {
 			continue
 		}
 		if r.Stop.hasCode(errcode.AheadOfLeader) {
-			r.Stop.Help = "A restart does not help. Stop the node, and start it with an empty directory." + emptyGuide +
+			r.Stop.Help = "This node may have the only copy of acknowledged writes, and a restart does not help. If other members run on " +
+				"older copies of their directories, keep their current ones too. To make this node rejoin, " + rejoinEmpty +
 				" To recover writes that exist only in the old data, see \"A node that has more than its leader\" in " +
 				"docs/incidents.md."
 			continue

@@ -49,7 +49,7 @@ func generationRows() []row {
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.SplitBrain, advice: "Send all clients to members 1 2", command: "connect backup",
+		{situation: overview.SplitBrain, advice: "a mistake, send them to members 1 2", command: "connect backup",
 			cause: func(d *drill) {
 				kill(1, 2, 3)(d)
 				d.connect("recover --apply " + overview.ShellQuote(d.Nodes[2].Dir))

@@ -8,9 +8,9 @@ import (
 
 func lostGroupRows() []row {
 	return []row{{situation: overview.GroupLost, hasTable: true, cause: recoverFromIncompleteLearner,
-		advice: "no member: 20.", command: "connect group remove 20 "},
+		advice: "no running member: 20.", command: "connect group remove 20 "},
 		{situation: overview.GroupLost, variant: "on disk", hasTable: true, cause: recoverFromIncompleteLearner,
-			config: smallSegments + "[state]\nstorage = \"disk\"\n", advice: "no member: 20.", command: "connect group remove 20 "}}
+			config: smallSegments + "[state]\nstorage = \"disk\"\n", advice: "no running member: 20.", command: "connect group remove 20 "}}
 }
 
 // recoverFromIncompleteLearner creates a group after a learner has joined, and then loses all voters.
