@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 // These types hold the methods that only Connect's own packages call, through [private.Of].
@@ -26,8 +27,9 @@ func (privateOptions) Wrap(o *Options) privateOptions { return privateOptions{o}
 func (n *privateNode) public() *Node   { return (*Node)(n) }
 func (g *privateGroup) public() *Group { return (*Group)(g) }
 
-// SetPeerRPC, SetRollout, SetShards and SetTracer set the options of package server.
+// SetPeerRPC, SetRollout, SetShards, SetTracer and SetWarnings set the options of package server.
 func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.peerRPC = e }
 func (o privateOptions) SetRollout(l *rollout.Link)     { o.Rollout = l }
 func (o privateOptions) SetShards(c placement.Config)   { o.Shards = c }
 func (o privateOptions) SetTracer(t trace.Tracer)       { o.tracer = t }
+func (o privateOptions) SetWarnings(l *warnings.List)   { o.warnings = l }

@@ -317,6 +317,7 @@ func (s *Server) nodeOptions() node.Options {
 	if !s.service.isDurable {
 		private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)
 	}
+	private.Of(&o).SetWarnings(b.Warnings)
 	private.Of(&o).SetTracer(b.Tracer)
 	private.Of(&o).SetRollout(&b.Rollout)
 	private.Of(&o).SetShards(s.shardConfig())

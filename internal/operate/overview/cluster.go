@@ -31,6 +31,7 @@ type Cluster struct {
 	Serving          bool           `json:"serves"`
 	FailureTolerance int            `json:"spare"` // number of further voter failures that the cluster tolerates
 	Advice           []Advice       `json:"advice"`
+	Warnings         []Warning      `json:"warnings,omitempty"`
 	Members          []MemberStatus `json:"members"`
 	Changes          []Activity     `json:"changes"`
 	Groups           Groups         `json:"groups"`
@@ -130,6 +131,7 @@ func Of(responses []Response, downtime map[uint64]time.Duration, prefix string) 
 		}
 	}
 	c.Groups = filterGroups(groups, prefix)
+	c.Warnings = Warnings(rows)
 	c.Events = eventsOf(responses)
 	c.Watchers = sumWatchers(responses)
 	return c

@@ -150,10 +150,12 @@ function head() {
 }
 
 function next(c) {
-  if (c.advice.length === 0) return [];
+  const warnings = (c.warnings || []).map((w) => ({ text: `Warning: ${w.text} (members: ${w.members.join(" ")})` }));
+  const items = [...c.advice, ...warnings];
+  if (items.length === 0) return [];
   return [
     h("h2", {}, "What to do next"),
-    h("ul", {}, c.advice.map((a) => h("li", {}, a.text, a.command && h("div", { class: "command" }, h("code", {}, a.command),
+    h("ul", {}, items.map((a) => h("li", {}, a.text, a.command && h("div", { class: "command" }, h("code", {}, a.command),
       h("button", { type: "button", "data-copy": true }, "Copy"))))),
   ];
 }

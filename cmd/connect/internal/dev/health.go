@@ -70,11 +70,12 @@ type health struct {
 	seen, reported   string // values of finding.key
 	since, checkedAt time.Time
 	down             map[uint64]int // consecutive checks for which each node has been down
+	warned           []string       // the warnings about the state that were printed since the last reset
 }
 
 // reset causes the next persistent problem to be reported, even if it equals the last one.
 func (h *health) reset() {
-	h.seen, h.since = "", time.Now()
+	h.seen, h.since, h.warned = "", time.Now(), nil
 	if h.reported != "" {
 		h.reported = "outdated" // differs from every key
 	}
@@ -124,10 +125,21 @@ func (d *dev) reportDown() {
 	d.health.down = down
 }
 
+// reportWarnings prints each warning about the state once.
+func (d *dev) reportWarnings(rows []overview.Row) {
+	for _, w := range overview.Warnings(rows) {
+		if !slices.Contains(d.health.warned, w.Text) {
+			d.health.warned = append(d.health.warned, w.Text)
+			d.logf("warning: %s", w.Text)
+		}
+	}
+}
+
 // checkHealth runs the same checks as connect status.
 func (d *dev) checkHealth(ctx context.Context) finding {
 	responses := d.members.Clone().Survey(ctx, remote.FirstGroup)
 	rows := overview.Rows(responses, remote.FirstGroup)
+	d.reportWarnings(rows)
 	verdict := overview.Verdict(rows)
 	if slices.ContainsFunc(responses, isDenied) {
 		return d.checkReadiness(ctx)
