@@ -93,7 +93,11 @@ type ChangeError struct {
 
 func (e *ChangeError) Error() string {
 	var b strings.Builder
-	b.WriteString("node: membership not changed")
+	if e.Begun {
+		b.WriteString("node: membership change is incomplete, and may be partly applied")
+	} else {
+		b.WriteString("node: membership not changed")
+	}
 	if e.Phase != "" {
 		fmt.Fprintf(&b, " (%s)", e.Phase)
 	}

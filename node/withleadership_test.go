@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ func wantNotLeader(t *testing.T, call string, err error) {
 func wantStopped(t *testing.T, err error, begun bool) {
 	t.Helper()
 	wantNotLeader(t, "ChangeMembership", err)
-	if e, ok := errors.AsType[*node.ChangeError](err); !ok || e.Begun != begun {
+	if e, ok := errors.AsType[*node.ChangeError](err); !ok || e.Begun != begun || strings.Contains(e.Error(), "not changed") == begun {
 		t.Errorf("got %#v, want a ChangeError with Begun = %t", err, begun)
 	}
 }

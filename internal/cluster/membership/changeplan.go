@@ -82,6 +82,12 @@ func (c *Change) removals(now *apply.Membership) []uint64 {
 	return slices.DeleteFunc(slices.Clone(c.Remove), func(id uint64) bool { return !drive.IsMember(now.ConfState, id) })
 }
 
+// finalVoters returns the voters that the completed change leaves.
+func (c *Change) finalVoters(now *apply.Membership) []uint64 {
+	voters := slices.Concat(now.ConfState.GetVoters(), c.promotions(now))
+	return slices.DeleteFunc(voters, func(id uint64) bool { return slices.Contains(c.Remove, id) })
+}
+
 // checkAgainst returns an error if the membership makes the change impossible.
 func (c *Change) checkAgainst(now *apply.Membership, seen map[uint64]bool) error {
 	for _, m := range slices.Concat(c.Add, c.Learn) {

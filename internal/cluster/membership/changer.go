@@ -59,7 +59,7 @@ type Changer struct {
 	removedBefore map[uint64]bool  // replicas that were removed before the change; nil until a leader has responded
 	caughtUpAt    map[uint64]int64 // the tick since which each replica has been caught up
 	transfers     int
-	isolatedAt    *int64 // the tick since which no remaining voter has been connected to the leader
+	isolatedAt    *int64 // the tick since which too few of the remaining voters have been connected to the leader
 
 	// Only the marks in the catalog are durable, and they suffice to resume a decommissioning on any node.
 	isMarked   bool
@@ -262,10 +262,44 @@ func (c *Changer) decide() (action, error) {
 		at, ok := c.caughtUpAt[id]
 		return ok && c.since(at) >= c.group.Node.ElectionTimeout()/2
 	})
+	if err == nil {
+		next, err = c.deferRemoval(next)
+	}
 	if err != nil {
 		return action{}, err
 	}
-	return c.deferRemoval(next)
+	return c.checkEarlyPromotion(next)
+}
+
+// checkEarlyPromotion returns next, unless that promotes voters ahead of a removal which would then be rejected. The leader checks only
+// one step at a time, and the failed change would leave a larger quorum that depends on the new voters.
+func (c *Changer) checkEarlyPromotion(next action) (action, error) {
+	now := c.Report.Membership
+	isSwitch := next.phase == PhaseSwitching && len(next.Changes) > 0
+	isLastStep := len(next.Changes) == len(c.change.promotions(now))+len(c.change.removals(now))
+	if !isSwitch || isLastStep {
+		return next, nil
+	}
+
+	voters := c.change.finalVoters(now)
+	down := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return c.Report.ProgressOf(id).Connected })
+	if 2*len(down) < len(voters) {
+		c.isolatedAt = nil
+		return next, nil
+	}
+	if c.mayReconnect() {
+		return action{phase: PhaseSwitching}, nil
+	}
+	return action{}, fmt.Errorf("%w: the change would leave voters %v, unreachable %v", drive.ErrNoQuorum,
+		replicaid.Members(voters), replicaid.Members(down))
+}
+
+// mayReconnect reports whether to keep waiting for disconnected voters. The wait starts at the first call, and lasts one election timeout.
+func (c *Changer) mayReconnect() bool {
+	if c.isolatedAt == nil {
+		c.isolatedAt = new(c.ticks())
+	}
+	return c.since(*c.isolatedAt) < c.group.Node.ElectionTimeout()
 }
 
 // errReplan means that the group is no longer in the state that the action was planned for.
@@ -299,11 +333,8 @@ func (c *Changer) transfer() error {
 		return !p.Connected || !isVoter(c.Report.Membership, p.ID) || slices.Contains(c.change.Remove, p.ID)
 	})
 	if len(targets) == 0 {
-		if c.isolatedAt == nil {
-			c.isolatedAt = new(c.ticks())
-		}
-		if c.since(*c.isolatedAt) < c.group.Node.ElectionTimeout() {
-			return errReplan // the voters may reconnect
+		if c.mayReconnect() {
+			return errReplan
 		}
 		return fmt.Errorf("%w: cannot remove the leader, node %d: none of the remaining voters is responding", drive.ErrNoQuorum,
 			replicaid.Member(leader))

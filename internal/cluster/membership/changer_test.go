@@ -4,12 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -104,5 +110,83 @@ func TestLaggingLeaderCausesNoConflict(t *testing.T) {
 	o.record(reportAt(7, voters(1, 2, 3), 4))
 	if s, err := o.decide(); o.leaderLags() || err != nil || s.show() != "4=learner @7" {
 		t.Errorf("step after the leader applied the removal = %s, %v; want node 4 added as a learner", s.show(), err)
+	}
+}
+
+// ledByOne returns a report of leader 1, in which all members except those in down have caught up.
+func ledByOne(report GroupReport, down ...uint64) GroupReport {
+	report.Leader = 1
+	for _, id := range drive.AllIDs(report.Membership.ConfState) {
+		report.Progress = append(report.Progress, Progress{ID: id, Connected: !slices.Contains(down, id), Replicating: true})
+	}
+	return report
+}
+
+// Members 1 and 2 are replaced. The promotion is a step of its own if member 3 is down, or if shards have to move first.
+func TestChangeThatCannotSucceedPromotesNoMember(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		add, down []uint64
+		shards    int
+		timeout   time.Duration
+		want      string
+		wantErr   error
+	}{
+		"no final quorum":          {add: []uint64{4}, down: []uint64{3}, wantErr: drive.ErrNoQuorum},
+		"member 3 may reconnect":   {add: []uint64{4}, down: []uint64{3}, timeout: time.Nanosecond, want: "wait []"},
+		"the new voters suffice":   {add: []uint64{4, 5}, down: []uint64{3}, want: "4=voter 5=voter @7"},
+		"too few nodes for shards": {add: []uint64{4}, shards: 2, wantErr: drive.ErrInvalidChange},
+		"enough nodes for shards":  {add: []uint64{4, 5}, down: []uint64{3}, shards: 2, want: "4=voter 5=voter @7"},
+	} {
+		c := newTestChanger(t, Change{Add: membersAt(test.add...), Remove: []uint64{1, 2}})
+		n := c.group.Node
+		n.Shards.Count, n.Shards.Replicas, n.ElectionTicks, n.Tick = test.shards, 3, 1, test.timeout
+		c.record(ledByOne(reportAt(7, withLearners([]uint64{1, 2, 3}, test.add...)), test.down...))
+
+		next, err := c.decide()
+		if !errors.Is(err, test.wantErr) || (err == nil && next.show() != test.want) {
+			t.Errorf("%s: got %q, %v; want %q, %v", name, next.show(), err, test.want, test.wantErr)
+		}
+	}
+}
+
+// transferEnvironment completes a leadership transfer in the given term.
+type transferEnvironment struct {
+	localEnvironment
+	term uint64
+}
+
+func (e transferEnvironment) Call(GroupRequest) (GroupReport, error) {
+	e.group.Term.Store(e.term)
+	e.group.Role.Store(uint64(raft.StateFollower))
+	return GroupReport{}, nil
+}
+
+// A change that is bound to term 5 outlives that term only through its own transfer, which ends in term 6.
+func TestOnlyItsOwnTransferUnbindsAChange(t *testing.T) {
+	t.Parallel()
+	for term, want := range map[uint64]uint64{5: 5, 6: 0, 7: 5} {
+		c := newTestChanger(t, Change{Remove: []uint64{1}})
+		c.Term, c.env = 5, transferEnvironment{localEnvironment{group: c.group}, term}
+		c.group.Term.Store(5)
+		c.group.Role.Store(uint64(raft.StateLeader))
+		c.record(ledByOne(reportAt(7, voters(1, 2, 3))))
+
+		if err := c.transfer(); !errors.Is(err, errReplan) || c.Term != want {
+			t.Errorf("transfer ends in term %d: Term = %d, error = %v; want %d and errReplan", term, c.Term, err, want)
+		}
+	}
+}
+
+func TestReplacedDiskIsNotReportedAsARemovedMember(t *testing.T) {
+	t.Parallel()
+	successor := replicaid.New(1, 7<<16)
+	for want, members := range map[string][]uint64{"no longer a member": {2, 3}, "has replaced this disk": {2, 3, successor}} {
+		g := newTestChanger(t, Change{}).group
+		g.Node.Member = 1
+		g.Removal.HandleMembershipReport(2, reportAt(9, voters(members...), 1).Membership)
+		if how := g.Removal.Evidence().How; !strings.Contains(how, want) {
+			t.Errorf("reason = %q, want %q", how, want)
+		}
 	}
 }

@@ -35,6 +35,9 @@ func (c *Changer) deferRemoval(next action) (action, error) {
 		return next, nil
 	}
 	if promote := c.change.promotions(now); len(promote) > 0 {
+		if err := c.checkRemaining(len(c.change.finalVoters(now))); err != nil {
+			return action{}, err
+		}
 		isLeaving := func(id uint64) bool { return slices.Contains(leaving, replicaid.Member(id)) }
 		return planSwitch(&c.Report, promote, slices.DeleteFunc(c.change.removals(now), isLeaving)), nil
 	}
@@ -64,6 +67,14 @@ func (c *Changer) deferRemoval(next action) (action, error) {
 	return next, nil
 }
 
+// checkRemaining returns an error if that many members cannot store all replicas of a shard.
+func (c *Changer) checkRemaining(members int) error {
+	if replicas := c.group.Node.Shards.Replicas; members < replicas {
+		return fmt.Errorf("%w: each shard needs %d nodes, but only %d would remain; add a member first", drive.ErrInvalidChange, replicas, members)
+	}
+	return nil
+}
+
 // markLeaving marks the members as decommissioning. Later calls fail if a mark was cleared, which is how a removal is canceled.
 func (c *Changer) markLeaving(leaving []uint64) error {
 	n := c.group.Node
@@ -86,8 +97,8 @@ func (c *Changer) markLeaving(leaving []uint64) error {
 		return nil
 	}
 	// The catalog checks each mark atomically. This check avoids marking only some of the members.
-	if replicas := n.Shards.Replicas; remaining < replicas {
-		return fmt.Errorf("%w: each shard needs %d nodes, but only %d would remain; add a member first", drive.ErrInvalidChange, replicas, remaining)
+	if err := c.checkRemaining(remaining); err != nil {
+		return err
 	}
 	c.Begun = true
 	for _, member := range leaving {

@@ -253,7 +253,8 @@ func (t *RemovalTracker) Learn(removal Removal) {
 		return
 	}
 	if before == nil && !t.group.Node.IsShard(t.group.ID) { // shards move routinely
-		t.group.Logger.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
+		t.group.Logger.Warn("this node was removed from the group; keep it running while a removal is in progress or another "+
+			"group may need it, and see connect status", "how", removal.How)
 	}
 }
 
@@ -275,6 +276,9 @@ func (t *RemovalTracker) HandleMembershipReport(from uint64, d *apply.Membership
 	}
 	t.group.Logger.Info("peer reports that this node is not a member", "from", from)
 	reason := fmt.Sprintf("node %d is no longer a member: %s", t.group.Node.Member, DescribeMembership(d))
+	if len(ReplicasOf(d.ConfState, t.group.Node.Member)) > 0 {
+		reason = fmt.Sprintf("the group has replaced this disk of node %d with another one", t.group.Node.Member)
+	}
 	if before := t.ReportedMembership(); before != nil && before.Version > d.Version {
 		d = before // this peer lags
 	}
