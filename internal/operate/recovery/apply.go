@@ -65,7 +65,7 @@ func (v *Verdict) Apply() (*Result, error) {
 		}
 		to, err := archive(s.Dir, r.Generation)
 		if err != nil {
-			return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and empty the directory",
+			return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node, keep a copy, and empty the directory",
 				v.Target.ID, s.Dir, err)
 		}
 		r.Archived[s.Dir] = to

@@ -27,9 +27,9 @@ func (r *reader) updateCatalog(e *pb.Entry) {
 	}
 }
 
-// findMissingGroups sets Missing from the newest catalog in a data directory. The logs do not show all groups: a learner has no log
+// compareCatalog sets Missing and Unlisted from the newest catalog in a data directory. The logs do not show all groups: a learner has no log
 // of a group that was created after it joined.
-func (v *Verdict) findMissingGroups(current []*Survivor) {
+func (v *Verdict) compareCatalog(current []*Survivor) {
 	stopped := slices.DeleteFunc(slices.Clone(current), func(s *Survivor) bool {
 		g := s.Groups[apply.FirstGroup]
 		return g == nil || g.catalog == nil
@@ -38,9 +38,21 @@ func (v *Verdict) findMissingGroups(current []*Survivor) {
 	if first.Best == nil || first.Best.Groups[apply.FirstGroup].Shards > 0 {
 		return
 	}
-	for _, g := range first.Best.Groups[apply.FirstGroup].catalog.Groups() {
+
+	best := first.Best.Groups[apply.FirstGroup]
+	for _, g := range best.catalog.Groups() {
 		if !slices.ContainsFunc(v.Groups, func(c Choice) bool { return c.Group == g.ID }) {
 			v.Missing = append(v.Missing, g.ID)
+		}
+	}
+
+	// An interrupted recovery may already have discarded the entries.
+	hasGap := best.isLogCorrupt && !best.hasAllEntries
+	mayLoseEntries := hasGap || best.ahead != nil || first.Best.Interrupted
+	for _, c := range v.Groups {
+		_, exists := best.catalog.Group(c.Group)
+		if mayLoseEntries && c.Group != apply.FirstGroup && !exists && !best.catalog.Removed(c.Group) {
+			v.Unlisted = append(v.Unlisted, c.Group)
 		}
 	}
 }

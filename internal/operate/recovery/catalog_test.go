@@ -36,3 +36,23 @@ func TestMissingGroups(t *testing.T) {
 		t.Errorf("two survivors: missing groups = %v, want %v", got, want)
 	}
 }
+
+// The repair discards entry 4 and all later ones, including the creation of group 21. The program starts group 30 itself.
+func TestRepairListsGroupsOutsideTheCatalog(t *testing.T) {
+	t.Parallel()
+	create := func(group uint64) *pb.Entry { return systemEntry(apply.CreateGroup(group, group, nil)) }
+	other := &history{terms: []uint64{1}, commit: 2, voters: []uint64{1}}
+	for name, third := range map[string]*pb.Entry{"group 20 exists": nil, "group 20 was removed": systemEntry(apply.RemoveGroup(20))} {
+		d := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+			1:  {terms: []uint64{1, 1, 1, 1, 1}, commit: 6, voters: []uint64{1}, other: map[uint64]*pb.Entry{2: create(20), 3: third, 5: create(21)}},
+			20: other, 21: other, 30: other}}).write()
+		if got := read(t, d).Unlisted; got != nil {
+			t.Errorf("%s: unlisted groups of an intact log = %v, want none", name, got)
+		}
+
+		d.corrupt()
+		if got, want := read(t, d).Unlisted, []uint64{21, 30}; !slices.Equal(got, want) {
+			t.Errorf("%s: unlisted groups = %v, want %v", name, got, want)
+		}
+	}
+}

@@ -149,3 +149,24 @@ func TestRepairOfAStoreWithoutMembershipKeepsTheWAL(t *testing.T) {
 		t.Error("the repair kept no copy of the WAL")
 	}
 }
+
+// A snapshot covers the gap, but that proves nothing about the entries after an unknown end of the log.
+func TestRepairIsLosslessOnlyIfTheEndIsKnown(t *testing.T) {
+	t.Parallel()
+	for _, isEndKnown := range []bool{true, false} {
+		d := (&disk{t: t, dir: t.TempDir(), id: 1, groups: map[uint64]*history{
+			1: {terms: []uint64{1, 1, 1, 1, 1, 1}, commit: 7, voters: []uint64{1}, snap: 5, keepsPrefix: true}}}).write()
+		d.fenceBeforeSnapshot()
+		if !isEndKnown {
+			log, err := wal.Open(wal.Options{Dir: filepath.Join(d.dir, "wal"), SegmentBytes: 64 << 10, Repair: true,
+				Identity: wal.Identity{ClusterID: "test", NodeID: d.id}})
+			d.must(err)
+			d.must(log.Fence(1))
+			d.must(log.Close())
+		}
+
+		if isLossless := read(t, d).Groups[0].HasQuorum; isLossless != isEndKnown {
+			t.Errorf("end is known = %t: repair is reported as lossless = %t", isEndKnown, isLossless)
+		}
+	}
+}

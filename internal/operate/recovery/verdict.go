@@ -37,6 +37,9 @@ type Verdict struct {
 	Unrecoverable []string
 	// Missing lists the groups of the catalog that are not in Groups. It is empty for a sharded cluster.
 	Missing []uint64
+	// Unlisted lists the groups in Groups that the catalog has neither created nor removed, if the recovery may discard entries of
+	// group 1. Either their creation is lost, or the program starts them itself. It is empty for a sharded cluster.
+	Unlisted []uint64
 	// Behind lists the survivors from an earlier generation, which a previous recovery excluded.
 	Behind []*Survivor
 	// Sources are the other directories of the current generation. The target copies groups from them where they are
@@ -75,7 +78,7 @@ func Assess(survivors []*Survivor) (*Verdict, error) {
 			}
 		}
 	}
-	v.findMissingGroups(current)
+	v.compareCatalog(current)
 	v.chooseTarget(current)
 	v.preferTarget()
 	v.findObjections(current)

@@ -2,6 +2,7 @@ package recovercmd
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -52,6 +53,10 @@ func (r *recoverRun) rows(v *recovery.Verdict) (rows []survivorRow) {
 func (r *recoverRun) print(v *recovery.Verdict) error {
 	if len(v.Missing) > 0 {
 		r.Logf("warning: no survivor has group %s; a recovery loses all of that data", overview.IDs(v.Missing))
+	}
+	if len(v.Unlisted) > 0 {
+		r.Logf("warning: group 1 may have lost the creation of group %s; unless the program starts such a group itself, it is neither "+
+			"served nor backed up until you run connect group create after the recovery", overview.IDs(v.Unlisted))
 	}
 
 	rows := r.rows(v)
@@ -131,6 +136,9 @@ func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 	if r.saved.path == "" {
 		r.Printf("a backup may be newer: to compare first, pass its file or directory with --backup\n")
 	}
+	if slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return len(c.Voters) > 1 }) {
+		r.Printf("if the missing voters are only stopped or unreachable, start or reconnect them instead, which loses nothing\n")
+	}
 	r.Printf("nothing was changed; to recover the cluster with member %d as its only member:\n  %s\n", v.Target.ID,
 		strings.Join(args, " "))
 	return nil
@@ -140,7 +148,7 @@ func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error {
 	if r.JSON {
 		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
-			"renamed": result.Archived, "saved_wal": result.SavedWAL})
+			"renamed": result.Archived, "saved_wal": result.SavedWAL, "unlisted_groups": v.Unlisted})
 	}
 	r.Printf("member %d is now the only member, in generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
 	if v.Done {
@@ -154,12 +162,18 @@ func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error 
 	}
 
 	r.Printf("next:\n  start member %d on %s\n", v.Target.ID, v.Target.Dir)
+	for _, id := range v.Unlisted {
+		r.Printf("  unless the program starts group %d with StartGroup, create it again before any connect member add; it keeps its data:\n    %s\n",
+			id, r.adminCommand(v, fmt.Sprint("connect group create ", id)))
+	}
 	if len(v.Missing) > 0 {
-		r.Printf("  remove the groups that no survivor has, because they block membership changes and backups:\n    %s\n",
+		r.Printf("  the groups that no survivor has block membership changes and backups; if another directory or a backup has them, "+
+			"keep it; then remove them, which cannot be undone:\n    %s\n",
 			r.adminCommand(v, "connect group remove "+overview.IDs(v.Missing)))
 	}
 	if others := r.otherSurvivors(v); others != "" {
-		r.Printf("  start the other survivors with empty directories, and add them:\n    %s\n", r.adminCommand(v, "connect member add"+others))
+		r.Printf("  keep a copy of the other survivors' data, start them with empty directories, and add them:\n    %s\n",
+			r.adminCommand(v, "connect member add"+others))
 	}
 	if result.SavedWAL == "" || len(r.Configured) != 1 { // a repaired single node needs no others
 		r.Printf("  to add machines, see \"Recover without the majority\" in docs/incidents.md\n")
