@@ -118,7 +118,7 @@ func Reserve(dir string) (release func()) {
 }
 
 // movedBeforeLog lists the directory entries that are moved into place before the WAL. Moving the WAL commits the restore.
-var movedBeforeLog = []string{generation.FileName, datadir.Snap}
+var movedBeforeLog = []string{generation.FileName, generation.RestoreName, datadir.Snap}
 
 // isPublishing reports whether temp still contains a WAL, in which case movedBeforeLog may already be in place.
 func isPublishing(temp string) bool {
@@ -263,7 +263,7 @@ func write(ctx context.Context, m Target, dir string, backups []string) (err err
 			return fmt.Errorf("the backup does not contain group %d", group)
 		}
 	}
-	return nil
+	return generation.WriteRestore(dir, m.Generation, w.log.Identity().Incarnation)
 }
 
 // firstSession returns a number above all session ids of earlier generations. A generation is at least a second later

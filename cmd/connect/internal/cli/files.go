@@ -16,7 +16,7 @@ import (
 // KeepOwner transfers files that root has written in a data directory to the directory's owner. A failure is only a warning,
 // because the data is intact and the node may run as root. extra names entries of dir besides those that a node uses.
 func KeepOwner(warnings io.Writer, dir string, extra ...string) {
-	parts := append([]string{generation.FileName, datadir.WAL, datadir.Snap, datadir.State}, extra...)
+	parts := append([]string{generation.FileName, generation.RestoreName, datadir.WAL, datadir.Snap, datadir.State}, extra...)
 	if err := vfs.KeepOwner(dir, parts...); err != nil {
 		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
 			"before starting it\n", err.Error())
