@@ -27,11 +27,11 @@ type Divergence struct {
 func divergenceAdvice(otherBinary bool) string {
 	if otherBinary {
 		return "the members run different binaries, so a command may have changed without a new service version; " +
-			"stop the rollout and roll back"
+			"keep all data directories, stop the rollout and roll back"
 	}
 	return "the state machine is nondeterministic (for example, it uses time.Now or map iteration order), " +
-		"a command has changed without a new service version, or a host has faulty memory; find the cause with package smtest, " +
-		"deploy a fixed binary, and replace the member that diverged from the majority"
+		"a snapshot loses data, a command has changed without a new service version, or a host has faulty memory; " +
+		"the majority may be wrong, so before you restart or replace any member, see \"Nodes that differ\" in docs/services.md"
 }
 
 // Divergences returns the members whose replica is known to have diverged from the local replica, sorted by ID. An entry is

@@ -85,7 +85,7 @@ func restoreInitialState(dir string, machine statemachine.Machine, log *slog.Log
 	}
 	if err != nil {
 		return fmt.Errorf("server: restore the initial state from %s: %w; if the machine keeps all its state in memory, "+
-			"delete that file", path, err)
+			"keep a copy and delete that file", path, err)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func restoreIfChanged(machine statemachine.Machine, snapshot []byte, log *slog.L
 	}
 	if err == nil {
 		log.Warn("restored the initial state of the first start, which may override the constructor's state; " +
-			"to use the constructor of an in-memory machine instead, delete the file on every member")
+			"to use the constructor of an in-memory machine instead, keep a copy and delete the file on every member")
 	}
 	return err
 }

@@ -106,7 +106,8 @@ func rejectMapsOnDisk(data string) error {
 		}
 		if isCommitted || err != nil {
 			return errors.Join(fmt.Errorf(`server: %s was written with state.storage = "disk", and cannot be converted in place: `+
-				"keep that setting, let this node rejoin with an empty data directory, or restore a backup", data), err)
+				"keep that setting; or, if a healthy quorum of other members or a backup has all writes, keep a copy of the directory, "+
+				"and then let this node rejoin with an empty data directory, or restore that backup", data), err)
 		}
 	}
 	return vfs.IgnoreMissing(listErr)

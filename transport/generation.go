@@ -7,8 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// describeClusterMismatch explains why two nodes with different identities refuse each other. Of two
-// generations of a cluster, only the later one is valid.
+// describeClusterMismatch explains why two nodes with different identities refuse each other.
 func describeClusterMismatch(a uint64, identityA string, b uint64, identityB string) string {
 	idA, idB := clusterid.Parse(identityA), clusterid.Parse(identityB)
 	clusterA, generationA, clusterB, generationB := idA.Name, idA.Generation, idB.Name, idB.Generation
@@ -19,7 +18,7 @@ func describeClusterMismatch(a uint64, identityA string, b uint64, identityB str
 		a, generationA, b, generationB = b, generationB, a, generationA
 	}
 	return fmt.Sprintf("cluster %q was restored or recovered without node %d: its data is from generation %s, "+
-		"but node %d has generation %s; restart the outdated node with an empty data directory, and keep its old data",
+		"but node %d has generation %s; each may have the only copy of some writes, so keep both data directories and see connect status",
 		clusterA, a, generationA, b, generationB)
 }
 

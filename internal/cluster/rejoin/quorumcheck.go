@@ -102,7 +102,8 @@ func (r *Rejoin) evaluateGroup() {
 		silent := slices.DeleteFunc(drive.OtherVoters(newest.ConfState, n.ID()), followsAnother)
 		reason = "no other leader is reported by nodes " + listMembers(silent)
 	} else if s.isUnused {
-		reason = "no reachable member runs the group; to discard this node's copy, start the node with an empty data directory"
+		reason = "no reachable member runs the group; if a stopped node has it, start that node; otherwise this may be its only " +
+			"log: to abandon the group, keep a copy of the data, and start the node with an empty data directory"
 	}
 	if n.Retirement() != nil {
 		r.setWaitReason(fmt.Sprintf("the log is kept until group %d has a quorum without this node (%s)", group, reason))

@@ -123,7 +123,8 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted, incompl
 				continue
 			}
 			if err := restore.CheckEmpty(m.Dir); err != nil {
-				return cli.Failf("nothing was written: %w; stop the node and empty its directory as in \"Restore\" in "+
+				return cli.Failf("nothing was written: %w; check --data; only if the backup is to replace that data, "+
+					"stop the node, keep a copy, and empty its directory as in \"Restore\" in "+
 					"docs/backup.md; do not move the directory away, because it may contain a mount point or a link", err)
 			}
 		}

@@ -115,8 +115,8 @@ func checkDataOwner(binary string) error {
 	case err != nil:
 		return cli.Failf("%w", err)
 	case string(owner) != info.Path:
-		return cli.Failf("%s contains data of %s, which %s cannot read: discard the data with connect dev --fresh, or remove only %s if "+
-			"the program was renamed", clusterfile.DevDir, owner, info.Path, file)
+		return cli.Failf("%s contains data of %s, which %s cannot read: if the program was renamed, remove only %s; "+
+			"if you no longer need the data, discard it with connect dev --fresh", clusterfile.DevDir, owner, info.Path, file)
 	}
 	return nil
 }

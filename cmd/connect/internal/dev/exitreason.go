@@ -17,7 +17,7 @@ import (
 const (
 	logTailBytes = 64 << 10 // how much of the end of a log is searched
 	panicLines   = 12       // lines shown of a panic and its stack trace
-	freshAdvice  = "run connect dev --fresh to discard the nodes' data"
+	freshAdvice  = "if you no longer need the nodes' data, run connect dev --fresh to discard it"
 )
 
 // dataErrorPattern matches startup errors caused by the data directory. Other startup errors, such as a port in use or an invalid
