@@ -43,6 +43,8 @@ func TestRunbooks(t *testing.T) {
 		{"restore", o.restoreBackup},
 		{"recover", o.recoverMajority},
 		{"point-in-time", o.restorePointInTime}, // on other machines, whose layouts differ
+		{"copy-back", o.copyBack},
+		{"copy-back-shards", o.copyBackWithShards},
 	} {
 		start := time.Now()
 		runbook.follow()

@@ -45,7 +45,7 @@ func (o *operator) failOverAndReturn() {
 	for _, id := range primary { // the machines boot
 		o.start(id)
 	}
-	o.await(`(connect status 2>&1 || true) | grep -F '[split-brain]'`)
+	o.await(`(connect status 2>&1 || true) | grep '\[split-brain\].* intended, send all clients to member 9\.'`)
 	o.returnTo(primary)
 	o.checkStandby()
 
