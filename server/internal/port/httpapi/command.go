@@ -13,6 +13,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -44,6 +45,10 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 		}
 		if errors.Is(err, socket.ErrNoMemory) {
 			a.reject(w, http.StatusServiceUnavailable, socket.ErrNoMemory.Error())
+			return
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			a.reject(w, http.StatusRequestTimeout, "ERR timed out reading the request body; not applied, send it faster or raise limits.request_timeout")
 			return
 		}
 		if errors.Is(err, errEncoding) {

@@ -145,6 +145,7 @@ func (a *api) errorResponses(isRead bool, method string) object {
 		add("401", "The credentials are missing or wrong; not applied.")
 	}
 	if method == http.MethodPost {
+		add("408", "The request body did not arrive in time; not applied, safe to retry.")
 		add("415", "The Content-Encoding is not supported; not applied.")
 	}
 	if !isRead {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -21,6 +22,7 @@ func TestFailures(t *testing.T) {
 	}{
 		{node.ErrNoLeader, commands.Write, wire.NoLeader, "CLUSTERDOWN "},
 		{fmt.Errorf("wrapped: %w", node.ErrOverloaded), commands.Write, wire.Overloaded, "OVERLOADED "},
+		{fmt.Errorf("wrapped: %w", &drive.DroppedReadError{Bytes: 2000}), commands.Read, wire.Overloaded, "OVERLOADED unsent responses"},
 		{node.ErrTooLarge, commands.Write, wire.TooLarge, "TOOLARGE "},
 		{node.ErrDiskFull, commands.Write, wire.DiskFull, "DISKFULL "},
 		{node.ErrClosed, commands.Read, wire.Closed, "CLOSED "},
