@@ -27,7 +27,12 @@ const (
 	KindTimeout    = "timeout"    // not finished in time
 	KindForbidden  = "forbidden"  // sent by a web page, or without an operator's certificate
 	KindDenied     = "denied"     // the token or password is missing, wrong or not sufficient
+
+	KindMisdirected = "misdirected" // MemberHeader names another member
 )
+
+// MemberHeader is an optional request header with the ID of the only member that may execute the request.
+const MemberHeader = "Connect-Member"
 
 // Error says why a request was not done. It is the body of every answer with a status of 400 and
 // above under /v1/, as {"error": …}, and the last line of a stream that went wrong.

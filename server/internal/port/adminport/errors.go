@@ -65,6 +65,8 @@ func statusOf(kind string) int {
 		return http.StatusBadRequest
 	case admin.KindForbidden:
 		return http.StatusForbidden
+	case admin.KindMisdirected:
+		return http.StatusMisdirectedRequest
 	case admin.KindNotFound:
 		return http.StatusNotFound
 	}

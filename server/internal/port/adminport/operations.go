@@ -1,6 +1,7 @@
 package adminport
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -61,7 +62,7 @@ func (a *Port) operations() http.Handler {
 	handle("GET /v1/log", a.getLog)
 	handle("POST /v1/log", a.postLog)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := checkNotFromPage(r); err != nil {
+		if err := cmp.Or(checkNotFromPage(r), a.checkMember(r)); err != nil {
 			writeError(w, err)
 			return
 		}
@@ -72,6 +73,16 @@ func (a *Port) operations() http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// checkMember rejects a request that is meant for another member.
+func (a *Port) checkMember(r *http.Request) error {
+	want, self := r.Header.Get(admin.MemberHeader), fmt.Sprint(a.backend.Config.Node.ID)
+	if want == "" || want == self {
+		return nil
+	}
+	return &admin.Error{Kind: admin.KindMisdirected, Outcome: admin.NotDone, Message: fmt.Sprintf(
+		"the request for member %.20q has reached member %s, perhaps through a load balancer; use the member's own address", want, self)}
 }
 
 // checkNotFromPage refuses a request that a web page may have sent.
