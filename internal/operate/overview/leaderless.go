@@ -18,7 +18,7 @@ const (
 // leaderlessAdvice returns the advice for a group without a serving leader, or nil if per-member advice is sufficient. It also
 // returns the rows that still need per-member advice.
 func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adminArg string) (*Advice, []Row) {
-	e, noQuorum := errors.AsType[*QuorumError](CheckQuorum(m, voterResponses(m, responses)))
+	e, noQuorum := errors.AsType[*QuorumError](CheckQuorum(m, responses))
 	switch {
 	case noQuorum && !e.Stopped:
 		unknown := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isUnknown() })

@@ -72,6 +72,7 @@ func isPeerConnected(id uint64, responses []Response) bool {
 // the new address, so the command is part of the text.
 func (r *Row) adminMovedAdvice(adminArg string) *Advice {
 	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d is connected to its peers, but does not respond at %s. "+
+		"That is normal behind a tunnel or a load balancer. "+
 		"If its cluster file has a different admin address, pass that address to connect member readdress HOST:PORT%s. "+
 		"Otherwise check the network, or restart the member if it has just stopped. To wait until all members are ready:", r.ID, r.Admin, adminArg),
 		Command: waitCommand + adminArg}

@@ -173,7 +173,8 @@ func isDown(id uint64, responses []Response) bool {
 		return true
 	}
 	r := rowOf(&responses[i], firstGroup, nil)
-	return r.isUnresponsive() && (r.timedOut || !isPeerConnected(id, responses))
+	mayBeHung := r.timedOut && !isQuorumHidden(responses, firstGroup)
+	return r.isUnresponsive() && (mayBeHung || !isPeerConnected(id, responses))
 }
 
 // describeMove returns the value of PlacedShard.Move. transfers lists the leader's snapshot transfers.

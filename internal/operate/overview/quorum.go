@@ -3,6 +3,7 @@ package overview
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -16,10 +17,14 @@ type QuorumError struct {
 
 func (e *QuorumError) Error() string { return e.text }
 
-// CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. responses must contain one
-// element per voter. If any voter reports a leader, a quorum exists: the other voters may merely be unreachable from here, or
-// have moved.
+// CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. If a voter or a ready
+// learner reports a leader, a quorum exists: the other voters may merely be unreachable from here, or have moved.
 func CheckQuorum(m *admin.Membership, responses []Response) error {
+	if slices.ContainsFunc(responses, func(a Response) bool { return m.Has(a.Member.ID) && a.hasLeader(m.Group) }) {
+		return nil
+	}
+
+	responses = voterResponses(m, responses)
 	var running, stopped []uint64
 	var missing []string
 	for i := range responses {

@@ -1,0 +1,41 @@
+package overview
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// Only member 4 responds. It follows member 5, and does not store the shard.
+func TestUnreachableMembersAreNoOutage(t *testing.T) {
+	outage := regexp.MustCompile(`(?i)no quorum|no leader|recover|unavailable|kill`)
+	for _, err := range []error{errors.New("connection refused"), ErrTimeout, &WrongNodeError{text: "another cluster"}} {
+		for _, isLearner := range []bool{false, true} {
+			responses := shardedResponses(5)
+			reached := &responses[3]
+			for _, i := range []int{0, 1, 2, 4} {
+				responses[i].Status, responses[i].Err = nil, err
+				reached.Status.Peers = append(reached.Status.Peers, admin.Peer{ID: responses[i].Member.ID, Connected: true})
+			}
+			if m := &reached.Group(1).Membership; isLearner {
+				m.Voters, m.Learners = append(m.Voters[:3], m.Voters[4]), []admin.Member{reached.Member}
+			}
+			report := func() string {
+				rows := Rows(responses, 1)
+				return fmt.Sprint(Verdict(rows), Next(responses, rows, 1))
+			}
+
+			if text := report(); outage.MatchString(text) || !strings.Contains(text, "unreachable from here at 127.0.0.1:7205") {
+				t.Errorf("%v, learner %t: got %s", err, isLearner, text)
+			}
+			reached.Group(1).Leader = 0
+			if text := report(); !strings.Contains(text, "No quorum") {
+				t.Errorf("%v, learner %t, without a leader: got %s", err, isLearner, text)
+			}
+		}
+	}
+}
