@@ -31,7 +31,7 @@ corruption, disk problems, slow operations, groups starting, stopping or failing
 Members that join or restart later are included. The command exits with 1 if the reachable members reject its token.`}
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error {
 		ctx, cancel := context.WithCancel(ctx)
-		f := &follower{cluster: c, streams: make(map[string]bool), end: cancel}
+		f := &follower{cluster: c, streams: make(map[admin.Member]bool), end: cancel}
 		defer f.running.Wait()
 		defer cancel()
 		first := c.Survey(ctx, remote.FirstGroup)
@@ -75,8 +75,8 @@ type follower struct {
 	*cluster
 	end     func() // called when the output cannot be written
 	running sync.WaitGroup
-	mu      sync.Mutex      // held while a line is written; guards streams
-	streams map[string]bool // addresses that are being followed
+	mu      sync.Mutex            // held while a line is written; guards streams
+	streams map[admin.Member]bool // the nodes that are being followed; a load balancer's address may lead to several
 }
 
 // follow opens a stream to each member that answers and has none yet, and returns how many it has opened.
@@ -85,19 +85,19 @@ func (f *follower) follow(ctx context.Context, answers []overview.Response) (beg
 	defer f.mu.Unlock()
 	for _, a := range answers {
 		address, id := a.Member.Admin, a.Member.ID
-		if a.Err != nil || f.streams[address] {
+		if a.Err != nil || f.streams[a.Status.Self] {
 			continue
 		}
-		f.streams[address] = true
+		f.streams[a.Status.Self] = true
 		begun++
 		f.running.Go(func() {
-			err := f.Stream(ctx, http.MethodGet, address, "/v1/events", nil, f.print)
+			err := f.Stream(remote.ForMember(ctx, id), http.MethodGet, address, "/v1/events", nil, f.print)
 			if ctx.Err() == nil {
 				f.Logf("member %d: event stream closed: %v", id, cmp.Or(err, errEnded))
 			}
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			delete(f.streams, address)
+			delete(f.streams, a.Status.Self)
 		})
 	}
 	return begun

@@ -27,6 +27,7 @@ type fake struct {
 	groups  map[uint64]*admin.Membership
 	leader  uint64
 	cluster string
+	uuid    string
 	asked   []string // what was changed, in order
 	// transfers are the snapshots that the leader sends and gets.
 	transfers []admin.SnapshotTransfer
@@ -156,6 +157,10 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if n.fake.drop != nil && n.fake.drop(r.URL.Path) {
 		panic(http.ErrAbortHandler)
 	}
+	if id := r.Header.Get(admin.MemberHeader); id != "" && id != fmt.Sprint(n.self.ID) {
+		fail(w, &admin.Error{Message: "wrong member", Kind: admin.KindMisdirected, Outcome: admin.NotDone})
+		return
+	}
 	var group uint64 // 0 = all groups: the request has no group parameter
 	if given := r.URL.Query().Get("group"); given != "" {
 		var err error
@@ -258,7 +263,7 @@ func isIn(m *admin.Membership, id uint64) bool {
 }
 
 func (n *fakeNode) status(group uint64) admin.Status {
-	s := admin.Status{Cluster: n.fake.cluster, Generation: n.generation, Self: n.self, State: n.state,
+	s := admin.Status{Cluster: n.fake.cluster, UUID: n.fake.uuid, Generation: n.generation, Self: n.self, State: n.state,
 		NotReady: n.reason, Log: admin.Log{Full: n.full}, Configured: n.file, Slow: n.slow}
 	s.Summary.Groups = n.groups
 	for id, m := range n.memberships() {

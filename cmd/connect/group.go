@@ -32,6 +32,8 @@ type groupRow struct {
 	Voters   []uint64 `json:"voters"`
 	Learners []uint64 `json:"learners"`
 	Error    string   `json:"error,omitempty"` // of any node
+
+	followed *admin.Member // the leader according to a responding member, or nil
 }
 
 func newGroupList() *cobra.Command {
@@ -111,6 +113,7 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 	if leads && g.Term >= r.Term || r.Leader == 0 && g.Term >= r.Term {
 		r.Term, r.Commit = g.Term, max(r.Commit, g.Commit)
 		r.Voters, r.Learners = remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Learners)
+		r.followed, _ = g.Membership.Find(g.Leader)
 		if leads {
 			r.Leader = on.Self.ID
 		}
@@ -138,6 +141,8 @@ func (c *cluster) printGroups(rows []groupRow) error {
 		switch {
 		case r.Error != "":
 			health = r.Error
+		case r.Leader == 0 && r.followed != nil:
+			health = fmt.Sprintf("cannot reach the leader, member %d at %s", r.followed.ID, r.followed.Admin)
 		case r.Leader == 0:
 			health = "no leader"
 		}

@@ -65,6 +65,9 @@ func (t *backupClient) take(ctx context.Context, request *admin.Backup,
 	}
 	slices.SortStableFunc(sources, func(a, b admin.Member) int { return t.lagged[a.ID].Compare(t.lagged[b.ID]) })
 	for _, m := range sources {
+		if uuid, isAmbiguous := t.ClusterAt(m.Admin); isAmbiguous {
+			t.Logf("warning: several clusters are named %q; saving the one with the UUID %q, from member %d at %s", t.ID, uuid, m.ID, m.Admin)
+		}
 		s, err := t.takeOnce(ctx, m, request, openOutput)
 		if err == nil {
 			t.source = m
@@ -98,7 +101,7 @@ func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, request *ad
 		return nil, err
 	}
 	out := &output{Writer: w, onData: t.onData}
-	s, err := t.takeFrom(ctx, m.Admin, request, out)
+	s, err := t.takeFrom(remote.ForMember(ctx, m.ID), m.Admin, request, out)
 	if out.err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotWritten, out.err)
 	}

@@ -1,0 +1,107 @@
+package remote
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/generation"
+)
+
+// The addresses that members advertise can lead to another cluster, as behind a tunnel. So an address receives only status
+// requests until its status has been accepted. Every node must have the cluster's name. A node at a learned address must also have
+// the UUID of a node at a configured one, that is, one from --admin or the cluster file.
+
+// identity describes the last status from an address.
+type identity struct {
+	member           uint64
+	uuid, generation string
+	created          time.Time
+
+	isForeign bool // the status was rejected
+	isCurrent bool // the status was accepted, and no connection to the address has failed since
+	hadLeader bool // this or an earlier status with the same UUID showed a leader
+}
+
+// configuredAddresses returns the admin addresses from --admin or the cluster file.
+func (c *Cluster) configuredAddresses() []string {
+	addresses := slices.Clone(c.admin)
+	for _, m := range EndpointsOf(c.Configured) {
+		addresses = append(addresses, m.Admin)
+	}
+	return addresses
+}
+
+// identityAt returns the zero value if the address has not reported a status.
+func (c *Cluster) identityAt(address string) identity {
+	value, _ := c.identities.Load(address)
+	known, _ := value.(identity)
+	return known
+}
+
+// IsForeign reports whether the last status from an admin address came from another cluster.
+func (c *Cluster) IsForeign(address string) bool { return c.identityAt(address).isForeign }
+
+// identify records the status from an address, and returns an error if it comes from another cluster.
+func (c *Cluster) identify(address string, s *admin.Status, isNamed bool) error {
+	err := overview.Check(s, 0, c.ID)
+	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
+	if err == nil && isLearned && s.UUID != "" && !c.AnyUUID {
+		err = c.checkUUID(address, s)
+	}
+
+	last := c.identityAt(address)
+	hadLeader := last.hadLeader && last.uuid == s.UUID
+	hasLeader := max(s.Summary.NoLeader, s.Summary.NotReady) < s.Summary.Groups
+	c.identities.Store(address, identity{member: s.Self.ID, uuid: s.UUID, generation: s.Generation, created: s.Created,
+		isForeign: err != nil, isCurrent: err == nil, hadLeader: hadLeader || hasLeader})
+	return err
+}
+
+// checkUUID compares the status from a learned address with those from the configured ones. It succeeds if none of them has a UUID.
+func (c *Cluster) checkUUID(address string, s *admin.Status) (err error) {
+	for _, configured := range c.configuredAddresses() {
+		switch named := c.identityAt(configured); {
+		case named.uuid == "", named.isForeign:
+		case named.uuid == s.UUID:
+			return nil
+		case named.isSupersededBy(s):
+			c.Logf("warning: %s has no leader and belongs to an earlier generation; using the later one at %s", configured, address)
+			return nil
+		default:
+			err = fmt.Errorf("response is from another cluster of the same name: its UUID is %q, not %q", s.UUID, named.uuid)
+		}
+	}
+	return err
+}
+
+// isSupersededBy reports whether a recovery or restore may have left the node behind. A node with a leader belongs to a working
+// cluster, of which s may be a copy, restored from a backup.
+func (i identity) isSupersededBy(s *admin.Status) bool {
+	isNewer := i.created.Truncate(time.Second).After(generation.ID(s.Generation).Time())
+	return s.Generation > i.generation && !isNewer && !i.hadLeader
+}
+
+// ClusterAt returns the cluster UUID that an address has reported, and whether any address has reported another one under the same name.
+func (c *Cluster) ClusterAt(address string) (uuid string, isAmbiguous bool) {
+	uuid = c.identityAt(address).uuid
+	for _, value := range c.identities.Range {
+		if other := value.(identity); other.isCurrent && other.uuid != "" && other.uuid != uuid {
+			return uuid, true
+		}
+	}
+	return uuid, false
+}
+
+// otherAddress returns another address at which a member has responded, or else the given one, which has led to a different member.
+func (c *Cluster) otherAddress(address string, member uint64) string {
+	for other, value := range c.identities.Range {
+		known := value.(identity)
+		if other != address && known.isCurrent && known.member == member && known.uuid == c.identityAt(address).uuid {
+			return other.(string)
+		}
+	}
+	return address
+}

@@ -1,0 +1,139 @@
+package main_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/porttest"
+)
+
+const laterGeneration = "20261222081500-0123456789abcdef"
+
+// advertise replaces the admin addresses in the membership. The nodes still listen at f.address.
+func (f *fake) advertise(address func(id uint64) string) {
+	f.set(func() {
+		for i, m := range f.groups[1].Voters {
+			f.groups[1].Voters[i].Admin = address(m.ID)
+		}
+	})
+}
+
+// twoClusters returns two clusters of one name. The addresses that the first one advertises lead to the second one.
+func twoClusters(t *testing.T, otherGeneration string) (own, other *fake) {
+	own, other = newFake(t, 3, 1), newFake(t, 3, 1)
+	own.advertise(other.address)
+	own.set(func() { own.uuid = "own" })
+	other.set(func() {
+		other.uuid, other.groups[1].Version = "other", 9
+		for _, n := range other.nodes {
+			n.generation = otherGeneration
+		}
+	})
+	return own, other
+}
+
+func TestCommandsIgnoreAnotherCluster(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"other name", "same name", "restored copy", "starts late"} {
+		t.Run(kind, func(t *testing.T) {
+			own, other := twoClusters(t, map[string]string{"restored copy": laterGeneration}[kind])
+			other.set(func() {
+				if kind == "other name" {
+					other.cluster = "other"
+				}
+				if drops := 6; kind == "starts late" { // the first survey tries each address twice
+					other.drop = func(string) bool { drops--; return drops >= 0 }
+				}
+			})
+
+			tunnel := "--admin=" + own.address(2)
+			expect(t, 0, "member", "remove", "3", tunnel)
+			expect(t, 1, "drain", "1", tunnel)
+			if r := expect(t, 1, "bench", tunnel); !strings.Contains(r.stderr, "leads to this cluster") {
+				t.Errorf("bench: %s", r.stderr)
+			}
+			if changes := other.changes(); len(changes) > 0 || own.voters(1) != "[1 2]" {
+				t.Errorf("the named cluster has the voters %s, and the other one got %q", own.voters(1), changes)
+			}
+		})
+	}
+}
+
+func TestCommandsFindTheLaterGeneration(t *testing.T) {
+	t.Parallel()
+	left, recovered := twoClusters(t, laterGeneration)
+	left.set(func() { left.leader, left.nodes[3].reason = 0, "no leader" })
+
+	r := expect(t, 0, "transfer", "2", "--admin", left.address(3))
+	if changes := recovered.changes(); len(changes) != 1 || !strings.Contains(r.stderr, "earlier generation") {
+		t.Errorf("the recovered cluster got %q; stderr: %s", changes, r.stderr)
+	}
+}
+
+func TestStatusAndBackupSeeBothClusters(t *testing.T) {
+	t.Parallel()
+	own, other := twoClusters(t, laterGeneration)
+	other.set(func() { other.leader, other.backup = 2, func(uint64, io.Writer) {} })
+
+	if r := expect(t, 1, "status", "--admin", own.address(1)); !strings.Contains(r.stderr, "split brain") {
+		t.Errorf("status: %s", r.stderr)
+	}
+	r := connect(t, "backup", "--output", "saved", "--admin", own.address(1))
+	if want := `saving the one with the UUID "other", from member 3 at ` + other.address(3); !strings.Contains(r.stderr, want) {
+		t.Errorf("backup: %s\nwant %s", r.stderr, want)
+	}
+}
+
+func TestOneForwardedPortIsNoOutage(t *testing.T) {
+	t.Parallel()
+	f, closed := newFake(t, 3, 1), porttest.Address(t)
+	f.advertise(func(uint64) string { return closed })
+
+	tunnel := "--admin=" + f.address(2)
+	for _, r := range []result{expect(t, 1, "status", tunnel), expect(t, 1, "group", "list", tunnel), expect(t, 0, "transfer", "3", tunnel)} {
+		text := r.stdout + r.stderr
+		if strings.Contains(text, "no leader") || strings.Contains(text, "quorum") || !strings.Contains(text, closed) {
+			t.Errorf("want the unreachable address, and no outage: %s", text)
+		}
+	}
+}
+
+func TestRequestsForOneMemberBehindALoadBalancer(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	balancer := func(pick func(*http.Request) uint64) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { f.nodes[pick(r)].ServeHTTP(w, r) }))
+		t.Cleanup(s.Close)
+		return "--admin=" + s.Listener.Addr().String()
+	}
+	var requests atomic.Uint64
+	roundRobin := balancer(func(*http.Request) uint64 { return requests.Add(1)%3 + 1 })
+	postsToMember2 := balancer(func(r *http.Request) uint64 { return map[string]uint64{"GET": 1, "POST": 2}[r.Method] })
+	expectChanges := func(want ...string) {
+		t.Helper()
+		if got := f.changes(); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+
+	expect(t, 0, "drain", "1", postsToMember2) // at the member's own address
+	expectChanges("drain of 1")
+
+	f.advertise(func(uint64) string { return porttest.Address(t) })
+	expect(t, 1, "drain", "1", postsToMember2)
+	expectChanges()
+	expect(t, 0, "snapshot", "1", "2", "3", roundRobin)
+	expectChanges("snapshot of 1 at 1", "snapshot of 1 at 2", "snapshot of 1 at 3")
+	expect(t, 0, "log", "level", "debug", "3", roundRobin)
+	f.set(func() {
+		if got := fmt.Sprint(f.nodes[1].log.Level, ",", f.nodes[2].log.Level, ",", f.nodes[3].log.Level); got != ",,debug" {
+			t.Errorf("the log levels are %q, want debug on member 3 only", got)
+		}
+	})
+}
