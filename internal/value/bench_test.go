@@ -1,6 +1,7 @@
 package value_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/netip"
@@ -35,4 +36,26 @@ func benchmarkMap[K comparable](b *testing.B, name string, count int, key func(i
 			b.Fatal(err)
 		}
 	})
+}
+
+// BenchmarkReadMap measures the restore of a state that is a Go map with a million keys.
+func BenchmarkReadMap(b *testing.B) {
+	state := map[string]int{}
+	for i := range 1_000_000 {
+		state[fmt.Sprint("key-", i)] = i
+	}
+	var snapshot bytes.Buffer
+	v := reflect.ValueOf(&state).Elem()
+	of, err := value.Of(v.Type())
+	if err == nil {
+		err = of.Write(&snapshot, v)
+	}
+
+	b.ReportAllocs()
+	for err == nil && b.Loop() {
+		err = of.Read(bytes.NewReader(snapshot.Bytes()), v)
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
 }

@@ -161,6 +161,10 @@ func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 	}
 }
 
+// presizeFactor limits what a corrupt count can allocate: a large map gets its final size only after 1/presizeFactor of its
+// entries have been decoded.
+const presizeFactor = 8
+
 func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 	count := d.expect(majorMap, t)
 	if d.reserve(count, t.entrySize()); d.err != nil {
@@ -171,7 +175,23 @@ func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 		return
 	}
 	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
-	t.decodeEntries(d, count, key, elem, func() { v.SetMapIndex(key, elem) })
+	put := func() { v.SetMapIndex(key, elem) }
+	first := count / presizeFactor
+	t.decodeEntries(d, first, key, elem, put)
+
+	// Moving the first entries once is faster than growing the map step by step.
+	isPlausible := uint64(v.Len()) == first // false after an error or a duplicate key
+	if d.isState && count >= largeMapEntries && isPlausible {
+		decoded := addressable(v).MapRange()
+		v.Set(reflect.MakeMapWithSize(t.goType, int(count)))
+		for decoded.Next() {
+			key.SetIterKey(decoded)
+			elem.SetIterValue(decoded)
+			put()
+		}
+	}
+
+	t.decodeEntries(d, count-first, key, elem, put)
 }
 
 // decodeEntries decodes each map entry into key and elem, and then calls put.

@@ -2,6 +2,7 @@ package value_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -55,6 +56,37 @@ func TestWriteAllocationsAreBounded(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		if n := after.TotalAlloc - before.TotalAlloc; n >= 64*count {
 			t.Errorf("Write allocated %d bytes for a %T, want less than %d", n, state, 64*count)
+		}
+	}
+}
+
+func TestCorruptMapCountAllocatesLittle(t *testing.T) {
+	const entries = 20_000
+	state := map[int]int{}
+	for i := range entries {
+		state[i] = i
+	}
+	distinct := write(t, state)[3:] // without the head, which has a count of 16 bits
+
+	read := func(count uint64, body []byte) (allocated uint64, err error) {
+		const mapWith64BitCount = 0xbb
+		input := append(binary.BigEndian.AppendUint64([]byte{mapWith64BitCount}, count), body...)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		err = typeOf(t, state).Read(bytes.NewReader(input), variableOf(map[int]int(nil)))
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc, err
+	}
+	intact, err := read(entries, distinct)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, body := range map[string][]byte{"distinct keys": distinct, "one repeated key": make([]byte, 20*entries)} {
+		for _, count := range []uint64{entries + 1, 8 * entries, 32 * entries, 1 << 32, 1<<64 - 1} {
+			if allocated, err := read(count, body); err == nil || allocated > 10*intact {
+				t.Errorf("%s, count %d: allocated %d bytes, error %v; want an error and at most %d", name, count, allocated, err, 10*intact)
+			}
 		}
 	}
 }
