@@ -95,6 +95,7 @@ func (w *logWriter) append(updates []wal.Update) error {
 	}
 	for {
 		start := time.Now()
+		time.Sleep(w.node.options.logDelay)
 		err := w.node.wal().Append(updates, true)
 		w.node.reportIfSlow(StageLog, 0, start)
 		if !errors.Is(err, wal.ErrDiskFull) {
