@@ -13,24 +13,41 @@ var (
 	regions = []string{"-round-trip=40ms", "-fsync=20ms"}
 )
 
-// delays compares Connect with etcd on delayed links and disks.
+// delays compares Connect with etcd and the libraries on delayed links and disks.
 func delays(chosen []system) *study {
 	s := &study{name: "delays", render: func(r *report.Report, _ string) report.Sections { return report.Sections{"delays": r.Delays()} }}
-	add := func(deployment string, flags []string) {
-		rows := slices.DeleteFunc(rows(), func(r trial.Row) bool { return r.Name == write4KiB }) // the proxies would be the limit
+	add := func(deployment string, flags []string, rows []trial.Row, names ...string) {
+		rows = slices.Clone(rows)
 		for i := range rows {
 			rows[i].Name = deployment + ": " + rows[i].Name
 		}
 		for _, each := range chosen {
-			if each.Name == "connect-typed" || each.Name == report.Etcd {
+			if slices.Contains(names, each.Name) {
 				each.flags = slices.Concat(each.flags, flags)
 				s.jobs = append(s.jobs, job{system: each, rows: slices.Clone(rows)})
 			}
 		}
 	}
-	add("zones", zones)
-	add("regions", regions)
+
+	for _, ms := range []string{"1", "5"} {
+		add("fsync "+ms+" ms", []string{"-round-trip=500us", "-fsync=" + ms + "ms"}, fewWriters(),
+			"connect-typed", report.Etcd, report.Connect, "hashicorp", report.Dragonboat)
+	}
+
+	small := slices.DeleteFunc(rows(), func(r trial.Row) bool { return r.Name == write4KiB }) // the proxies would be the limit
+	add("zones", zones, small, "connect-typed", report.Etcd)
+	add("regions", regions, small, "connect-typed", report.Etcd)
 	return s
+}
+
+// fewWriters returns workloads that are limited by the latency of a commit.
+func fewWriters() (rows []trial.Row) {
+	for _, clients := range []int{1, 4, 16} {
+		row := trial.Row{Name: "write, " + report.Count(clients, "client"), Plan: defaultPlan()}
+		row.Clients = clients
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // faults measures leaders that fail without closing their connections, between regions. Each failure gets a new cluster, because a

@@ -74,7 +74,7 @@ func parse() (*options, error) {
 	baseline := flag.String("baseline", "", "with -disk, also measure the joins of this `commit`")
 	runFailover := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
 	runFaults := flag.Bool("faults", false, "measure silent, cut-off and slow leaders between emulated regions, in Connect and etcd")
-	runDelays := flag.Bool("delays", false, "compare Connect with etcd between emulated zones and regions")
+	runDelays := flag.Bool("delays", false, "compare Connect with etcd and the libraries on emulated disks and links")
 	runShards := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
 	runRecovery := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
 	runGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")

@@ -4,6 +4,7 @@
 package emulate
 
 import (
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -25,12 +26,15 @@ type machine struct {
 	isCutOff       atomic.Bool
 }
 
-// Start delays the fsyncs of all processes that this one starts from now on. It may be called only once.
+// Start delays the fsyncs of this process, and of all that it starts from now on. It may be called only once.
 func Start(roundTrip, fsync time.Duration, processes func() []int) (*Machines, error) {
 	m := &Machines{roundTrip: roundTrip, processes: processes}
 	for i := range m.each {
 		m.SetFsync(i, fsync)
 	}
+
+	// A goroutine in sleepUntil holds its GOMAXPROCS slot until the scheduler reclaims it, which would delay the others.
+	runtime.GOMAXPROCS(max(16, runtime.GOMAXPROCS(0)))
 	return m, m.interceptFsyncs()
 }
 

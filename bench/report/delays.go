@@ -8,24 +8,19 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// Delays returns a table with the throughput and latency of each system.
+// Delays returns a table for each kind of system, with the throughput and latency in the rows that this kind has run.
 func (r *Report) Delays() string {
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "The median of %s of %v s.\n%s\n| |", Count(r.Repetitions, "run"), r.Seconds, r.excludedRuns())
-	for _, system := range r.Systems {
-		fmt.Fprintf(b, " %s |", system.Title)
-	}
-	fmt.Fprintf(b, "\n|---|%s\n", strings.Repeat("---|", len(r.Systems)))
-	for _, row := range r.Rows {
-		fmt.Fprintf(b, "| %s |", row.Name)
-		for _, system := range r.Systems {
-			if s, ok := r.summary(system.Name, row.Name); ok {
-				fmt.Fprintf(b, " %s (%s / %s) |", thousands(s.perSecond), digits(s.p50), digits(s.p99))
-			} else {
-				b.WriteString(" – |")
-			}
-		}
-		b.WriteString("\n")
+	b.WriteString(r.caption() + r.excludedRuns())
+	for _, kind := range r.kinds() {
+		systems, part := r.systemsOf(kind), *r
+		part.Rows = slices.DeleteFunc(slices.Clone(r.Rows), func(row trial.Row) bool {
+			return !slices.ContainsFunc(systems, func(s System) bool {
+				_, hasRun := r.summary(s.Name, row.Name)
+				return hasRun
+			})
+		})
+		part.table(b, capitalize(kind), titles(systems), func(column int, row string) string { return r.cell(systems[column].Name, row) })
 	}
 	return b.String()
 }

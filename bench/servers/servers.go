@@ -3,6 +3,7 @@ package servers
 
 import (
 	"flag"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
@@ -131,4 +132,26 @@ func Addresses(count int) ([]string, error) {
 		addresses = append(addresses, address)
 	}
 	return addresses, nil
+}
+
+// InProcessAddresses reserves the addresses on which the nodes of a library listen, and returns them with those that the nodes
+// must advertise. With -round-trip it starts the emulation, so it may be called only once.
+func InProcessAddresses(count int) (listen, advertised []string, err error) {
+	listen, err = Addresses(count)
+	if err != nil || *roundTrip == 0 {
+		return listen, listen, err
+	}
+
+	machines, err := emulate.Start(*roundTrip, *fsync, func() []int { return []int{os.Getpid()} })
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, address := range listen {
+		proxy, err := machines.Proxy(0, address)
+		if err != nil {
+			return nil, nil, err
+		}
+		advertised = append(advertised, proxy)
+	}
+	return listen, advertised, nil
 }

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -35,7 +36,7 @@ type cluster struct {
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
-	addresses, err := servers.Addresses(3)
+	listen, addresses, err := servers.InProcessAddresses(3)
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +47,12 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	c := &cluster{leaders: make([]*node.Group, *groups), states: make(state.Groups, *groups)}
 	for i, member := range members {
 		newMachine := func(id uint64) (statemachine.Machine, error) { return machine{&c.states[id-1][i]}, nil }
+		listener, err := net.Listen("tcp", listen[i])
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
 		n, err := node.Open(node.Options{ClusterID: "bench", ID: member.ID, Members: members, Machines: newMachine,
-			Dir: filepath.Join(directory, strconv.Itoa(i)), InflightCommands: *inflight,
+			Dir: filepath.Join(directory, strconv.Itoa(i)), InflightCommands: *inflight, PeerListener: listener,
 			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50}) // Snapshots are disabled in all libraries.
 		if err != nil {
 			return nil, errors.Join(err, c.Close())

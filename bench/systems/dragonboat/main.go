@@ -65,14 +65,14 @@ type group struct {
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
-	addresses, err := servers.Addresses(3)
+	listen, addresses, err := servers.InProcessAddresses(3)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{groups: make([]group, *groups), states: make(state.Groups, *groups)}
 	members := make(map[uint64]dragonboat.Target)
 	for i, address := range addresses {
-		host, err := newHost(filepath.Join(directory, strconv.Itoa(i)), address)
+		host, err := newHost(filepath.Join(directory, strconv.Itoa(i)), listen[i], address)
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -91,7 +91,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 }
 
 // newHost starts a node that ticks every 100 ms, as Connect does by default.
-func newHost(directory, address string) (*dragonboat.NodeHost, error) {
+func newHost(directory, listen, address string) (*dragonboat.NodeHost, error) {
 	expert := config.GetDefaultExpertConfig()
 	expert.Engine.ExecShards = *stepWorkers
 	expert.Engine.ApplyShards = *applyWorkers
@@ -105,7 +105,7 @@ func newHost(directory, address string) (*dragonboat.NodeHost, error) {
 		return nil, fmt.Errorf("-store %s: want pebble or tan", *store)
 	}
 	return dragonboat.NewNodeHost(config.NodeHostConfig{NodeHostDir: directory, RaftAddress: address, RTTMillisecond: 100,
-		Expert: expert})
+		ListenAddress: listen, Expert: expert})
 }
 
 // startGroup starts the replicas of a group with Connect's default election settings. Snapshots are off by default.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -32,7 +33,7 @@ type cluster struct {
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
-	addresses, err := servers.Addresses(3)
+	listen, addresses, err := servers.InProcessAddresses(3)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	}
 	c := new(cluster)
 	for i, member := range members {
-		n, err := start(filepath.Join(directory, strconv.Itoa(i)), member, members, machine{&c.states[i]})
+		n, err := start(filepath.Join(directory, strconv.Itoa(i)), listen[i], member, members, machine{&c.states[i]})
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -55,7 +56,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 }
 
 // start starts a node that is tuned for this benchmark, with larger appends than the default and batched apply.
-func start(directory string, self raft.Server, members []raft.Server, fsm raft.FSM) (*raft.Raft, error) {
+func start(directory, listen string, self raft.Server, members []raft.Server, fsm raft.FSM) (*raft.Raft, error) {
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		return nil, err
 	}
@@ -68,7 +69,11 @@ func start(directory string, self raft.Server, members []raft.Server, fsm raft.F
 	if err != nil {
 		return nil, err
 	}
-	transport, err := raft.NewTCPTransportWithLogger(string(self.Address), nil, 3, applyTimeout, logger)
+	advertised, err := net.ResolveTCPAddr("tcp", string(self.Address))
+	if err != nil {
+		return nil, err
+	}
+	transport, err := raft.NewTCPTransportWithLogger(listen, advertised, 3, applyTimeout, logger)
 	if err != nil {
 		return nil, err
 	}
