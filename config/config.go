@@ -164,6 +164,9 @@ type Limits struct {
 	InflightCommands int
 	// InflightBytes is the maximum total size of the commands in progress.
 	InflightBytes int64
+	// InflightWait is the longest time for which a write queues for admission on its own node. It then fails as overloaded, and is
+	// not applied. Zero lets it queue until its deadline.
+	InflightWait time.Duration
 	// Connections is the maximum number of client connections.
 	Connections int
 	// RequestTimeout is how long a request may take before the node reports its outcome as unknown.

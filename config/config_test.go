@@ -410,13 +410,21 @@ func TestUnreadableFile(t *testing.T) {
 	}
 }
 
+// Release 0.9 rejects the key.
+func TestStringOmitsZeroInflightWait(t *testing.T) {
+	c := parse(t, valid+"[limits]\ninflight_wait = \"0s\"\n", config.Overrides{})
+	if strings.Contains(c.String(), "inflight_wait") {
+		t.Errorf("String contains inflight_wait:\n%s", c)
+	}
+}
+
 func TestStringLoadsBack(t *testing.T) {
 	c := parse(t, valid+second, config.Overrides{ID: "2", Data: "a \"b\"\\\x7f\t\u00e9"})
 	c.Raft = config.Raft{Tick: 90 * time.Second / 9, ElectionTicks: 30, HeartbeatTicks: 3, ReplaceAfter: 90 * time.Second}
 	c.Log = config.Log{Segment: 3<<20 + 1, Cache: 5 << 30}
 	c.Snapshot = config.Snapshot{Entries: 77, Bytes: 1 << 40}
 	c.Limits = config.Limits{Command: 1500, Entry: 1 << 20, InflightCommands: 1,
-		InflightBytes: 1 << 30, Connections: 7, RequestTimeout: 90 * time.Second}
+		InflightBytes: 1 << 30, InflightWait: 10 * time.Millisecond, Connections: 7, RequestTimeout: 90 * time.Second}
 	c.Listen.Public = true
 	c.Output = config.Output{Format: "json", Level: "warn"}
 	c.Access.Users = `users "1".toml`

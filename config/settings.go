@@ -71,6 +71,7 @@ func (c *Config) sections() []section {
 			{"entry", size{&c.Limits.Entry, 1 * kib, 32 * mib}},
 			{"inflight_commands", number[int]{&c.Limits.InflightCommands, 1, 16 * million}},
 			{"inflight_bytes", size{&c.Limits.InflightBytes, 1 * mib, 16 * gib}},
+			{"inflight_wait", optionalDuration{duration{&c.Limits.InflightWait, 0, 10 * time.Minute}, new(string)}},
 			{"connections", number[int]{&c.Limits.Connections, 1, million}},
 			{"request_timeout", duration{&c.Limits.RequestTimeout,
 				10 * time.Millisecond, 10 * time.Minute}},
@@ -161,7 +162,8 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
-// omits [state], [redis], [http], [shards], [upgrade], [tls] and raft.replace_after while they have their defaults.
+// omits [state], [redis], [http], [shards], [upgrade], [tls], raft.replace_after and limits.inflight_wait
+// while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {

@@ -73,7 +73,7 @@ func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result
 }
 
 func (g *Group) runRead(ctx context.Context, c *pooledCall) (Result, error) {
-	if err := g.awaitAdmission(ctx, c, false); err != nil {
+	if err := g.awaitAdmission(ctx, ctx, c, false); err != nil {
 		return Result{}, err
 	}
 	g.drive.Read(&c.Call)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -30,6 +32,7 @@ const (
 	viaLeader loadRoute = iota
 	viaFollower
 	viaGoClient
+	viaRedis
 )
 
 // writeLoad is a set of callers, and the results that they must get.
@@ -52,6 +55,8 @@ type loadScenario struct {
 	shards int
 	lease  time.Duration // 0 means 15 s
 	holder loadRoute
+	// hasLimits applies the runbook's settings. Renewals are then rejected like other writes, so there are no leases.
+	hasLimits bool
 	// event, if set, is called 15 s after the start.
 	event func(*loadRun)
 }
@@ -134,7 +139,7 @@ func (s loadScenario) run(t *testing.T) {
 		if s.holder == viaGoClient { // replies on one connection keep their order, so a renewal would wait for the load's
 			holder = r.cluster.Client(nettest.Dialer(t))
 		}
-		for id := range 10 {
+		for id := 0; id < 10 && !s.hasLimits; id++ {
 			holders.Go(func() {
 				for ticks := time.Tick(s.lease / 3); holding.Err() == nil; <-ticks {
 					_, err := r.renew.Call(t.Context(), holder, loadArgs{Key: loadKey, ID: id})
@@ -191,7 +196,12 @@ func (r *loadRun) service() server.Service {
 // start starts the cluster, and finds the leader of loadKey's group.
 func (r *loadRun) start() {
 	t := r.t
-	c := servertest.Start(t, r.service(), 3, func(c *config.Config) { c.Shards.Count = r.shards })
+	c := servertest.Start(t, r.service(), 3, func(c *config.Config) {
+		c.Shards.Count = r.shards
+		if r.hasLimits {
+			c.Limits.InflightCommands, c.Limits.InflightWait = 20, 10*time.Millisecond
+		}
+	})
 	if r.shards > 0 {
 		time.Sleep(12 * time.Second) // the leaders of the shards have settled
 	}
@@ -257,6 +267,10 @@ func (r *loadRun) generate(l writeLoad, outcomes *loadOutcomes) {
 
 func (r *loadRun) write(l writeLoad, id int) error {
 	args := loadArgs{loadKey, int(loadCost.Milliseconds()), id}
+	if l.via == viaRedis {
+		return r.writeOverRedis(args)
+	}
+
 	ctx := r.t.Context()
 	if l.timeout > 0 {
 		var cancel context.CancelFunc
@@ -269,6 +283,24 @@ func (r *loadRun) write(l writeLoad, id int) error {
 	}
 	_, err := command.Call(ctx, r.caller(l.via), args)
 	return err
+}
+
+// writeOverRedis sends a write to the leader on a new connection. Any error but OVERLOADED counts as an unknown outcome.
+func (r *loadRun) writeOverRedis(args loadArgs) error {
+	conn, err := nettest.Dial(r.t, r.leader.ClientAddr().String())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	reply, err := resptest.New(conn).Do(fmt.Sprintf("work %s %d %d", args.Key, args.Milliseconds, args.ID), time.Minute)
+	switch {
+	case reply == ":0":
+		return nil
+	case strings.HasPrefix(reply, "-OVERLOADED "):
+		return node.ErrOverloaded
+	}
+	return fmt.Errorf("%w: reply %q, error %v", node.ErrUnknown, reply, err)
 }
 
 // check compares the outcomes of a load with its bounds, and with the IDs of the applied writes.

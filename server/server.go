@@ -297,6 +297,7 @@ func (s *Server) nodeOptions() node.Options {
 		EntryBytes:          int(c.Limits.Entry),
 		InflightCommands:    c.Limits.InflightCommands,
 		InflightBytes:       c.Limits.InflightBytes,
+		InflightWait:        c.Limits.InflightWait,
 		Logger:              b.Logger,
 		Machines:            s.newMachine,
 		CheckStorage:        s.checkStoredTypes,

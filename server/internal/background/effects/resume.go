@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -43,6 +44,6 @@ func (r *Runner) propose(ctx context.Context, g *node.Group, e *effect, command 
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	_, err := g.Propose(ctx, command)
+	_, err := g.Propose(private.Of(g).WithoutInflightWait(ctx), command)
 	return err
 }

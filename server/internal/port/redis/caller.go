@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -67,7 +68,7 @@ func (c *connection) notifyDisconnectIn(ctx context.Context, db databaseRef) err
 		return err
 	}
 	for {
-		_, err := c.backend.Execute(ctx, request)
+		_, err := c.backend.Execute(private.Of(group).WithoutInflightWait(ctx), request)
 		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
 			return err
 		}

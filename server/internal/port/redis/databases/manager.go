@@ -222,7 +222,7 @@ func (m *Manager) propose(ctx context.Context, name string, args ...string) (res
 	for i, arg := range args {
 		rawArgs[i] = []byte(arg)
 	}
-	result, err := m.first.Propose(ctx, wire.AppendCommand(nil, name, rawArgs))
+	result, err := m.first.Propose(private.Of(m.first).WithoutInflightWait(ctx), wire.AppendCommand(nil, name, rawArgs))
 	return textOf(result), err
 }
 
