@@ -16,11 +16,17 @@ type emptySnapshotHook struct {
 	// hasWrites is set once a write has succeeded. Only the apply stage uses it.
 	hasWrites bool
 	hasWarned atomic.Bool
+	// isFieldless is set if Connect encodes a state without fields. Its snapshots are known to be empty, so the first write warns.
+	isFieldless bool
 }
 
 func (h *emptySnapshotHook) afterApply(command, response []byte) {
 	if typed.Is(command) && !typed.IsUpgrade(command) && !typed.IsError(response) {
 		h.hasWrites = true
+	}
+	if h.isFieldless && h.hasWrites && h.hasWarned.CompareAndSwap(false, true) {
+		h.log.Warn("the state has no fields, so snapshots are empty, and a restart loses any data that writes keep elsewhere; " +
+			"see \"Data outside the state\" in docs/state-warnings.md")
 	}
 }
 

@@ -33,9 +33,9 @@ type hookedMachine struct {
 	watches *watch.Hook
 	// effects reports the backlog of each outbox to the effect runner.
 	effects *effects.Hook
-	// outcomes records whether each write succeeded, and checks the record during replay.
+	// outcomes records the outcome and the result of each write, and checks the record during replay.
 	outcomes *outcomes.Hook
-	// emptySnapshot warns of a Snapshot method that saves nothing.
+	// emptySnapshot warns of snapshots that save nothing.
 	emptySnapshot *emptySnapshotHook
 
 	// dropped lists the state fields that a newer version of the service added. After a rollback, Restore skips them if they are unset.
@@ -62,8 +62,9 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}
-	if s.service.hasOwnSnapshots {
-		hooked.emptySnapshot = &emptySnapshotHook{log: s.backend.Logger.With("group", group)}
+	isFieldless := s.types != nil && !s.service.isDurable && s.types.State.IsEmptyStruct()
+	if s.service.hasOwnSnapshots || isFieldless {
+		hooked.emptySnapshot = &emptySnapshotHook{log: s.backend.Logger.With("group", group), isFieldless: isFieldless}
 	}
 	if store, ok := machine.(typed.StoreAdapter); ok {
 		store.AfterOpen(func() { hooked.afterLoad(nil) })

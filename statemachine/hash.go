@@ -58,6 +58,17 @@ func (m *machine) checksum(sum func(*value.Type, reflect.Value) value.Digest) va
 	return sum(m.stateType, reflect.ValueOf(m.state).Elem())
 }
 
+// Losses implements typed.Machine.
+func (m *machine) Losses() (losses []string, work int) {
+	if m.stateType == nil {
+		return nil, 0
+	}
+	if m.freezer.LockForRead() {
+		defer m.freezer.Unlock()
+	}
+	return m.stateType.Losses(reflect.ValueOf(m.state).Elem(), m.isBacked)
+}
+
 var _ value.Indexed = stored{}
 
 // Entries implements value.Indexed.

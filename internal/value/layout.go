@@ -89,6 +89,9 @@ func (l *Layout) add(t *Type, added map[*Type]int) int {
 	return at
 }
 
+// IsEmptyStruct reports whether the type is a struct without fields.
+func (l Layout) IsEmptyStruct() bool { return l[0].Form == formStruct && len(l[0].Fields) == 0 }
+
 // Validate checks a layout that was read from a file or from the network. The other functions rely on it.
 func (l Layout) Validate() error {
 	if len(l) == 0 {

@@ -11,12 +11,15 @@ import (
 type tagOptions struct {
 	quoted, omitEmpty, omitZero bool
 	inURL                       string // the field's connect tag; see RawTag
+	// isUnchecked is set by the tag snapshot:"unchecked", which hides the field from Type.Losses. It has its own key, because
+	// argument types reject unknown connect tags.
+	isUnchecked bool
 }
 
 func tagOptionsOf(f reflect.StructField) tagOptions {
 	options := strings.Split(f.Tag.Get("json"), ",")[1:]
 	return tagOptions{quoted: slices.Contains(options, "string"), omitEmpty: slices.Contains(options, "omitempty"),
-		omitZero: slices.Contains(options, "omitzero"), inURL: f.Tag.Get("connect")}
+		omitZero: slices.Contains(options, "omitzero"), inURL: f.Tag.Get("connect"), isUnchecked: f.Tag.Get("snapshot") == "unchecked"}
 }
 
 // quotedType returns the type of the value that the option "string" puts inside a JSON string, or nil. The option applies to

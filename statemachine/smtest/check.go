@@ -64,7 +64,8 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //
 // Check logs how often each command was applied, rejected and skipped, and warns about likely mistakes. These include
 // writes that are skipped when commands share Meta.Index, a Restore that cannot handle short reads, and a Store that
-// keeps uncommitted changes after Close. [Pedantic] turns these three into failures.
+// keeps uncommitted changes after Close. [Pedantic] turns these three into failures. Like a node, it also warns of
+// shared pointers and time zones in a state that Connect encodes.
 //
 // Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
 // synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
@@ -211,6 +212,9 @@ func (c *check) compareCopies() (err error) {
 	}
 	if err == nil {
 		err = c.explainRestore(c.restore(first))
+	}
+	if err == nil {
+		err = c.advise("snapshots", first.losses())
 	}
 	if err == nil && !c.isSimulated {
 		err = c.orRareDifference(c.read(first))

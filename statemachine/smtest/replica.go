@@ -156,7 +156,7 @@ const orders = 200
 func (r *replica) write() (_ []byte, err error) {
 	var snapshot bytes.Buffer
 	if err := guarded(func() error { return r.machine.Snapshot(&snapshot) }); err != nil {
-		return nil, fmt.Errorf("smtest: Snapshot%s of %s: %w", r.methodPlace("Snapshot"), r.name, err)
+		return nil, fmt.Errorf("smtest: the snapshot%s of %s: %w", r.methodPlace("Snapshot"), r.name, err)
 	}
 	return snapshot.Bytes(), nil
 }

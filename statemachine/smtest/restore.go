@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -37,7 +38,7 @@ func (c *check) restore(first *replica) (at int, err error) {
 		return at, err
 	}
 	if err := guarded(func() error { return write(&snapshot) }); err != nil {
-		return at, fmt.Errorf("smtest: Snapshot after %d commands: %w", at, err)
+		return at, fmt.Errorf("smtest: the snapshot after %d commands: %w", at, err)
 	}
 	if err := restored.restore(snapshot.Bytes()); err != nil {
 		return at, err
@@ -103,6 +104,16 @@ func (c *check) explainRestore(at int, failure error) error {
 	}
 	return fmt.Errorf("%w\nThe commands depend on something that a snapshot does not preserve, such as slices or maps that share memory, "+
 		"the capacity of a slice, or a comparison of times with ==. Store each value in one place, and compare times with Equal", failure)
+}
+
+// losses returns the warnings that a node would give for the replica's state.
+func (r *replica) losses() error {
+	if m, ok := r.machine.(typed.Machine); ok {
+		if losses, _ := m.Losses(); len(losses) > 0 {
+			return errors.New(strings.Join(losses, "\n"))
+		}
+	}
+	return nil
 }
 
 // changeByRead describes a read that changes a field, or returns "". That alone is no mistake: the field may be a cache.

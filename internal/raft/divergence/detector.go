@@ -20,6 +20,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/system/executable"
+	"github.com/connectraft/connect/internal/system/warnings"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -49,6 +50,8 @@ type Host interface {
 
 // Detector starts the exchanges for all groups of a node, one at a time.
 type Detector struct {
+	// Warnings receives the results of checkLosses. It must be set before Run is called.
+	Warnings *warnings.List
 	// Wake starts the next round early. The node signals it when a group has caught up.
 	Wake     chan struct{}
 	commands uint64 // checksum of the command declarations
@@ -81,6 +84,7 @@ func (d *Detector) Run(ctx context.Context, eachGroup func(visit func(*Group))) 
 			if !g.drive.CaughtUp.Load() || !g.Machine.used.Load() || ctx.Err() != nil {
 				return
 			}
+			g.checkLosses()
 			if peers := g.peersToCompare(); len(peers) > 0 {
 				sleep(ctx, groupPause+time.Duration(g.compareWith(ctx, peers))*responsePause)
 			}
@@ -108,6 +112,8 @@ type Group struct {
 	drive    *drive.Group // only read
 	program  uint64       // caches Checksums.Program; owned by the apply stage
 	queued   atomic.Int32 // see inspectionsMax
+	// lossesCheckedAt is the applied index of the last checkLosses. Only Detector.Run uses it.
+	lossesCheckedAt uint64
 
 	mu sync.Mutex
 	// peers holds the results by replica ID. Invariant: it contains only members of the group.

@@ -1,0 +1,155 @@
+package value
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+	"unsafe"
+)
+
+// These describe what a snapshot does not preserve. The argument is the type of the value.
+const (
+	sharedLoss = "shares a %v with another part of the state, and a restart from a snapshot makes two independent copies of it. " +
+		"Store it once, and refer to it by key"
+	cycleLoss = "closes a cycle at a %v, so snapshots will fail. Refer to it by key"
+	zoneLoss  = "has a %v with a time zone, and a restart from a snapshot changes it to UTC. Store UTC, and convert it after each lookup"
+)
+
+// Losses describes the parts of a state that its encoding does not preserve: shared pointers and Go maps, cycles and time zones. It
+// samples about as many values as [Type.Digest], and returns that number. v must be addressable. If isOnDisk is set, it reads no
+// [Sorted].
+func (t *Type) Losses(v reflect.Value, isOnDisk bool) (losses []string, work int) {
+	if !t.containsKind(map[*Type]bool{}, kindPointer, kindMap, kindTime) {
+		return nil, 0
+	}
+	defer func() { _ = recover() }() // as in digest
+
+	f := lossFinder{digester: digester{sizes: map[*Type]digestSize{}}, isOnDisk: isOnDisk,
+		targets: map[ancestor]targetState{}, found: map[loss]bool{}}
+	f.visit(t, address(v), digestValues, location{in: t})
+
+	for l := range f.found {
+		losses = append(losses, l.String())
+	}
+	slices.Sort(losses)
+	return losses, f.work
+}
+
+// lossFinder samples a state with the budget rules of a digester. Unlike a digest, the sample may differ between replicas.
+type lossFinder struct {
+	digester
+	isOnDisk bool
+	targets  map[ancestor]targetState
+	found    map[loss]bool
+}
+
+// targetState records how a value has been reached.
+type targetState uint8
+
+const (
+	unseen   targetState = iota
+	inSlice              // it is an element of a slice
+	visiting             // a pointer or a map refers to it, and the finder is inside it
+	visited              // a pointer or a map refers to it
+)
+
+// location is the innermost struct field that contains a value. field is nil if there is none, and in is then the state's type.
+type location struct {
+	in    *Type
+	field *field
+}
+
+type loss struct {
+	location
+	format string
+	of     *Type
+}
+
+func (l loss) String() string {
+	where := l.in.goType.String()
+	if l.field != nil {
+		where += "." + l.in.goType.Field(l.field.index).Name
+	}
+	return where + " " + fmt.Sprintf(l.format, l.of.goType) + ". See \"What a snapshot loses\" in docs/state-warnings.md"
+}
+
+func (f *lossFinder) visit(t *Type, at unsafe.Pointer, budget int, where location) {
+	f.work++
+	switch t.kind {
+	case kindTime:
+		// A zone such as Europe/London has no offset in winter.
+		_, offset := (*time.Time)(at).Zone()
+		if _, end := (*time.Time)(at).ZoneBounds(); offset != 0 || !end.IsZero() {
+			f.found[loss{where, zoneLoss, t}] = true
+		}
+	case kindStruct:
+		share := (budget - f.sizeOf(t).fixed) / max(1, f.sizeOf(t).dynamic)
+		for i := range t.fields {
+			if field := &t.fields[i]; !field.tag.isUnchecked {
+				f.visit(field.Type, unsafe.Add(at, field.offset), share, location{t, field})
+			}
+		}
+	case kindPointer, kindMap:
+		f.visitReference(t, at, budget, where)
+	case kindSlice, kindArray, kindSorted:
+		f.visitElements(t, at, budget, where)
+	}
+}
+
+// visitReference visits the target of a pointer or a Go map, unless it has been reached before.
+func (f *lossFinder) visitReference(t *Type, at unsafe.Pointer, budget int, where location) {
+	target := ancestor{of: t, at: t.variable(at).UnsafePointer()}
+	if t.kind == kindPointer {
+		target.of = t.elem
+	}
+
+	switch {
+	case target.at == nil || target.of.size == 0: // empty values may have one address
+	case f.targets[target] == visiting:
+		f.found[loss{where, cycleLoss, target.of}] = true
+	case f.targets[target] != unseen:
+		f.found[loss{where, sharedLoss, target.of}] = true
+	default:
+		f.targets[target] = visiting
+		f.visitElements(t, at, budget, where)
+		f.targets[target] = visited
+	}
+}
+
+// visitElements visits the target of a pointer, or as many elements of a collection as the budget allows.
+func (f *lossFinder) visitElements(t *Type, at unsafe.Pointer, budget int, where location) {
+	if isScalar := t.elem.kind < kindTime; isScalar || budget <= 0 {
+		return
+	}
+
+	v := t.variable(at)
+	switch {
+	case t.kind == kindPointer:
+		f.visit(t.elem, v.UnsafePointer(), budget-1, where)
+	case t.kind == kindMap:
+		picks, elem := min(v.Len(), budget/f.entrySize(t)), reflect.New(t.elem.goType).Elem()
+		for i, iter := 0, v.MapRange(); i < picks && iter.Next(); i++ {
+			elem.SetIterValue(iter)
+			f.visit(t.elem, address(elem), budget/picks-1, where)
+		}
+	case t.kind != kindSorted:
+		f.sampled(v.Len(), f.entrySize(t), budget, func(i, share int) uint64 {
+			// Slices often share elements that never change, so only a pointer to an element counts.
+			element := ancestor{of: t.elem, at: address(v.Index(i))}
+			if f.targets[element] > inSlice {
+				f.found[loss{where, sharedLoss, t.elem}] = true
+			}
+			f.targets[element] = max(f.targets[element], inSlice)
+			f.visit(t.elem, element.at, share-1, where)
+			return 0
+		})
+	case !f.isOnDisk:
+		count, entry := t.sorted(at).(Indexed).Entries()
+		f.sampled(count, f.entrySize(t), budget, func(i, share int) uint64 {
+			_, elem := entry(i)
+			f.visit(t.elem, address(elem), share-1, where)
+			return 0
+		})
+	}
+}

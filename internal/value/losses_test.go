@@ -1,0 +1,102 @@
+package value_test
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+type wallet struct {
+	Balance int
+	Parent  *wallet
+}
+
+type recursiveList []recursiveList
+
+type wallets struct {
+	First      *wallet
+	List, Copy []wallet
+	ByID       map[int]*wallet
+	ByNumber   map[int]*wallet
+	Table      statemachine.Map[int, *wallet]
+	Markers    []*struct{}
+	Due        []time.Time
+	Nested     recursiveList
+	Immutable  []*wallet `snapshot:"unchecked"`
+}
+
+func TestLosses(t *testing.T) {
+	t.Parallel()
+	london, err := time.LoadLocation("Europe/London")
+	if err != nil {
+		t.Fatal(err)
+	}
+	due := func(zone *time.Location) func(*wallets) {
+		return func(s *wallets) { s.Due = []time.Time{{}, time.Date(2027, 1, 1, 0, 0, 0, 0, zone)} }
+	}
+	fill := func(s *wallets, count int, second func(*wallet) *wallet) {
+		s.ByID, s.ByNumber = map[int]*wallet{}, map[int]*wallet{}
+		for i := range count {
+			s.ByID[i] = new(wallet)
+			s.ByNumber[i] = second(s.ByID[i])
+		}
+	}
+	same, clone := func(w *wallet) *wallet { return w }, func(w *wallet) *wallet { return new(*w) }
+
+	for name, test := range map[string]struct {
+		change func(*wallets)
+		want   string
+	}{
+		"two maps":             {func(s *wallets) { fill(s, 1, same) }, "wallets.ByNumber shares a value_test.wallet"},
+		"two sampled maps":     {func(s *wallets) { fill(s, 2000, same) }, "wallets.ByNumber shares"}, // about 50 common samples
+		"one map twice":        {func(s *wallets) { fill(s, 0, same); s.ByNumber = s.ByID }, "shares a map[int]"},
+		"a Map":                {func(s *wallets) { s.Table.Set(1, s.First) }, "wallets.Table shares"},
+		"pointer before slice": {func(s *wallets) { s.First = &s.List[1] }, "wallets.List shares"},
+		"pointer after slice":  {func(s *wallets) { s.ByID = map[int]*wallet{1: &s.List[1]} }, "wallets.ByID shares"},
+		"cycle":                {func(s *wallets) { s.First.Parent = &wallet{Parent: s.First} }, "wallet.Parent closes a cycle"},
+		"fixed zone":           {due(time.FixedZone("CET", 3600)), "wallets.Due has a time.Time with a time zone"},
+		"zone without offset":  {due(london), "time zone"},
+
+		"UTC":             {due(time.UTC), ""},
+		"equal copies":    {func(s *wallets) { fill(s, 100_000, clone) }, ""},
+		"shared slice":    {func(s *wallets) { s.Copy = s.List }, ""},
+		"cycle of slices": {func(s *wallets) { s.Nested = recursiveList{nil}; s.Nested[0] = s.Nested }, ""},
+		"empty values":    {func(s *wallets) { s.Markers = []*struct{}{{}, {}} }, ""},
+		"tagged":          {func(s *wallets) { s.Immutable = []*wallet{s.First, s.First} }, ""},
+	} {
+		state := &wallets{First: new(wallet), List: make([]wallet, 2)}
+		test.change(state)
+		codec, err := value.Of(reflect.TypeFor[wallets]())
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		losses, work := codec.Losses(reflect.ValueOf(state).Elem(), false)
+		if len(losses) != min(1, len(test.want)) || !strings.Contains(strings.Join(losses, ""), test.want) {
+			t.Errorf("%s: got %q, want %q", name, losses, test.want)
+		}
+		if work == 0 || work > 1<<15 {
+			t.Errorf("%s: read %d values, want 1 to 32,768", name, work)
+		}
+	}
+}
+
+func TestUncheckedTagKeepsTheStoredType(t *testing.T) {
+	t.Parallel()
+	type state struct{ Plan *wallet }
+	before, _ := value.Of(reflect.TypeFor[state]())
+	{
+		type state struct {
+			Plan *wallet `snapshot:"unchecked"`
+		}
+		after, _ := value.Of(reflect.TypeFor[state]())
+		if !reflect.DeepEqual(before.Layout(), after.Layout()) || value.Form(before.Go()) != value.Form(after.Go()) {
+			t.Errorf("the tag changed %v to %v", before.Layout(), after.Layout())
+		}
+	}
+}
