@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -25,7 +26,10 @@ import (
 type Cluster struct {
 	harness.Cluster[*Node] // Nodes[i] has id i+1, unless Become or Forget was called
 	Dir                    string
-	t                      testing.TB
+	// MayWarn allows the nodes to log warnings about their state. Otherwise such a warning fails the test.
+	MayWarn bool
+
+	t testing.TB
 }
 
 // Node is one process of a cluster.
@@ -66,12 +70,23 @@ func NewWith(t testing.TB, binary, id string, members []harness.Member, extra st
 	t.Cleanup(func() {
 		for _, n := range c.Nodes {
 			c.Kill(n)
+			c.rejectWarnings(n)
 		}
 		if t.Failed() {
 			c.ShowLogs()
 		}
 	})
 	return c
+}
+
+// rejectWarnings fails the test if any run of a node has logged an unexpected warning about its state.
+func (c *Cluster) rejectWarnings(n *Node) {
+	log, _ := os.ReadFile(n.Log) // the node may never have started
+	for line := range strings.Lines(string(log)) {
+		if strings.Contains(line, `"state warning"`) && !c.MayWarn {
+			c.t.Errorf("node %d logged: %s", n.ID, line)
+		}
+	}
 }
 
 // Add adds joining nodes to the configuration without starting them.

@@ -46,6 +46,7 @@ func newDrill(t *testing.T, r *row) *drill {
 			d.file("node-{id}.crt"), d.file("node-{id}.key"), d.file("ca.crt"), d.file("users.toml"))
 	}
 	d.Cluster = proctest.New(t, proctest.Self(t), cmp.Or(r.nodes, 3), config)
+	d.MayWarn = true // some services have deliberate bugs
 	d.must(os.Symlink(d.Config, d.file("cluster.toml")))
 	d.flags = " --config " + overview.ShellQuote(d.file("cluster.toml"))
 	if r.secure {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/system/warnings"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
@@ -26,6 +27,7 @@ var (
 	// writes maps the characters of a test log to a command and its response.
 	writes = map[rune][2][]byte{
 		'+': {add, {0}},
+		'7': {add, {0, 7}},
 		'-': {add, failure},
 		'.': {typed.Tick(), nil},
 		'S': {transaction, txn.AppendResponses(nil, []txn.Response{{Bytes: []byte{0}}})},
@@ -60,6 +62,7 @@ func (n *fakeNode) open(binary uint64) *Recorder {
 	if err != nil {
 		panic(err)
 	}
+	r.Forms, r.Warnings = map[string]uint64{"add": 1}, &warnings.List{Logger: r.log}
 	return r
 }
 
@@ -115,6 +118,37 @@ func TestReplay(t *testing.T) {
 				n.expect(t, run.binary, run.log, run.stopsAt)
 			}
 		})
+	}
+}
+
+func TestChangedResultsWarn(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir()}
+	for _, run := range []struct {
+		what     string
+		binary   uint64
+		log      string
+		warnings int
+	}{
+		{"the first run", 1, ".", 0},
+		{"a restart records what a crash has left unrecorded", 1, ". +7", 0},
+		{"the results have changed places", 2, ". 7+ 7", 1},
+		{"the rollback is not compared with the replay of binary 2", 1, ". +7 +", 0},
+		{"an accepted binary changes an outcome", 1, ". +7 -", 1},
+	} {
+		r := n.open(run.binary)
+		stoppedAt := n.apply(r.NewHook(1), run.log)
+		r.Close()
+		if got := r.Warnings.All(); len(got) != run.warnings || stoppedAt != 0 {
+			t.Errorf("%s: got %q and a stop at %d, want %d warnings and no stop", run.what, got, stoppedAt, run.warnings)
+		}
+	}
+}
+
+// Release 0.9 reads the checksum of the responses as an entry with index 0, which it skips like any other entry outside its log.
+func TestResponsesAreAnEntryOfRelease09(t *testing.T) {
+	const want = "\x00\x04\x03\x02\x01\x00" + "\x05\x09\x00\x00\x00\x01\x80"
+	if got := appendEntry(nil, 5, 9, 0x01020304, []byte{0x80}); string(got) != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -196,7 +230,7 @@ func TestLimitsKeepNewestEntries(t *testing.T) {
 func BenchmarkAfterApply(b *testing.B) {
 	r := (&fakeNode{dir: b.TempDir()}).open(1)
 	r.Stop()
-	h, response := r.NewHook(1), []byte{0}
+	h, response := r.NewHook(1), []byte{0, 7}
 	b.ReportAllocs()
 	for meta := (statemachine.Meta{Index: 1}); b.Loop(); meta.Index++ {
 		_ = h.AfterApply(meta, add, response)

@@ -59,6 +59,7 @@ func TestFirstUpgradedNodeStopsWithItsDataIntact(t *testing.T) {
 	deploy(old)
 	expect("count", ":2")
 
+	c.MayWarn = true
 	t.Setenv(OverrideVariable, regexp.MustCompile(OverrideVariable + `=(\w+)`).FindStringSubmatch(reason)[1])
 	deploy(strict)
 	awaitStatus("The diverged members run different binaries")
