@@ -94,9 +94,17 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 		return err
 	}
 	s.warnOfUnusedStore(dir)
-	if s.types = s.service.storedTypes(); s.types != nil {
-		s.record, err = stored.Admit(dir, s.types, data, s.backend.Logger)
+	if s.types = s.service.storedTypes(); s.types == nil {
+		return nil
 	}
+	if s.record, err = stored.Admit(dir, s.types, data, s.backend.Logger); err != nil {
+		return err
+	}
+
+	if err := s.record.CheckRestored(dir, s.types, data, s.backend.Warnings); err != nil {
+		s.backend.Logger.Warn("cannot compare this program's types with those of the restored backup", "error", err)
+	}
+	s.backend.StoredTypes, err = json.Marshal(s.record.Types)
 	return err
 }
 

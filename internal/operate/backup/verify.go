@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// Summary describes the contents of a backup.
+// Summary describes the contents of a backup. It omits Header.Types, which reports and control files do not need.
 type Summary struct {
 	Header
 	Groups []Content // in file order
@@ -51,6 +51,7 @@ func Link(w io.Writer, r io.Reader, previous uint64) (*Summary, error) {
 
 func (b *Reader) verify(onGroupStart func(*Group)) (*Summary, error) {
 	s := &Summary{Header: b.Header()}
+	s.Types = nil
 	err := b.Each(func(g *Group) error {
 		if onGroupStart != nil {
 			onGroupStart(g)

@@ -63,6 +63,9 @@ type Header struct {
 	Shards int `json:"shards,omitempty"`
 	// IsRecovered marks the output of connect recover, in which parts of a group's log can follow its state.
 	IsRecovered bool `json:"recovered,omitempty"`
+	// Types holds the source's stored.Types in a full backup of a typed service, unless the header would then exceed one frame.
+	// Releases up to 0.9 neither set nor read it.
+	Types json.RawMessage `json:"types,omitempty"`
 }
 
 // Position identifies an entry in the log of a group.
@@ -110,6 +113,10 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	b.crc = checksum(0, head)
 	if err := b.write(head); err != nil {
 		return nil, err
+	}
+
+	if text, _ := json.Marshal(h); len(text) > dataBytes { // putJSON reports an error
+		h.Types = nil
 	}
 	return b, b.putJSON(kindHeader, h)
 }

@@ -298,6 +298,11 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if types := b.Header().Types; types != nil {
+		if err := vfs.ReplaceFile(vfs.OS{}, filepath.Join(w.Dir, datadir.Restoring, datadir.BackupTypes), types); err != nil {
+			return err
+		}
+	}
 	if b.Header().IsRecovered { // log ranges follow the snapshots
 		w.session = 0
 	}

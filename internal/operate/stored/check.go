@@ -42,6 +42,9 @@ const (
 	doubtful                   // the value is older than the record
 )
 
+// foundIn precedes the location in a finding's message.
+const foundIn = ", found in "
+
 // findingsMax bounds how many findings are reported.
 const findingsMax = 8
 
@@ -157,7 +160,7 @@ func (c *check) addFinding(subject, problem, types, in string, group, index uint
 		f.confidence = doubtful
 	}
 	if c.found[f] == "" {
-		c.found[f] = fmt.Sprintf("%s (%s), found in %s %d of group %d", problem, types, in, index, group)
+		c.found[f] = fmt.Sprintf("%s (%s)"+foundIn+"%s %d of group %d", problem, types, in, index, group)
 		c.order = append(c.order, f)
 	}
 }

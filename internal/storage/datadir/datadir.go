@@ -14,6 +14,9 @@ const (
 	Snap = "snap"
 	// Unread, followed by a group's ID, is a directory in Snap that keeps a snapshot which was only partly restored.
 	Unread = "unread-"
+	// BackupTypes is a file with the backup.Header.Types of a restored backup. It is in Snap, so that it is published and retired
+	// together with the data that it describes.
+	BackupTypes = Snap + "/backup-types"
 	// Segment is the suffix of the WAL's segments, and Superblock is the prefix of the two copies of its superblock.
 	Segment    = ".wal"
 	Superblock = "superblock."

@@ -57,6 +57,9 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) error {
 	h.Lagging, h.Partial = !b.catchUp(r.Context()), req.Partial
 	h.Shards, _ = private.Of(a.backend.Node).ShardCatalog().Sharding()
 	a.addHistory(&h)
+	if !b.isIncremental {
+		h.Types = a.backend.StoredTypes
+	}
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
 		return nil // the caller disconnected
