@@ -26,16 +26,23 @@ var (
 	newerRandom = &hazard{write | read, true, "is a random source", passRandom,
 		"uuid.New uuid.NewV4 uuid.NewV7 crypto/mldsa.GenerateKey crypto/mldsa.PrivateKey.Sign"}
 	jsonMapOrder = &hazard{write | read, true, "encodes Go maps in random order", "Pass the option json.Deterministic(true).", ""}
+
+	// processorMath lists the functions that are not rounded exactly. They use assembly or fused multiply-add on some processors.
+	processorMath = &hazard{write, true, "rounds differently on different processors",
+		"Use integers or math/big, or compute the value in the caller and pass it in the arguments.",
+		`math.Pow math.Exp* math.Log math.Log10 math.Log1p math.Log2 math.Sin* math.Cos* math.Tan* math.Asin* math.Acos* math.Atan*
+		math.Hypot math.Cbrt math.Erf* math.Gamma math.Lgamma math.J0 math.J1 math.Jn math.Y0 math.Y1 math.Yn`}
 )
 
 // isAdvice reports whether an earlier release accepted the hazard.
-func (h *hazard) isAdvice() bool { return h == newerRandom || h == jsonMapOrder }
+func (h *hazard) isAdvice() bool { return h == newerRandom || h == jsonMapOrder || h == processorMath }
 
 // hazards is the table of rules for what commands call.
 var hazards = []*hazard{
 	zone,
 	concurrency,
 	newerRandom,
+	processorMath,
 	{write | read, true, "reads the local clock", "In a write, use meta.Time. In a read, return the deadline, or declare the read Volatile().",
 		"time.Now time.Since time.Until"},
 	{write | read, false, "waits on the local clock", "Store the deadline in a statemachine.Timers, or implement NextWake and Wake.",

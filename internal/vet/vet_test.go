@@ -27,6 +27,16 @@ func TestFindingsMatchWantComments(t *testing.T) {
 	}
 }
 
+func TestProcessorDependentMathIsAdvice(t *testing.T) {
+	fulltest.Only(t)
+	t.Parallel()
+	for _, f := range checkWantComments(t, "testdata/interest", "testdata/interest/interest.go") {
+		if !f.IsAdvice {
+			t.Errorf("got the error %s, want a warning", f)
+		}
+	}
+}
+
 // checkWantComments analyzes the package in dir, and compares the findings with the comments of the files. It returns the findings.
 func checkWantComments(t *testing.T, dir string, files ...string) []vet.Finding {
 	t.Helper()
