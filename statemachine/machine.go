@@ -94,8 +94,9 @@ func (m *machine) initState() error {
 	}
 	stateType, err := value.Of(v.Type().Elem())
 	if err != nil {
-		return fmt.Errorf("statemachine: cannot encode the state by reflection; export its fields, remove locks and "+
-			"other unsupported types, or implement Snapshot and Restore: %w", err)
+		return fmt.Errorf("statemachine: cannot encode the state by reflection; export its fields, remove locks, move loggers and "+
+			"other dependencies to package variables, and replace an interface by a struct with one pointer per alternative; "+
+			"or implement Snapshot and Restore: %w", err)
 	}
 	m.stateType, m.tracker = stateType, footprint.New(stateType, v.Elem())
 	m.freezer = value.NewFreezer(stateType)

@@ -17,7 +17,7 @@ const (
 var (
 	errDepth      = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", depthMax)
 	errStateDepth = fmt.Errorf("value: the state is nested deeper than %d: use a slice or a Map instead of a long linked list", stateDepthMax)
-	errCycle      = errors.New("value: the state has a cycle of pointers")
+	errCycle      = errors.New("value: the state has a cycle of pointers: refer to values by key")
 )
 
 // depthError returns the error, if any, for a composite value at a depth of at least depthMax.

@@ -86,7 +86,7 @@ func Of(t reflect.Type) (*Type, error) {
 	result := b.of(t, t.String())
 	for _, m := range b.maps { // checked last, when recursive types are complete
 		if part := m.key.invalidKeyPart(); part != nil {
-			b.reject(m.path, fmt.Sprintf("a map with keys of type %v cannot be stored", part.goType))
+			b.reject(m.path, fmt.Sprintf("a map with keys of type %v cannot be stored; use a string or an integer as the key", part.goType))
 		}
 	}
 	for _, part := range b.known {
