@@ -77,11 +77,15 @@ func (l *lane) skipBackoff() {
 	}
 }
 
+// bootstrapGrace is how long a new lane does not log that a node has no cluster UUID yet, which is normal during a bootstrap.
+const bootstrapGrace = 10 * time.Second
+
 // run keeps the lane connected until the peer's context ends.
 func (l *lane) run() {
 	ctx := l.peer.ctx
 	backoff := backoffMin
 	var detector downDetector
+	started := time.Now()
 	for ctx.Err() == nil {
 		lasted, err := l.attempt(ctx)
 		if ctx.Err() != nil {
@@ -90,7 +94,9 @@ func (l *lane) run() {
 		l.detectDown(&detector, lasted, err)
 		l.transport.reportRefusal(l.peer, err)
 		isOtherReplica := l.transport.switchToOtherReplica(l.peer, l.dialled, err)
-		if l.peer.recordFailure(l.number, l.dialled, err) {
+		if isRefusedUntilUUID(err) && time.Since(started) < bootstrapGrace {
+			l.peer.setLastError(err)
+		} else if l.peer.recordFailure(l.number, l.dialled, err) {
 			level := slog.LevelWarn
 			if err == errAbandoned || isOtherReplica || isRefusedUntilUUID(err) { // as when a node starts
 				level = slog.LevelInfo

@@ -52,8 +52,8 @@ func TestReadyzHidesClusterDetails(t *testing.T) {
 		_, body = n.Get("/readyz")
 		return strings.Contains(string(body), "run connect status for the next steps")
 	})
-	if strings.Contains(string(body), "majority") || strings.Contains(string(body), "No quorum") ||
-		!strings.Contains(read(t, n.Log), "situation=no-majority") {
+	if strings.Contains(string(body), "majority") || strings.Contains(string(body), "No quorum") {
 		t.Errorf("/readyz = %s, want the advice only in the log", body)
 	}
+	d.await("the log has the advice", func() bool { return strings.Contains(read(t, n.Log), "situation=no-majority") })
 }

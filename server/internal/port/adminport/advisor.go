@@ -28,6 +28,8 @@ const (
 	adviceEvery    = 2
 	adviceShown    = 4
 	fallbackAdvice = "run connect status for the next steps"
+	// startupGrace is how long a starting node logs no advice. A bootstrap and the first election take a few seconds.
+	startupGrace = 10 * time.Second
 )
 
 func (v *advisor) run(ctx context.Context) {
@@ -51,8 +53,11 @@ func (v *advisor) run(ctx context.Context) {
 			if ctx.Err() != nil { // the requests were canceled
 				return
 			}
-			v.publish(list, logged)
-			logged = list
+			v.publish(list)
+			if time.Since(v.port.backend.Started) >= startupGrace {
+				v.log(list, logged)
+				logged = list
+			}
 		}
 	}
 }
@@ -69,14 +74,20 @@ func (v *advisor) collect(ctx context.Context) []overview.Advice {
 	return list[:min(len(list), adviceShown)]
 }
 
-// publish logs new advice and stores the text for /readyz. Probes are unauthenticated, so if the status requires a login, the
-// text reveals nothing about other members.
-func (v *advisor) publish(list, logged []overview.Advice) {
-	lines := []string{"advice based on this node's view of the cluster:"}
+// log logs the advice that is not in logged.
+func (v *advisor) log(list, logged []overview.Advice) {
 	for _, a := range list {
 		if !slices.Contains(logged, a) {
 			v.port.backend.Logger.Warn("next step", "situation", string(a.Situation), "advice", a.Text, "command", a.Command)
 		}
+	}
+}
+
+// publish stores the text for /readyz. Probes are unauthenticated, so if the status requires a login, the
+// text reveals nothing about other members.
+func (v *advisor) publish(list []overview.Advice) {
+	lines := []string{"advice based on this node's view of the cluster:"}
+	for _, a := range list {
 		lines = append(lines, a.Lines("  "))
 	}
 	if v.port.needsLogin() || len(list) == 0 {
