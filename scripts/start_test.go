@@ -23,6 +23,7 @@ const startPrelude = `set -eux
 		http() { echo "${READYZ:-ok}"; }
 		ready() { [[ -z ${READYZ:-} ]]; }
 		leader() { ready; }
+		connect() { echo "${STATUS:-}" && false; }
 		start
 	) >"$out" 2>&1
 	lacks() { ! grep "$1" "$out"; }
@@ -50,6 +51,9 @@ func TestStart(t *testing.T) {
 			start_with new
 			test "$(grep -c 'has changed' "$out")" = 1
 			test "$(cat "$CLUSTER_DIR/bin/app")" = new`,
+		"shows warnings, whatever the cluster's health": `STATUS=$'a table\nwarning: a text' start_with old
+			test "$(grep -c '^warning: a text' "$out")" = 1
+			lacks 'a table'`,
 		"does not wait for a failed group": `READYZ='node: group failed: panic' start_with old && exit 1
 			grep 'failed on every node' "$out"
 			lacks sleeping`,

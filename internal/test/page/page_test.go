@@ -104,6 +104,14 @@ func TestUnqueriedMemberShowsNoDowntime(t *testing.T) {
 	}
 }
 
+func TestWarningIsShownOnceAsText(t *testing.T) {
+	var responses []overview.Response
+	for _, m := range []admin.Member{{ID: 1, Admin: "127.0.0.1:1"}, {ID: 2, Admin: "127.0.0.1:2"}} {
+		responses = append(responses, overview.Response{Member: m, Status: &admin.Status{Self: m, Warnings: []string{"<b>shared</b>"}}})
+	}
+	browse(t, fakeNode(t, responses), 1280).awaitText("#next", "Warning: <b>shared</b> (members: 1 2)")
+}
+
 // The watcher summary adds up all members. It is omitted if none reports watchers, as with an old release.
 func TestWatcherSummary(t *testing.T) {
 	m := admin.Membership{Group: 1, Version: 1, Voters: []admin.Member{{ID: 1, Admin: "127.0.0.1:1"}, {ID: 2, Admin: "127.0.0.1:2"}}}

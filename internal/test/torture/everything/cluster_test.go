@@ -206,7 +206,9 @@ func (r *run) await(what string, condition func() bool) {
 func (r *run) settle() {
 	r.t.Helper()
 	r.cluster.Ready()
-	r.connect("status --settled")
+	if status := r.connect("status --settled"); strings.Contains(status, "docs/state-warnings.md") {
+		r.t.Errorf("a node warns about its state:\n%s", status)
+	}
 }
 
 // connectFlags returns the flags with which the command line reaches the current members.

@@ -1,0 +1,51 @@
+package server_test
+
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Commit f0982a28 wrote the directory and the backup with example/tally/minimal. Three votes are in a snapshot and in the backup, and
+// two more are in the log.
+func TestRelease09DataOpensWithoutWarnings(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1)
+		c.Kill(0)
+		c.Dirs[0] = releasedDirectory(t, "release-0.9/minimal.zip")
+		c.Restart(0)
+		wantVotes(t, c.Servers[0], 6)
+		wantWarnings(t, c)
+
+		restoreOnlyMember(t, c, "testdata/release-0.9/minimal.backup")
+		c.Restart(0)
+		wantVotes(t, c.Servers[0], 4)
+		wantWarnings(t, c)
+	})
+}
+
+type renumberedPoll struct{ Seen, Votes map[string]int }
+
+func (*renumberedPoll) Apply(statemachine.Meta, ballot) (int, error) { return 0, nil }
+
+// These golden files have the same votes. They add the checksums of responses, and the types in the backup's header.
+func TestStoredResponsesAndBackupTypes(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1)
+		c.Kill(0)
+		c.Dirs[0] = releasedDirectory(t, "warnings/minimal.zip")
+		c.Restart(0)
+		wantWarnings(t, c)
+		restartWithLog(t, c, pollWithResult(func(votes int) int { return -votes }))
+		wantWarnings(t, c, "a replay has changed the result")
+
+		restoreOnlyMember(t, c, "testdata/warnings/minimal.backup")
+		c.RestartWith(0, server.New(func() *renumberedPoll { return new(renumberedPoll) }))
+		wantWarnings(t, c, "Votes was field 1 and is now field 2")
+	})
+}

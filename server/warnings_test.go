@@ -1,0 +1,236 @@
+package server_test
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// callAdmin returns the body of a successful response from the first node's admin port.
+func callAdmin(t *testing.T, c *servertest.Cluster, method, path string, body io.Reader) []byte {
+	t.Helper()
+	request, err := http.NewRequest(method, "http://"+c.Members[0].Admin+path, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+
+	status, response := do(t, request)
+	if status != http.StatusOK {
+		t.Fatalf("%s %s: %d %s", method, path, status, response)
+	}
+	return []byte(response)
+}
+
+// wantWarnings advances virtual time until all checks have run. The cluster must then be healthy, and each member must report
+// exactly the warnings that contain these texts.
+func wantWarnings(t *testing.T, c *servertest.Cluster, texts ...string) {
+	t.Helper()
+	time.Sleep(12 * time.Second)
+
+	var view overview.Cluster
+	if err := json.Unmarshal(callAdmin(t, c, http.MethodGet, "/v1/cluster", nil), &view); err != nil {
+		t.Fatal(err)
+	}
+	if view.Verdict != "" || len(view.Warnings) != len(texts) {
+		t.Fatalf("got the verdict %q and the warnings %v, want a healthy cluster with %q", view.Verdict, view.Warnings, texts)
+	}
+	for i, w := range view.Warnings {
+		if !strings.Contains(w.Text, texts[i]) || len(w.Members) != len(c.Servers) {
+			t.Errorf("got %v, want %q from every member", w, texts[i])
+		}
+	}
+}
+
+// aliasedPoll stores a count twice. Its Hash method turns the state digest off.
+type aliasedPoll struct {
+	First, Last *int
+	Rows        statemachine.Map[int, int]
+}
+
+func (p *aliasedPoll) Hash() uint64 { return 1 }
+
+func (p *aliasedPoll) Apply(statemachine.Meta, ballot) (int, error) {
+	p.First = new(1)
+	p.Last = p.First
+	return 1, nil
+}
+
+func TestSharedPointerWarnsBeforeTheFirstSnapshot(t *testing.T) {
+	t.Parallel()
+	for storage, nodes := range map[string]int{"memory": 1, "disk": 3} {
+		t.Run(storage, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				c := servertest.Start(t, server.New(func() *aliasedPoll { return new(aliasedPoll) }), nodes, withStorage(storage))
+				wantWarnings(t, c)
+
+				for range 2 {
+					wantVotes(t, c.Servers[0], 1)
+					wantWarnings(t, c, "aliasedPoll.Last shares")
+				}
+			})
+		})
+	}
+}
+
+type fieldlessPoll struct{}
+
+func (*fieldlessPoll) Apply(statemachine.Meta, ballot) (int, error) { return 1, nil }
+
+func TestStateWithoutFieldsWarnsOnlyInTheLog(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.New(func() *fieldlessPoll { return new(fieldlessPoll) })
+		c := servertest.Start(t, service, 1)
+		log := restartWithLog(t, c, service)
+		wantLogged(t, log, "no fields", 0)
+
+		wantVotes(t, c.Servers[0], 1)
+		wantVotes(t, c.Servers[0], 1)
+		wantWarnings(t, c)
+		wantLogged(t, log, "no fields", 1)
+	})
+}
+
+// pollWithResult is the README's service, with a function that computes the result from the count.
+func pollWithResult[R any](result func(votes int) R) server.Service {
+	return server.Typed(newPoll, statemachine.Write("apply", func(p *poll, meta statemachine.Meta, b ballot) (R, error) {
+		votes, err := p.Apply(meta, b)
+		return result(votes), err
+	}))
+}
+
+func TestReplayWarnsOfAChangedResultUntilTheRollback(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1)
+		wantVotes(t, c.Servers[0], 1)
+		wantVotes(t, c.Servers[0], 2)
+		wantWarnings(t, c)
+
+		for range 2 {
+			log := restartWithLog(t, c, pollWithResult(func(votes int) int { return 10 * votes }))
+			wantWarnings(t, c, "a replay has changed the result")
+			wantLogged(t, log, "state warning", 1)
+		}
+
+		restartWithLog(t, c, pollWithResult(func(votes int) []int { return []int{votes} })) // another type is not comparable
+		wantWarnings(t, c)
+		restartWithLog(t, c, server.New(newPoll))
+		wantWarnings(t, c)
+	})
+}
+
+type (
+	creditFirst struct {
+		Credit, Debt int
+		Rows         statemachine.Map[int, int]
+	}
+	debtFirst struct {
+		Debt, Credit int
+		Rows         statemachine.Map[int, int]
+	}
+)
+
+func (s *creditFirst) Apply(statemachine.Meta, ballot) (int, error) { s.Credit++; return s.Credit, nil }
+func (s *debtFirst) Apply(statemachine.Meta, ballot) (int, error)   { s.Credit++; return s.Credit, nil }
+
+// restoreOnlyMember stops the only node, and gives it a new directory with the data of a backup.
+func restoreOnlyMember(t *testing.T, c *servertest.Cluster, file string) {
+	t.Helper()
+	c.Kill(0)
+	c.Dirs[0] = t.TempDir()
+
+	target := restore.Target{Cluster: "test", Generation: generation.New(""), ID: 1, Voters: []uint64{1}, Dir: c.Dirs[0],
+		SegmentBytes: 2 << 20}
+	if err := errors.Join(restore.Write(t.Context(), target, []string{file}), restore.Finish(target.Dir)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRestoreWarnsOfReorderedFields(t *testing.T) {
+	t.Parallel()
+	original := func() server.Service { return server.New(func() *creditFirst { return new(creditFirst) }) }
+	reordered := func() server.Service { return server.New(func() *debtFirst { return new(debtFirst) }) }
+	for _, storage := range []string{"memory", "disk"} {
+		t.Run(storage, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				c := servertest.Start(t, original(), 1, withStorage(storage))
+				wantVotes(t, c.Servers[0], 1)
+				file := filepath.Join(t.TempDir(), "backup")
+				if err := os.WriteFile(file, callAdmin(t, c, http.MethodPost, "/v1/backup", strings.NewReader("{}")), 0o600); err != nil {
+					t.Fatal(err)
+				}
+
+				restoreOnlyMember(t, c, file)
+				c.RestartWith(0, reordered(), withStorage(storage))
+				wantWarnings(t, c, "Credit was field 1 and is now field 2")
+
+				restoreOnlyMember(t, c, file)
+				c.RestartWith(0, original(), withStorage(storage))
+				wantWarnings(t, c)
+				wantVotes(t, c.Servers[0], 2)
+
+				// The types are only advice, so their corruption must not prevent a start.
+				restoreOnlyMember(t, c, file)
+				if err := os.Truncate(filepath.Join(c.Dirs[0], datadir.BackupTypes), 10); err != nil {
+					t.Fatal(err)
+				}
+				c.RestartWith(0, original(), withStorage(storage))
+				wantVotes(t, c.Servers[0], 2)
+			})
+		})
+	}
+}
+
+func TestOnlyAStuckBootstrapLogsAdvice(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 3)
+		log := restartWithLog(t, c, server.New(newPoll))
+		for i := range c.Servers {
+			c.Kill(i)
+			c.Dirs[i] = t.TempDir()
+		}
+
+		c.Restart(0)
+		c.Restart(1)
+		time.Sleep(5 * time.Second)
+		wantLogged(t, log, "wrong cluster", 0)
+		wantLogged(t, log, "next step", 0)
+
+		await(t, "the stuck start is logged", func() bool {
+			return strings.Contains(log.String(), "wrong cluster") && strings.Contains(log.String(), "next step")
+		})
+	})
+}
+
+func TestRejectedCommandTypesNameAnAlternative(t *testing.T) {
+	t.Parallel()
+	for want, command := range map[string]statemachine.On[*poll]{
+		"one pointer per alternative": statemachine.Read("get", func(*poll, io.Reader) (int, error) { return 0, nil }),
+		"use []byte":                  statemachine.Read("get", func(*poll, *raftpb.Entry) (int, error) { return 0, nil }),
+	} {
+		_, err := server.Typed(newPoll, command).NewMachine()
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cannot be a pointer") {
+			t.Errorf("got %v, want only the advice %q", err, want)
+		}
+	}
+}
