@@ -39,6 +39,8 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 	for page, sections := range map[string][]string{
 		"backup":             {"Restore"},
 		"changing-a-service": {"Rules"},
+		"deploy":             {"Empty a data directory"},
+		"embedding":          {"A machine on a database"},
 		"errors":             {"Errors of your service"},
 		"incidents": {"A leader that does not serve", "A lost majority", "A service that has stopped", "Copy lost data back",
 			"Files changed under a node", "Links that connect and stall", "Recover without the majority", "Split brain",
@@ -48,6 +50,7 @@ func TestPagesReferencedByReleasesExist(t *testing.T) {
 		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
 		"security":           {"Locked out", "Replace the CA"},
 		"services":           {"Nodes that differ"},
+		"state-machine":      {"Broken snapshots"},
 		"tables":             {"Replace an index"},
 		"undeclared-changes": {"Divergence during a rollout", "The replay check"},
 		"upgrades":           {"Stored types"},
