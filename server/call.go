@@ -180,7 +180,7 @@ func (s *Server) Snapshot(ctx context.Context) error {
 
 // IsLeader reports whether this node is the leader of group 1, runs that group and hears its quorum. That can change at any time, so
 // use the result as a hint for where to run work, not for mutual exclusion. Implement locks as commands of the service.
-func (s *Server) IsLeader() bool { return private.Of(s.backend.DefaultGroup).IsActingLeader() }
+func (s *Server) IsLeader() bool { return s.backend.DefaultGroup.IsLeader() }
 
 // WaitReady waits until the node is ready to serve clients, as reported by /readyz. If ctx is done first, the error
 // includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine

@@ -203,7 +203,7 @@ func (r *Runner) lead(g *node.Group, term uint64) context.CancelFunc {
 // meanwhile, because canceling them would only repeat them.
 func (r *Runner) superviseWhileLeader(ctx context.Context, g *node.Group) {
 	await := func(isActing bool) bool {
-		for ctx.Err() == nil && private.Of(g).IsActingLeader() != isActing {
+		for ctx.Err() == nil && g.IsLeader() != isActing {
 			sleep(ctx, r.backend.Config.Raft.Tick/2)
 		}
 		return ctx.Err() == nil
