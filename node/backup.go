@@ -20,6 +20,10 @@ type SnapshotReader = snap.Reader
 // OpenSnapshot takes a snapshot on this node, verifies it and opens it for reading. The snapshot includes every
 // write acknowledged by any node before the call. The file is retained until the reader is closed, even if newer
 // snapshots replace it.
+//
+// The bytes are in an internal format: Connect's membership, catalog and sessions precede the output of the machine's
+// Snapshot method. Do not pass them to the machine's Restore method, which would misread them. For a backup that can be
+// restored, use [github.com/connectraft/connect/node/backup.Backup].
 func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	if err := g.catchUpSoon(ctx); err != nil {
 		return nil, err
@@ -33,6 +37,15 @@ func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	}
 	return r, err
 }
+
+// Options returns the node's options, including the defaults.
+func (n *privateNode) Options() Options { return n.options }
+
+// IsSharded reports whether package server has configured shards.
+func (o privateOptions) IsSharded() bool { return o.Shards.Count > 0 }
+
+// Validate returns the error with which Open would reject the options.
+func (o privateOptions) Validate() error { return o.withDefaults().validate() }
 
 // openNewest takes a snapshot of the applied state and opens it. A snapshot that turns out to be damaged is not opened again.
 func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {

@@ -20,7 +20,7 @@ var layers = [][]string{
 	{"node/internal"},
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},
-	{"internal/operate", "internal/vet"},
+	{"internal/operate", "internal/vet", "node/backup"},
 	{"server/internal/commands", "server/internal/request"},
 	{"server/internal"},
 	{"server"},

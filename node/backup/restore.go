@@ -1,0 +1,46 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	format "github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/node"
+)
+
+// Restore fills the data directory o.Dir, which must be empty or absent, from a full backup in a regular file. Then pass o to
+// [node.Open]. The node is the only member of every group, in a new generation that rejects the members of the old cluster.
+//
+// Call Restore on one node only, because each call creates a separate cluster. o.Members must list only that node. Its ID, address
+// and ClusterID need not be those of the backup's source.
+//
+// If the backup is truncated or corrupt, Restore fails and leaves the directory empty. If ctx ends or the process crashes, no node
+// starts on the directory until Restore has been repeated.
+func Restore(ctx context.Context, o node.Options, file string) error {
+	if err := private.Of(&o).Validate(); err != nil {
+		return err
+	}
+	if len(o.Members) > 1 {
+		return fmt.Errorf("backup: restore: Options.Members lists %d nodes, want only node %d: restore one node, then open the "+
+			"others on empty directories with Options.Join, and add them", len(o.Members), o.ID)
+	}
+
+	header, err := format.ReadHeader(format.Local{}, file)
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", file, err)
+	}
+	if header.Shards > 0 {
+		return errSharded
+	}
+
+	// A full backup needs no separate verification: Write checks each frame, and the digest before it publishes the directory.
+	target := restore.Target{Cluster: o.ClusterID, Generation: generation.New(generation.ID(header.Generation)), ID: o.ID,
+		Voters: []uint64{o.ID}, Dir: o.Dir, SegmentBytes: o.SegmentBytes}
+	if err := restore.Write(ctx, target, []string{file}); err != nil {
+		return err
+	}
+	return restore.Finish(o.Dir)
+}
