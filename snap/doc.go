@@ -6,8 +6,8 @@
 //
 //  1. [Open] the directory, and call [Store.RemoveUnfinished] to clean up after a crash.
 //  2. To save a snapshot, call [Store.Create], write the state, and call [Writer.Commit].
-//  3. To restore one, pick it from [Store.List] and read it with [Store.Load]. After a [*CorruptionError], use an older
-//     snapshot or fetch one from a peer.
+//  3. To restore one, pick the newest in [Store.List] that is not above the WAL's commit index, and read it with
+//     [Store.Load]. After a [*CorruptionError], use an older snapshot or fetch one from a peer.
 //  4. To transfer one, pass the bytes and the manifest from [Store.OpenFile] to the other node's [Store.Receive].
 //  5. Delete old snapshots with [Store.RemoveBefore].
 //
