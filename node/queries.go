@@ -1,6 +1,10 @@
 package node
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+)
 
 // queriesAtOnce bounds the reads of a group that run beside each other on a state on disk. Most of them are short, so this is how
 // many long ones there may be before others wait.
@@ -38,12 +42,12 @@ func (q *queries) do(read func()) {
 }
 
 func (q *queries) run() {
-	defer q.ended.Done()
 	for {
 		q.mu.Lock()
 		if len(q.mu.waiting) == 0 {
 			q.mu.runners--
 			q.mu.Unlock()
+			q.ended.Done()
 			return
 		}
 		read := q.mu.waiting[0]
@@ -52,7 +56,7 @@ func (q *queries) run() {
 			q.mu.waiting = nil
 		}
 		q.mu.Unlock()
-		read()
+		drive.OnUnwind(read, func() { q.pool.do(q.work) }) // after runtime.Goexit, the runner continues on another goroutine
 	}
 }
 

@@ -59,14 +59,21 @@ func (s *serial[T]) startLocked() {
 	}
 }
 
-func (s *serial[T]) drain() {
-	for {
-		items := s.nextBatch()
-		if items == nil {
-			return
+func (s *serial[T]) drain() { s.drainFrom(s.nextBatch()) }
+
+// drainFrom processes items and all later batches. If work ends the goroutine with runtime.Goexit, another goroutine continues
+// with the next value.
+func (s *serial[T]) drainFrom(items []T) {
+	defer func() {
+		if len(items) > 0 {
+			rest := items[1:]
+			s.pool.do(func() { s.drainFrom(rest) })
 		}
-		for i := range items {
-			s.work(items[i])
+	}()
+
+	for ; items != nil; items = s.nextBatch() {
+		for ; len(items) > 0; items = items[1:] {
+			s.work(items[0])
 		}
 	}
 }

@@ -48,7 +48,7 @@ func foreignFrames() (foreign []runtime.Frame) {
 		name, isOurs := strings.CutPrefix(f.Function, module)
 		switch {
 		case !panics:
-			panics = f.Function == "runtime.gopanic"
+			panics = f.Function == "runtime.gopanic" || f.Function == "runtime.Goexit"
 		case !isOurs || strings.HasPrefix(name, "example/") || strings.HasSuffix(f.File, "_test.go"):
 			foreign = append(foreign, f)
 		case strings.HasPrefix(name, "internal/raft/"):

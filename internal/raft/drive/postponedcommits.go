@@ -66,7 +66,8 @@ func (a *Applier) backlog() int64 {
 	return int64(size)
 }
 
-// errPaused interrupts applyEntries. The task can be repeated, because applied entries are skipped.
+// errPaused interrupts applyEntries between two entries, when the state lacks space or the node closes. The task can be repeated,
+// because applied entries are skipped.
 var errPaused = errors.New("apply is paused")
 
 // applyInOrder applies the entries of earlier, paused tasks, and then those of t. It retains the tasks that must wait. They are not

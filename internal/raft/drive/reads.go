@@ -164,19 +164,26 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 }
 
 // query runs a query. A panic fails only this read, because a query does not modify the state. If it stopped the group, a
-// client that retries on other nodes would stop the group on all of them.
+// client that retries on other nodes would stop the group on all of them. runtime.Goexit does stop the group.
 func (a *Applier) query(ask func([]byte) ([]byte, error), call *Call) (answer []byte, err error) {
 	if call.Observer != nil {
 		call.Observer.QueryStarted(call.ObserverID)
 		defer call.Observer.QueryEnded(call.ObserverID)
 	}
+
+	returned := false
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine query", v)
 			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
+		} else if !returned {
+			a.group.failPermanently(ErrGoexit)
+			call.Finish(Result{}, fmt.Errorf("%w: %w", ErrQueryPanic, ErrGoexit))
 		}
 	}()
-	return ask(call.Payload)
+	answer, err = ask(call.Payload)
+	returned = true
+	return answer, err
 }
 
 // finishQuery finishes a read. It returns an error if the state machine has failed.

@@ -193,10 +193,12 @@ func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
 	if err != nil || !isBlocking {
 		return w, err
 	}
+
+	abort := func() { _ = w.Abort() }
 	if a.group.DiskState != nil { // let a panic stop the group, because the on-disk state must not be committed afterwards
-		err = a.state.Snapshot(w)
+		OnUnwind(func() { err = a.state.Snapshot(w) }, abort)
 	} else {
-		err = a.group.Snapshots.writeState(a.state.Snapshot, w)
+		OnUnwind(func() { err = a.group.Snapshots.writeState(a.state.Snapshot, w) }, abort)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abort())
@@ -210,7 +212,11 @@ func (s *Snapshots) commitSnapshot(w SnapshotWriter, writeView func(io.Writer) e
 		if syncer, ok := w.(IncrementalSyncer); ok {
 			syncer.SyncIncrementally()
 		}
-		if err := s.writeState(writeView, cancelableWriter{s.group, w}); err != nil {
+
+		var err error
+		write := func() { err = s.writeState(writeView, cancelableWriter{s.group, w}) }
+		OnUnwind(func() { s.group.FailOnGoexit(write) }, func() { _ = w.Abort() })
+		if err != nil {
 			if s.group.Rebuilder.isCorruption(err) {
 				s.group.Fail(err)
 			}

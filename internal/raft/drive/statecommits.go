@@ -188,7 +188,9 @@ func (s *Snapshots) hasPins() bool {
 // index, serveConcurrently commits first, and that commit serves all waiting reads.
 func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 	if index > a.stateCommits.index.Load() {
-		if err := a.commit(); err != nil {
+		var err error
+		OnUnwind(func() { err = a.commit() }, func() { call.Finish(Result{}, ErrGroupFailed) })
+		if err != nil {
 			call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
 			return err
 		}
