@@ -16,7 +16,9 @@
 //     call [Node.Drain] and then [Node.Close].
 //
 // [Group.ChangeMembership] and [Group.TransferLeadership] reconfigure a group. [Group.Ready], [Group.Status] and
-// [Node.Subscribe] monitor it. [Group.WithLeadership] restricts writes and membership changes to the current leader.
+// [Node.Subscribe] monitor it. [Group.WithLeadership] restricts writes and membership changes to the current leader,
+// and [Group.IsLeader] selects the node for background work. Package [github.com/connectraft/connect/node/backup] backs up,
+// restores and imports a cluster.
 //
 // # Guarantees
 //
@@ -34,6 +36,9 @@
 // group 1 records which groups exist, and each node runs them with state machines from [Options.Machines]. The groups
 // share the WAL, the connections and a few event loops. An idle group sends no messages of its own and uses almost no
 // CPU.
+//
+// Each group has its own membership, so repeat a membership change for all groups. A node joins group 1 first, and
+// leaves it last.
 //
 // # Disk loss
 //

@@ -25,6 +25,9 @@ import (
 // If the change removes the leader, leadership is transferred first. If progress is not nil, it is called on the
 // caller's goroutine after each status report from the leader.
 //
+// The change affects only this group. To replace a node, add the new one to every group, first to group 1. Then remove
+// the old one from every group, last from group 1. A removal from group 1 logs a warning if other groups still have the node.
+//
 // In a sharded cluster, a member is removed only after its shard replicas have moved to other nodes. These moves
 // continue if ctx ends.
 //
@@ -45,6 +48,7 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	}
 	now := o.reportedMembership()
 	if err == nil {
+		g.warnOfOtherGroups(c.Remove, &now)
 		return now, nil
 	}
 	err = public(err)
@@ -53,6 +57,31 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	}
 	return now, &ChangeError{Phase: o.last.Phase, Now: o.reportedMembership(), Members: o.last.Members, Done: c.describeRoles(&now),
 		Begun: o.changer.Begun, Err: err}
+}
+
+// warnOfOtherGroups warns of each node that has left group 1, whose membership is now, but remains in other groups. It sees only the
+// local replicas. For a created group that has never added this node, it assumes the initial voters.
+func (g *Group) warnOfOtherGroups(removed []uint64, now *Membership) {
+	if g.id != apply.FirstGroup || g.node.options.Shards.Count > 0 {
+		return
+	}
+
+	for _, id := range removed {
+		var groups []uint64
+		for _, other := range g.node.Groups() {
+			_, isMember := other.Member(id)
+			if other.drive.CreatedAtRuntime && other.Applied() == 0 {
+				isMember = slices.Contains(replicaid.Members(other.drive.InitialMembers), id)
+			}
+			if isMember && other != g && !other.drive.Removal.NodeRemoved() { // a removed replica's membership is outdated
+				groups = append(groups, other.id)
+			}
+		}
+		if len(groups) > 0 && !now.has(id) {
+			g.log.Warn("other groups may still need the removed node for their quorum: replace it in each before you stop it; "+
+				"see \"Replace a machine\" in docs/embedding.md", "member", id, "groups", groups)
+		}
+	}
 }
 
 // operation is the membership.Environment of one call of ChangeMembership.
