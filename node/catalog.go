@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
@@ -116,6 +117,7 @@ func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	}
 	n := k.node
 	n.groups.each(func(g *Group) {
+		g.warnIfRemoved()
 		if g.drive.CreatedAtRuntime && c.Removed(g.id) {
 			k.do(jobs, g.id, func() error { return k.removeGroup(g) })
 		}
@@ -139,24 +141,30 @@ func (k *groupReconciler) do(jobs *sync.WaitGroup, group uint64, work func() err
 		return
 	}
 	jobs.Go(func() {
-		err := ErrClosed
+		err := drive.ErrGoexit // unless work returns
+		defer func() { k.finish(group, err) }()
 		select {
 		case k.turns <- struct{}{}:
+			defer func() { <-k.turns }()
 			err = work()
-			<-k.turns
 		case <-k.node.stopping:
-		}
-		k.note(group, err)
-		k.mu.Lock()
-		delete(k.mu.busy, group)
-		close(k.mu.changed)
-		k.mu.changed = make(chan struct{})
-		runs := err == nil && k.runsRemoved(group) // a failed job waits for the retry ticker
-		k.mu.Unlock()
-		if runs {
-			k.kick()
+			err = ErrClosed
 		}
 	})
+}
+
+// finish records the result of a group's job, and wakes those that wait for it.
+func (k *groupReconciler) finish(group uint64, err error) {
+	k.note(group, err)
+	k.mu.Lock()
+	delete(k.mu.busy, group)
+	close(k.mu.changed)
+	k.mu.changed = make(chan struct{})
+	runs := err == nil && k.runsRemoved(group) // a failed job waits for the retry ticker
+	k.mu.Unlock()
+	if runs {
+		k.kick()
+	}
 }
 
 // runsRemoved reports whether a group still runs although the catalog has removed it, for example because the removal came while
@@ -319,6 +327,9 @@ func (k *groupReconciler) makeMachine(group uint64) (_ statemachine.Machine, err
 // [ErrGroupExists], [ErrGroupRemoved], [ErrGroupID] and [ErrTooManyGroups] mean that the request was rejected.
 // After any other error the outcome is unknown. A retry is safe, and returns ErrGroupExists if the first attempt
 // succeeded.
+//
+// CreateGroup also returns ErrGroupExists if this node or a peer runs the group through [Node.StartGroup]. It cannot detect
+// that on a peer that is down or does not respond within five ticks, so use separate IDs for the two kinds of groups.
 func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	first, err := n.catalogGroup(id)
 	if err != nil {
@@ -330,6 +341,12 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	if g := n.Group(id); g != nil && !g.drive.CreatedAtRuntime {
 		return fmt.Errorf("node: create group %d: %w", id, ErrGroupExists)
 	}
+	// The catalog decides about a removed ID, and a context of WithLeadership must fail on a follower.
+	mayCreate := !n.reconciler.wanted.Load().Removed(id) && first.drive.CheckTerm(first.strictTermOf(ctx)) == nil
+	if mayCreate && n.Group(id) == nil && n.peerRunsGroup(id) {
+		return fmt.Errorf("node: create group %d: %w on another node", id, ErrGroupExists)
+	}
+
 	command := apply.CreateGroup(id, rand.Uint64(), n.founders(first))
 	if err := first.changeCatalog(ctx, command); err != nil {
 		return fmt.Errorf("node: create group %d: %w", id, err)
@@ -372,8 +389,8 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	})
 }
 
-// Catalog returns the IDs of all groups in the cluster, including group 1. The read is linearizable. Catalog may be
-// called on any node that runs group 1.
+// Catalog returns the IDs of group 1 and of all groups of [Node.CreateGroup], but not of other groups of [Node.StartGroup].
+// The read is linearizable. Catalog may be called on any node that runs group 1.
 func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	first, err := n.firstGroup()
 	if err == nil {

@@ -1,0 +1,178 @@
+package node_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/memnet"
+	"github.com/connectraft/connect/node"
+)
+
+// startSum starts a group through StartGroup, and waits until it is ready.
+func (c *testCluster) startSum(id, group uint64) {
+	c.t.Helper()
+	g, err := c.nodes[id].StartGroup(group, new(sum))
+	if err == nil {
+		err = g.WaitReady(background(c.t))
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func TestStartGroupWithARemovedID(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, ctx := newTestCluster(t, 1, withMachines), background(t)
+		if err := errors.Join(c.nodes[1].CreateGroup(ctx, 5), c.nodes[1].RemoveGroup(ctx, 5)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.nodes[1].StartGroup(5, new(sum)); !errors.Is(err, node.ErrGroupRemoved) {
+			t.Errorf("got %v, want ErrGroupRemoved", err)
+		}
+		c.stop(1)
+
+		// A program that starts the group before group 1 keeps its data.
+		for run := range uint64(2) {
+			var log bytes.Buffer
+			c.logTo = slog.NewTextHandler(&log, nil)
+			c.open(1)
+			c.startSum(1, 5)
+			c.serve(1)
+			if err := c.nodes[1].CreateGroup(ctx, 10+run); err != nil {
+				t.Fatal(err)
+			}
+			if got := c.addTo(1, 5, 1); got != run+1 {
+				t.Errorf("the sum is %d, want %d", got, run+1)
+			}
+
+			c.stop(1)
+			if got := strings.Count(log.String(), "ID of a removed group"); got != 1 {
+				t.Errorf("got %d warnings, want 1:\n%s", got, &log)
+			}
+		}
+	})
+}
+
+func TestCreateGroupRejectsTheIDOfAPeersGroup(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, ctx := newTestCluster(t, 1, withMachines), background(t)
+		c.startSum(1, 2)
+		c.startSum(1, 3)
+		_, _ = c.nodes[1].Group(3).Propose(ctx, []byte("panic")) // a failed replica has a history too
+		c.change(1, node.Change{Add: []node.Member{c.join(2), c.join(3)}})
+
+		for _, id := range []uint64{2, 3} {
+			if err := c.nodes[2].CreateGroup(ctx, id); !errors.Is(err, node.ErrGroupExists) {
+				t.Errorf("group %d: got %v, want ErrGroupExists", id, err)
+			}
+		}
+		if ids, err := c.nodes[2].Catalog(ctx); err != nil || len(ids) != 1 {
+			t.Errorf("the catalog is %v, %v; want only group 1", ids, err)
+		}
+
+		c.restart()
+		c.ready()
+		if err := c.nodes[2].CreateGroup(ctx, 2); err != nil {
+			t.Errorf("a log that is not running blocks CreateGroup: %v", err)
+		}
+	})
+}
+
+func TestRemovalFromGroup1WarnsOfOtherGroups(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		caller      uint64
+		changesBoth bool
+	}{{2, false}, {4, false}, {1, false}, {2, true}, {4, true}, {1, true}} {
+		t.Run(fmt.Sprintf("%+v", test), virtually(func(t *testing.T) {
+			var log bytes.Buffer
+			c := newTestCluster(t, 3, withMachines)
+			c.ready()
+			c.logTo = slog.NewTextHandler(&log, nil)
+			c.restart()
+			c.ready()
+			if err := c.nodes[2].CreateGroup(background(t), 7); err != nil {
+				t.Fatal(err)
+			}
+			c.everywhere(7, true)
+
+			add, remove := node.Change{Add: []node.Member{c.join(4)}}, node.Change{Remove: []uint64{1}}
+			c.change(2, add)
+			if test.changesBoth {
+				changeMembers(t, c.nodes[2].Group(7), add)
+				changeMembers(t, c.nodes[test.caller].Group(7), remove)
+			}
+			c.change(test.caller, remove)
+
+			c.stopAllBut(0)
+			if warns := strings.Contains(log.String(), "member=1 groups=[7]"); warns == test.changesBoth {
+				t.Errorf("warning = %v:\n%s", warns, &log)
+			}
+		}))
+	}
+}
+
+// newPartitionableCluster returns three nodes, and a function that drops all packets of one.
+func newPartitionableCluster(t *testing.T) (c *testCluster, isolate func(id uint64)) {
+	var own memnet.Network
+	c = newTestCluster(t, 0, withMachines)
+	for id := range uint64(3) {
+		c.options.Members = append(c.options.Members, node.Member{ID: id + 1, Address: own.Address()})
+	}
+
+	for _, m := range c.options.Members {
+		listener, err := own.Listen(m.Address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		host := own.Host(m.ID, m.Address)
+		c.options.PeerListener = listener
+		c.options.PeerDial = func(ctx context.Context, to string) (net.Conn, error) { return host.DialContext(ctx, "", to) }
+		c.start(m.ID)
+	}
+	t.Cleanup(func() {
+		own.Drop(nil)
+		c.stopAllBut(0)
+		time.Sleep(waitMax) // on the virtual clock, until the network's retransmissions have ended
+	})
+
+	c.ready()
+	return c, func(id uint64) { own.Drop(func(p memnet.Packet) bool { return p.Involves(id) }) }
+}
+
+func TestSilentPeerDelaysCreateGroupBriefly(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, isolate := newPartitionableCluster(t)
+		isolate(c.follower())
+		start := time.Now()
+		if err := c.nodes[c.leader()].CreateGroup(background(t), 2); err != nil || time.Since(start) > 10*tick {
+			t.Errorf("got %v after %v, want success within an election timeout", err, time.Since(start))
+		}
+	})
+}
+
+func TestIsLeaderEndsBeforeTheRoleDoes(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, isolate := newPartitionableCluster(t)
+		time.Sleep(40 * time.Second) // fast failover needs a history of heartbeats
+		leader := c.leader()
+		for id, g := range c.groups {
+			if g.IsLeader() != (id == leader) {
+				t.Errorf("node %d: IsLeader() = %v, but node %d leads", id, g.IsLeader(), leader)
+			}
+		}
+
+		isolate(leader)
+		c.within("IsLeader is false", func() bool { return !c.groups[leader].IsLeader() })
+		if role := c.groups[leader].Status().Role; role != "leader" {
+			t.Errorf("IsLeader was true until the node became a %s", role)
+		}
+	})
+}
