@@ -151,7 +151,8 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // NotReady says what to do
 				return nil, errors.New(s.NotReady)
 			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty(s): // an empty node is about to begin a new log
-				return nil, fmt.Errorf("%s; to add the node again, restart it with an empty data directory", s.NotReady)
+				return nil, fmt.Errorf("%s; to add the node again, check with connect group list that no group still needs it, "+
+					"keep a copy of its data, and restart it with an empty data directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {
 				return s, nil

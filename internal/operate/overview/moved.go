@@ -54,7 +54,8 @@ func (r *Row) movedAdvice(adminArg string) *Advice {
 	case r.addressMismatch.connected:
 		return &Advice{Situation: DirectoryCopied, Text: fmt.Sprintf("The node at %s has the data directory of member %d, "+
 			"but that member is still connected at %s. If this persists for more than 10 s, two nodes are running on copies of one "+
-			"directory: stop the duplicate, and restart the real member if it is not serving.", r.Admin, r.ID, r.addressMismatch.peer)}
+			"directory. Check which one has served as the member, then stop the duplicate and keep its directory. "+
+			"Restart the real member if it is not serving.", r.Admin, r.ID, r.addressMismatch.peer)}
 	}
 	return &Advice{Situation: MemberMoved, Text: fmt.Sprintf("Member %d has new addresses, but its peers still dial %s. "+
 		"If this persists and the member is using its own data directory (not an older copy), update its addresses:", r.ID, r.addressMismatch.peer),

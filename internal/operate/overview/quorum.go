@@ -61,8 +61,9 @@ func CheckQuorum(m *admin.Membership, responses []Response) error {
 		IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), restoreQuorumText)}
 }
 
-const restoreQuorumText = "start the missing members with their data directories. If they are already running, check the network and the " +
-	"addresses in the cluster file on every machine, including this one. " + lastResort
+const restoreQuorumText = "start the missing members with their data directories, except any that a recovery or restore has " +
+	"excluded. If they are already running, check the network and the addresses in the cluster file on every machine, " +
+	"including this one. " + lastResort
 
 // lastResort ends all advice for a leaderless cluster, after the non-destructive steps.
 const lastResort = "Only if quorum cannot be restored, see connect recover and \"A lost majority\" in docs/incidents.md"

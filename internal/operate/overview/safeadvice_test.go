@@ -107,6 +107,8 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			}
 			a[2].Status.Groups[0].Role, a[2].Status.Groups[0].NotReady = "absent", "node: removed: group 2: replaced"
 		}, "Leave it running", "[cut-off]"},
+		{"the standby is down after a failover", 1, func(a []overview.Response) { setDown(a, 1, 2, 3) },
+			"except any that a recovery or restore has excluded", "empty"},
 		{"a majority was restored by mistake", 1, func(a []overview.Response) { restored(a[:2], later); isolate(a[2:]) },
 			"only copy ... mistake ... keep a copy ... empty directory", "--wait"},
 		{"one member was restored, and the others have later writes", 1, func(a []overview.Response) {

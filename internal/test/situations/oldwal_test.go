@@ -61,6 +61,7 @@ func TestOldWALAfterRestoreWarns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newRestoreDrill(t)
+			d.MayWarn = true
 			history(d)
 			d.moveWALs("/wal", ".volume")
 			d.restore(2, 1, 2, 3)
