@@ -341,10 +341,8 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	if g := n.Group(id); g != nil && !g.drive.CreatedAtRuntime {
 		return fmt.Errorf("node: create group %d: %w", id, ErrGroupExists)
 	}
-	// The catalog decides about a removed ID, and a context of WithLeadership must fail on a follower.
-	mayCreate := !n.reconciler.wanted.Load().Removed(id) && first.drive.CheckTerm(first.strictTermOf(ctx)) == nil
-	if mayCreate && n.Group(id) == nil && n.peerRunsGroup(id) {
-		return fmt.Errorf("node: create group %d: %w on another node", id, ErrGroupExists)
+	if err := n.checkUnusedByPeers(ctx, first, id); err != nil {
+		return fmt.Errorf("node: create group %d: %w", id, err)
 	}
 
 	command := apply.CreateGroup(id, rand.Uint64(), n.founders(first))

@@ -1,10 +1,14 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
@@ -22,8 +26,27 @@ func (g *Group) warnIfRemoved() {
 	}
 }
 
-// peerRunsGroup reports whether a connected peer runs a group that its catalog has not removed. A replica that is starting or has
-// failed counts too. A log alone does not: a repair of group 1 can lose the creation of a group, and CreateGroup then adopts the log.
+// checkUnusedByPeers returns ErrGroupExists if a peer runs a group through StartGroup. It leaves all other rejections to the
+// catalog command: those of a created or removed ID, and that of a context whose leadership has ended.
+func (n *Node) checkUnusedByPeers(ctx context.Context, first *Group, id uint64) error {
+	isInCatalog := func() bool {
+		c := cmp.Or(n.reconciler.wanted.Load(), new(apply.Catalog))
+		_, exists := c.Group(id)
+		return exists || c.Removed(id)
+	}
+	if isInCatalog() || first.drive.CheckTerm(first.strictTermOf(ctx)) != nil || !n.peerRunsGroup(id) {
+		return nil
+	}
+
+	// The peer may have applied the group's creation before this node.
+	if err := first.CatchUp(ctx); err != nil || isInCatalog() {
+		return err
+	}
+	return fmt.Errorf("%w: another node runs it through StartGroup", ErrGroupExists)
+}
+
+// peerRunsGroup reports whether a connected peer runs a group. A replica that is starting or has failed counts too.
+// A log alone does not: a repair of group 1 can lose the creation of a group, and CreateGroup then adopts the log.
 //
 // The peers are queried concurrently, so silent ones delay the result by only a few ticks.
 func (n *Node) peerRunsGroup(id uint64) bool {
@@ -36,8 +59,9 @@ func (n *Node) peerRunsGroup(id uint64) bool {
 				resp, err = n.control.query(id, peer, controlRequest{Op: opMembers})
 			}
 
-			hasResponded := err == nil || resp.Code != ""
-			if hasResponded && !resp.GroupRemoved && !drive.IsAny(err, drive.ErrGroupNotRunning, drive.ErrBusy) {
+			// control.serve responds with these errors only if it has the group. Without a code, the error is local.
+			isStartingOrFailed := resp.Code != "" && drive.IsAny(err, drive.ErrNotLeader, ErrGroupFailed)
+			if err == nil || isStartingOrFailed {
 				found.Store(true)
 			}
 		})

@@ -11,8 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // startSum starts a group through StartGroup, and waits until it is ready.
@@ -81,6 +83,41 @@ func TestCreateGroupRejectsTheIDOfAPeersGroup(t *testing.T) {
 		c.ready()
 		if err := c.nodes[2].CreateGroup(ctx, 2); err != nil {
 			t.Errorf("a log that is not running blocks CreateGroup: %v", err)
+		}
+	})
+}
+
+// blockedSum blocks in Apply until release is closed.
+type blockedSum struct {
+	sum
+	release chan struct{}
+}
+
+func (s *blockedSum) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	<-s.release
+	return s.sum.Apply(meta, command)
+}
+
+func TestLaggingNodeDoesNotMistakeACreatedGroupForAStartedOne(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, ctx := newTestCluster(t, 3, withMachines), background(t)
+		c.ready()
+		leader, lagging, machine := c.leader(), c.follower(), &blockedSum{release: make(chan struct{})}
+		c.stop(lagging)
+		g, err := c.open(lagging).StartGroup(1, machine)
+		if err != nil || g.WaitReady(ctx) != nil {
+			t.Fatal("the node did not start: ", err)
+		}
+
+		time.AfterFunc(20*tick, func() { close(machine.release) })
+		c.add(leader, 1)
+		if err := c.nodes[leader].CreateGroup(ctx, 2); err != nil {
+			t.Fatal(err)
+		}
+		err = c.nodes[lagging].CreateGroup(ctx, 2)
+		known := private.Of(c.nodes[lagging]).KnownGroups()
+		if !errors.Is(err, node.ErrGroupExists) || strings.Contains(err.Error(), "StartGroup") || len(known) != 2 {
+			t.Errorf("got %v with groups %v, want the catalog's ErrGroupExists with groups 1 and 2", err, known)
 		}
 	})
 }
