@@ -91,3 +91,36 @@ func TestInflightWaitCoversTheSessionWindow(t *testing.T) {
 		allApplied(t, calls)
 	})
 }
+
+// timeoutCounter counts the timeouts that are derived from it, each of which reads its parent's deadline.
+type timeoutCounter struct {
+	context.Context
+	count int
+}
+
+func (c *timeoutCounter) Deadline() (time.Time, bool) {
+	c.count++
+	return c.Context.Deadline()
+}
+
+func TestInflightWaitStartsATimerOnlyForAQueuedWrite(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		g, session, release := startHeldGroup(t, 1)
+		expectTimers := func(want int, wantErr error) {
+			t.Helper()
+			for _, propose := range []func(context.Context, []byte) (node.Result, error){g.Propose, session.Propose} {
+				ctx := &timeoutCounter{Context: t.Context()}
+				if _, err := propose(ctx, []byte("x")); ctx.count != want || !errors.Is(err, wantErr) {
+					t.Errorf("got %d timers and error %v, want %d and %v", ctx.count, err, want, wantErr)
+				}
+			}
+		}
+
+		first := g.Go([]byte("x"))
+		expectTimers(1, node.ErrOverloaded)
+
+		close(release)
+		allApplied(t, []node.Call{first})
+		expectTimers(0, nil)
+	})
+}
