@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"time"
@@ -138,7 +139,9 @@ func (t *Transport) acceptHello(conn net.Conn) (net.Conn, hello, *peer, error) {
 		h, err = readHello(conn)
 	}
 	if err != nil {
-		t.logClosed(conn, "stranger", reasonOf(err))
+		if !errors.Is(err, io.EOF) { // a peer abandons its dials when it gets a cluster UUID, and a port check sends nothing either
+			t.logClosed(conn, "stranger", reasonOf(err))
+		}
 		return conn, hello{}, nil, err
 	}
 	reason, text := t.checkCertificate(conn, h)

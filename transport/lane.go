@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/system/private"
 )
 
@@ -77,7 +78,8 @@ func (l *lane) skipBackoff() {
 	}
 }
 
-// bootstrapGrace is how long a new lane does not log that a node has no cluster UUID yet, which is normal during a bootstrap.
+// bootstrapGrace is how long a new lane does not log what is normal during a bootstrap: a node has not started yet, or has no
+// cluster UUID yet.
 const bootstrapGrace = 10 * time.Second
 
 // run keeps the lane connected until the peer's context ends.
@@ -94,7 +96,8 @@ func (l *lane) run() {
 		l.detectDown(&detector, lasted, err)
 		l.transport.reportRefusal(l.peer, err)
 		isOtherReplica := l.transport.switchToOtherReplica(l.peer, l.dialled, err)
-		if isRefusedUntilUUID(err) && time.Since(started) < bootstrapGrace {
+		awaitsFirstStart := isRefusedDial(err) && clusterid.Parse(l.transport.clusterID()).UUID == ""
+		if isExpected := awaitsFirstStart || isRefusedUntilUUID(err); isExpected && time.Since(started) < bootstrapGrace {
 			l.peer.setLastError(err)
 		} else if l.peer.recordFailure(l.number, l.dialled, err) {
 			level := slog.LevelWarn
