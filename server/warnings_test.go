@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/generation"
@@ -59,7 +61,7 @@ func wantWarnings(t *testing.T, c *servertest.Cluster, texts ...string) {
 	}
 }
 
-// aliasedPoll stores a count twice. Its Hash method turns the state digest off.
+// aliasedPoll stores a count twice if the ballot has a name. Its Hash method turns the state digest off.
 type aliasedPoll struct {
 	First, Last *int
 	Rows        statemachine.Map[int, int]
@@ -67,9 +69,10 @@ type aliasedPoll struct {
 
 func (p *aliasedPoll) Hash() uint64 { return 1 }
 
-func (p *aliasedPoll) Apply(statemachine.Meta, ballot) (int, error) {
-	p.First = new(1)
-	p.Last = p.First
+func (p *aliasedPoll) Apply(_ statemachine.Meta, b ballot) (int, error) {
+	if p.First = new(1); b.Name != "" {
+		p.Last = p.First
+	}
 	return 1, nil
 }
 
@@ -79,6 +82,11 @@ func TestSharedPointerWarnsBeforeTheFirstSnapshot(t *testing.T) {
 		t.Run(storage, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
 				c := servertest.Start(t, server.New(func() *aliasedPoll { return new(aliasedPoll) }), nodes, withStorage(storage))
+				for range 40 { // after these, only the periodic check runs
+					if _, err := client.For[ballot, int](c.Servers[0]).Apply(t.Context(), ballot{}); err != nil {
+						t.Fatal(err)
+					}
+				}
 				wantWarnings(t, c)
 
 				for range 2 {
@@ -88,6 +96,19 @@ func TestSharedPointerWarnsBeforeTheFirstSnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFirstWriteWarnsAtOnce(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.New(func() *aliasedPoll { return new(aliasedPoll) })
+		c := servertest.Start(t, service, 1)
+		log := restartWithLog(t, c, service)
+		time.Sleep(time.Second) // the check at startup is over
+
+		wantVotes(t, c.Servers[0], 1)
+		wantLogged(t, log, "aliasedPoll.Last shares", 1)
+	})
 }
 
 type fieldlessPoll struct{}
@@ -204,17 +225,19 @@ func TestOnlyAStuckBootstrapLogsAdvice(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := servertest.Start(t, server.New(newPoll), 3)
-		log := restartWithLog(t, c, server.New(newPoll))
 		for i := range c.Servers {
 			c.Kill(i)
 			c.Dirs[i] = t.TempDir()
 		}
 
+		log := new(logBuffer)
+		c.Logger = slog.New(slog.NewTextHandler(log, nil))
 		c.Restart(0)
 		c.Restart(1)
 		time.Sleep(5 * time.Second)
 		wantLogged(t, log, "wrong cluster", 0)
 		wantLogged(t, log, "next step", 0)
+		wantLogged(t, log, "connection refused", 0)
 
 		await(t, "the stuck start is logged", func() bool {
 			return strings.Contains(log.String(), "wrong cluster") && strings.Contains(log.String(), "next step")

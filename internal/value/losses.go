@@ -36,7 +36,8 @@ func (t *Type) Losses(v reflect.Value, isOnDisk bool) (losses []string, work int
 	return losses, f.work
 }
 
-// lossFinder samples a state with the budget rules of a digester. Unlike a digest, the sample may differ between replicas.
+// lossFinder samples a state. Replicas need not agree on the sample, so unlike a digest it reads a few elements completely, rather
+// than many in part. It uses only the sizes and the work count of its digester.
 type lossFinder struct {
 	digester
 	isOnDisk bool
@@ -74,7 +75,8 @@ func (l loss) String() string {
 	return where + " " + fmt.Sprintf(l.format, l.of.goType) + ". See \"What a snapshot loses\" in docs/state-warnings.md"
 }
 
-func (f *lossFinder) visit(t *Type, at unsafe.Pointer, budget int, where location) {
+// visit checks a value. It enters no further element once f.work has reached limit.
+func (f *lossFinder) visit(t *Type, at unsafe.Pointer, limit int, where location) {
 	f.work++
 	switch t.kind {
 	case kindTime:
@@ -84,21 +86,21 @@ func (f *lossFinder) visit(t *Type, at unsafe.Pointer, budget int, where locatio
 			f.found[loss{where, zoneLoss, t}] = true
 		}
 	case kindStruct:
-		share := (budget - f.sizeOf(t).fixed) / max(1, f.sizeOf(t).dynamic)
+		share := (limit - f.work) / max(1, f.sizeOf(t).dynamic)
 		for i := range t.fields {
 			if field := &t.fields[i]; !field.tag.isUnchecked {
-				f.visit(field.Type, unsafe.Add(at, field.offset), share, location{t, field})
+				f.visit(field.Type, unsafe.Add(at, field.offset), f.work+share, location{t, field})
 			}
 		}
 	case kindPointer, kindMap:
-		f.visitReference(t, at, budget, where)
+		f.visitReference(t, at, limit, where)
 	case kindSlice, kindArray, kindSorted:
-		f.visitElements(t, at, budget, where)
+		f.visitElements(t, at, limit, where)
 	}
 }
 
 // visitReference visits the target of a pointer or a Go map, unless it has been reached before.
-func (f *lossFinder) visitReference(t *Type, at unsafe.Pointer, budget int, where location) {
+func (f *lossFinder) visitReference(t *Type, at unsafe.Pointer, limit int, where location) {
 	target := ancestor{of: t, at: t.variable(at).UnsafePointer()}
 	if t.kind == kindPointer {
 		target.of = t.elem
@@ -112,44 +114,41 @@ func (f *lossFinder) visitReference(t *Type, at unsafe.Pointer, budget int, wher
 		f.found[loss{where, sharedLoss, target.of}] = true
 	default:
 		f.targets[target] = visiting
-		f.visitElements(t, at, budget, where)
+		f.visitElements(t, at, limit, where)
 		f.targets[target] = visited
 	}
 }
 
-// visitElements visits the target of a pointer, or as many elements of a collection as the budget allows.
-func (f *lossFinder) visitElements(t *Type, at unsafe.Pointer, budget int, where location) {
-	if isScalar := t.elem.kind < kindTime; isScalar || budget <= 0 {
+// visitElements visits the target of a pointer, or the elements of a collection. It starts with the last, which are often the newest.
+func (f *lossFinder) visitElements(t *Type, at unsafe.Pointer, limit int, where location) {
+	if isScalar := t.elem.kind < kindTime; isScalar || f.work >= limit {
 		return
 	}
 
-	v := t.variable(at)
-	switch {
+	switch v := t.variable(at); {
 	case t.kind == kindPointer:
-		f.visit(t.elem, v.UnsafePointer(), budget-1, where)
+		f.visit(t.elem, v.UnsafePointer(), limit, where)
 	case t.kind == kindMap:
-		picks, elem := min(v.Len(), budget/f.entrySize(t)), reflect.New(t.elem.goType).Elem()
-		for i, iter := 0, v.MapRange(); i < picks && iter.Next(); i++ {
+		elem := reflect.New(t.elem.goType).Elem()
+		for iter := v.MapRange(); f.work < limit && iter.Next(); {
 			elem.SetIterValue(iter)
-			f.visit(t.elem, address(elem), budget/picks-1, where)
+			f.visit(t.elem, address(elem), limit, where)
 		}
 	case t.kind != kindSorted:
-		f.sampled(v.Len(), f.entrySize(t), budget, func(i, share int) uint64 {
+		for i := v.Len() - 1; i >= 0 && f.work < limit; i-- {
 			// Slices often share elements that never change, so only a pointer to an element counts.
 			element := ancestor{of: t.elem, at: address(v.Index(i))}
 			if f.targets[element] > inSlice {
 				f.found[loss{where, sharedLoss, t.elem}] = true
 			}
 			f.targets[element] = max(f.targets[element], inSlice)
-			f.visit(t.elem, element.at, share-1, where)
-			return 0
-		})
+			f.visit(t.elem, element.at, limit, where)
+		}
 	case !f.isOnDisk:
 		count, entry := t.sorted(at).(Indexed).Entries()
-		f.sampled(count, f.entrySize(t), budget, func(i, share int) uint64 {
+		for i := count - 1; i >= 0 && f.work < limit; i-- {
 			_, elem := entry(i)
-			f.visit(t.elem, address(elem), share-1, where)
-			return 0
-		})
+			f.visit(t.elem, address(elem), limit, where)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package value_test
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,8 +13,12 @@ import (
 )
 
 type wallet struct {
-	Balance int
-	Parent  *wallet
+	Balance  int
+	Parent   *wallet
+	Payments []struct {
+		At    time.Time
+		Notes []string
+	}
 }
 
 type recursiveList []recursiveList
@@ -53,7 +58,7 @@ func TestLosses(t *testing.T) {
 		want   string
 	}{
 		"two maps":             {func(s *wallets) { fill(s, 1, same) }, "wallets.ByNumber shares a value_test.wallet"},
-		"two sampled maps":     {func(s *wallets) { fill(s, 2000, same) }, "wallets.ByNumber shares"}, // about 50 common samples
+		"two sampled maps":     {func(s *wallets) { fill(s, 2000, same) }, "wallets.ByNumber shares"}, // the samples overlap
 		"one map twice":        {func(s *wallets) { fill(s, 0, same); s.ByNumber = s.ByID }, "shares a map[int]"},
 		"a Map":                {func(s *wallets) { s.Table.Set(1, s.First) }, "wallets.Table shares"},
 		"pointer before slice": {func(s *wallets) { s.First = &s.List[1] }, "wallets.List shares"},
@@ -61,6 +66,13 @@ func TestLosses(t *testing.T) {
 		"cycle":                {func(s *wallets) { s.First.Parent = &wallet{Parent: s.First} }, "wallet.Parent closes a cycle"},
 		"fixed zone":           {due(time.FixedZone("CET", 3600)), "wallets.Due has a time.Time with a time zone"},
 		"zone without offset":  {due(london), "time zone"},
+		"deep in many rows": {func(s *wallets) {
+			fill(s, 20_000, func(w *wallet) *wallet {
+				w.Payments = slices.Grow(w.Payments, 1)[:1]
+				w.Payments[0].At = time.Unix(0, 0).In(london)
+				return nil
+			})
+		}, ".At has a time.Time"},
 
 		"UTC":             {due(time.UTC), ""},
 		"equal copies":    {func(s *wallets) { fill(s, 100_000, clone) }, ""},

@@ -50,7 +50,7 @@ type Host interface {
 
 // Detector starts the exchanges for all groups of a node, one at a time.
 type Detector struct {
-	// Warnings receives the results of checkLosses. It must be set before Run is called.
+	// Warnings receives the results of Machine.warnOfLosses. It must be set before NewGroup is called.
 	Warnings *warnings.List
 	// Wake starts the next round early. The node signals it when a group has caught up.
 	Wake     chan struct{}
@@ -122,7 +122,7 @@ type Group struct {
 
 // NewGroup wraps the state machine of a group.
 func (d *Detector) NewGroup(g *drive.Group, machine statemachine.Machine, host Host) *Group {
-	wrapped := &Machine{Machine: machine, group: g.ID, log: g.Logger, caughtUp: &g.CaughtUp}
+	wrapped := &Machine{Machine: machine, group: g.ID, log: g.Logger, warnings: d.Warnings, caughtUp: &g.CaughtUp}
 	return &Group{Machine: wrapped, detector: d, host: host, drive: g}
 }
 
