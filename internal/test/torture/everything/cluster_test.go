@@ -206,7 +206,7 @@ func (r *run) await(what string, condition func() bool) {
 func (r *run) settle() {
 	r.t.Helper()
 	r.cluster.Ready()
-	if status := r.connect("status --settled"); strings.Contains(status, "docs/state-warnings.md") {
+	if status := r.connect("status --settled"); strings.Contains(status, "docs/state-warnings.md") || strings.Contains(status, "old WAL") {
 		r.t.Errorf("a node warns about its state:\n%s", status)
 	}
 }
