@@ -24,7 +24,8 @@ var errSharded = errors.New("backup: the cluster is sharded: use the commands co
 // Backup fails unless the node is a member of group 1 and of every group of [node.Node.CreateGroup]. Each group needs a quorum.
 //
 // No catalog lists the other groups of [node.Node.StartGroup], so Backup cannot see those that only other nodes run. It also omits
-// those that this node has not started or is not a member of, and logs a warning. Check that the result has the IDs that you expect.
+// those that this node has not started or is not a member of, and logs a warning. So start every group first, and check that the
+// result has the IDs that you expect.
 //
 // After an error, the output is incomplete, and [Restore] rejects it. Backup neither fsyncs nor closes w.
 func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
@@ -55,7 +56,7 @@ func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
 	for _, id := range slices.Backward(slices.Compact(ids)) {
 		r, err := openSnapshot(ctx, n, id)
 		if err != nil && mayOmit(n, id) {
-			o.Logger.Warn("the backup omits a group that this node does not replicate", "group", id, "reason", err)
+			o.Logger.Warn("the backup omits a group that this node has not started or is not a member of", "group", id, "reason", err)
 			continue
 		}
 		if err == nil {

@@ -217,15 +217,22 @@ func TestRestoreRejectsACorruptBackup(t *testing.T) {
 			flipped := bytes.Clone(intact)
 			flipped[at] ^= 1
 			for _, content := range [][]byte{intact[:at], flipped} {
+				c.ok(os.RemoveAll(o.Dir))
 				err := backup.Restore(c.ctx, o, c.file(content))
 				if _, isCorrupt := errors.AsType[*format.CorruptionError](err); !isCorrupt && !errors.Is(err, format.ErrUnknownFormat) {
 					c.Errorf("offset %d: got %v, want a corruption error", at, err)
 				}
-				if left, _ := os.ReadDir(o.Dir); len(left) > 0 {
-					c.Fatalf("offset %d: the directory contains %v", at, left)
+				if n, err := node.Open(o); err == nil {
+					c.Fatalf("offset %d: a node starts on the directory (Close: %v)", at, n.Close())
+				} else {
+					c.wantError(err, "incomplete")
 				}
 			}
 		}
+
+		c.ok(backup.Restore(c.ctx, o, c.file(intact)))
+		c.start(o, 1, 2)
+		c.backUp(1, 1, 2)
 	})
 }
 
@@ -260,6 +267,7 @@ func TestShardsAreRejected(t *testing.T) {
 		o := c.options(1)
 		c.wantError(backup.Restore(c.ctx, o, c.file(b.Bytes())), "connect backup")
 
+		c.ok(os.RemoveAll(o.Dir))
 		private.Of(&o).SetShards(placement.Config{Count: 2, Replicas: 1})
 		_, err = backup.Backup(c.ctx, c.start(o, 1), io.Discard)
 		c.wantError(err, "connect backup")

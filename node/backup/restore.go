@@ -17,8 +17,8 @@ import (
 // Call Restore on one node only, because each call creates a separate cluster. o.Members must list only that node. Its ID, address
 // and ClusterID need not be those of the backup's source.
 //
-// If the backup is truncated or corrupt, Restore fails and leaves the directory empty. If ctx ends or the process crashes, no node
-// starts on the directory until Restore has been repeated.
+// If the file is missing, truncated or corrupt, or if Restore is interrupted, no node starts on the directory, because it would
+// bootstrap an empty cluster. Call Restore again, or empty the directory to start without the data.
 func Restore(ctx context.Context, o node.Options, file string) error {
 	if err := private.Of(&o).Validate(); err != nil {
 		return err
@@ -28,6 +28,7 @@ func Restore(ctx context.Context, o node.Options, file string) error {
 			"others on empty directories with Options.Join, and add them", len(o.Members), o.ID)
 	}
 
+	restore.Reserve(o.Dir)
 	header, err := format.ReadHeader(format.Local{}, file)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", file, err)
@@ -40,6 +41,7 @@ func Restore(ctx context.Context, o node.Options, file string) error {
 	target := restore.Target{Cluster: o.ClusterID, Generation: generation.New(generation.ID(header.Generation)), ID: o.ID,
 		Voters: []uint64{o.ID}, Dir: o.Dir, SegmentBytes: o.SegmentBytes}
 	if err := restore.Write(ctx, target, []string{file}); err != nil {
+		restore.Reserve(o.Dir) // Write has removed the reservation
 		return err
 	}
 	return restore.Finish(o.Dir)
