@@ -3,6 +3,7 @@ package node_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -46,7 +47,8 @@ func (m *twoCounters) Query([]byte) ([]byte, error) {
 }
 
 func (m *twoCounters) View() func([]byte) ([]byte, error) {
-	return (&twoCounters{A: m.A, B: m.B, hook: func(string) { m.hook("View") }}).Query
+	m.hook("View")
+	return (&twoCounters{A: m.A, B: m.B, hook: func(string) { m.hook("QueryOfView") }}).Query
 }
 
 func (m *twoCounters) Snapshot(w io.Writer) error {
@@ -98,7 +100,10 @@ func (m *twoCounters) Commit(changed []statemachine.Record) error {
 	return errors.Join(err, os.WriteFile(m.path, content, 0o600))
 }
 
-func (m *twoCounters) Close() error { return nil }
+func (m *twoCounters) Close() error {
+	m.hook("Close")
+	return nil
+}
 
 // startCounters starts m as group 2 of a node.
 func (c *testCluster) startCounters(id uint64, m *twoCounters) *node.Group {
@@ -202,7 +207,7 @@ func (c *testCluster) awaitGoexit(id uint64) {
 
 func TestGoexitFailsTheGroup(t *testing.T) {
 	t.Parallel()
-	for _, method := range []string{"Apply", "Query", "View", "Commit", "Snapshot", "Freeze"} {
+	for _, method := range []string{"Apply", "Query", "View", "QueryOfView", "Commit", "Snapshot", "Freeze"} {
 		t.Run(method, virtually(func(t *testing.T) {
 			c, ctx, m := newTestCluster(t, 1, nil), background(t), exitingIn(method)
 			var isEnabled atomic.Bool
@@ -223,7 +228,7 @@ func TestGoexitFailsTheGroup(t *testing.T) {
 				want++ // the entry is committed
 			case "Query":
 				_, err = g.Read(ctx, nil, node.Linearizable)
-			case "View", "Commit":
+			case "View", "QueryOfView", "Commit":
 				_, err = g.Read(ctx, []byte("slow"), node.Linearizable)
 			default:
 				_, err = g.OpenSnapshot(ctx)
@@ -277,4 +282,30 @@ func TestGoexitAtStartupFailsTheGroup(t *testing.T) {
 		_ = c.nodes[1].RemoveGroup(background(t), 2) // may still report the failed start
 		c.everywhere(2, false)
 	}))
+}
+
+func TestCloseFinishesIfTheMachineDoesNotReturn(t *testing.T) {
+	t.Parallel()
+	for cause, exit := range map[string]func(){"Goexit": runtime.Goexit, "broken": func() { panic("broken") }} {
+		for _, method := range []string{"Commit", "Close"} {
+			t.Run(cause+method, virtually(func(t *testing.T) {
+				c := newTestCluster(t, 1, nil)
+				var isClosing atomic.Bool
+				g := c.startCounters(1, &twoCounters{hook: func(called string) {
+					if called == method && isClosing.Load() {
+						exit()
+					}
+				}})
+				increment(t, g, 3)
+
+				isClosing.Store(true)
+				err := c.nodes[1].Close()
+				if report := fmt.Sprint(err, g.Status().Failed); !strings.Contains(report, cause) {
+					t.Errorf("Close and the status report %q, want %q", report, cause)
+				}
+				c.open(1)
+				c.wantCountersAfterRestart(1, 3)
+			}))
+		}
+	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/node/internal/statestore"
 )
@@ -30,8 +31,25 @@ func (g *Group) closeState() error {
 	if g.state == nil {
 		return nil
 	}
-	if err := g.state.Close(); err != nil {
+	if err := isolate(g.state.Close); err != nil {
 		return fmt.Errorf("node %d: close the state of group %d: %w", g.node.options.ID, g.id, err)
 	}
 	return nil
+}
+
+// isolate calls f on another goroutine, so that the caller finishes closing a group or a node even if the state machine panics or
+// calls runtime.Goexit.
+func isolate(f func() error) error {
+	result := make(chan error)
+	go func() {
+		err := drive.ErrGoexit // unless f returns
+		defer func() {
+			if v := recover(); v != nil {
+				err = applyerror.OfPanic(v, "", 0)
+			}
+			result <- err
+		}()
+		err = f()
+	}()
+	return <-result
 }

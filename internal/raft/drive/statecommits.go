@@ -187,9 +187,10 @@ func (s *Snapshots) hasPins() bool {
 // serveConcurrently serves a possibly slow read outside the apply stage, from the last commit. If the read needs a later
 // index, serveConcurrently commits first, and that commit serves all waiting reads.
 func (a *Applier) serveConcurrently(call *Call, index uint64) error {
+	failCall := func() { call.Finish(Result{}, ErrGroupFailed) }
 	if index > a.stateCommits.index.Load() {
 		var err error
-		OnUnwind(func() { err = a.commit() }, func() { call.Finish(Result{}, ErrGroupFailed) })
+		OnUnwind(func() { err = a.commit() }, failCall)
 		if err != nil {
 			call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
 			return err
@@ -199,10 +200,13 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 			return a.finishQuery(call, a.Applied(), answer, err)
 		}
 	}
-	view, index := a.state.View(), a.stateCommits.index.Load()
+
+	var view func([]byte) ([]byte, error)
+	OnUnwind(func() { view = a.state.View() }, failCall)
+	committed := a.stateCommits.index.Load()
 	a.group.ApplyStage.RunQuery(func() {
 		answer, err := a.query(view, call)
-		if err = a.finishQuery(call, index, answer, err); err != nil {
+		if err = a.finishQuery(call, committed, answer, err); err != nil {
 			a.group.Fail(err)
 		}
 	})
