@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
@@ -32,6 +33,7 @@ func (r *Request) proposeKeyed(ctx context.Context) (node.Result, error) {
 			return result, err
 		case errors.Is(err, node.ErrUnknown):
 			uncertain = err
+			ctx = private.Of(r.Group).WithoutInflightWait(ctx) // a rejected retry would leave the outcome unknown
 		case isInterrupted: // it was not applied
 		case uncertain != nil:
 			return result, fmt.Errorf("%w; the retry has failed: %v", uncertain, err)
