@@ -12,7 +12,8 @@ const LearnerDown Situation = "learner-down"
 
 // learnerAdvice returns the advice for an unreachable learner, or nil. It excludes voters that are rejoining with a new disk.
 func (r *Row) learnerAdvice(m *admin.Membership, adminArg string) *Advice {
-	if m == nil || !r.isUnresponsive() || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
+	isDown := r.isUnresponsive() && (r.timedOut || !r.peerConnected)
+	if m == nil || !isDown || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
 		return nil
 	}
 	return &Advice{Situation: LearnerDown, Text: fmt.Sprintf("%s. It is a learner, so quorum is not affected. "+

@@ -146,6 +146,7 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses [
 		s.WriteRate += r.WriteRate
 		s.Bytes = max(s.Bytes, r.Bytes)
 	}
+	isLeaderHidden := s.Leader != 0 && views[s.Leader] == nil && !slices.Contains(s.Missing, s.Leader)
 	switch isAvailable := len(s.ready) > 0; {
 	case isAvailable && len(s.Missing) == 0 && len(s.ready)+mayBeRunning == len(s.Voters):
 		s.State = ShardOK
@@ -153,7 +154,7 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses [
 		s.State = ShardDegraded
 	case 2*len(s.Missing) >= len(s.Voters): // also if no replica is running, so that the voters are unknown
 		s.State, s.Leader = ShardNoQuorum, 0
-	case len(s.Missing)+mayBeRunning == len(s.Voters):
+	case len(s.Missing)+mayBeRunning == len(s.Voters), isLeaderHidden:
 		s.State = ShardUnknown
 	default:
 		s.State, s.Leader = ShardNoLeader, 0

@@ -17,10 +17,10 @@ type QuorumError struct {
 
 func (e *QuorumError) Error() string { return e.text }
 
-// CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. If a voter or a ready
+// CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. If a voter or a
 // learner reports a leader, a quorum exists: the other voters may merely be unreachable from here, or have moved.
 func CheckQuorum(m *admin.Membership, responses []Response) error {
-	if slices.ContainsFunc(responses, func(a Response) bool { return m.Has(a.Member.ID) && a.hasLeader(m.Group) }) {
+	if slices.ContainsFunc(responses, func(a Response) bool { return m.Has(a.Member.ID) && a.followsHiddenLeader(m.Group, responses) }) {
 		return nil
 	}
 

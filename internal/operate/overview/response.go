@@ -34,17 +34,19 @@ func (r *Response) IsRemoved() bool {
 		r.Status.State == admin.StateRemoved && r.Status.Summary.Groups == 0)
 }
 
-// hasLeader reports whether the member's replica of a group is ready and has a leader.
-func (r *Response) hasLeader(group uint64) bool {
+// followsHiddenLeader reports whether the member is connected to a leader of the group that has not responded itself.
+func (r *Response) followsHiddenLeader(group uint64, responses []Response) bool {
 	g := r.Group(group)
-	return g != nil && g.Leader != 0 && g.NotReady == "" && g.Failed == ""
+	isLeader := func(a Response) bool { return a.Status != nil && a.Member.ID == g.Leader }
+	return g != nil && g.Failed == "" && isPeerConnected(g.Leader, []Response{*r}) && !slices.ContainsFunc(responses, isLeader)
 }
 
 // isQuorumHidden reports whether a group has a leader although most members have timed out. That indicates a firewall between the
 // caller and these members, rather than hung processes.
 func isQuorumHidden(responses []Response, group uint64) bool {
 	others := slices.DeleteFunc(slices.Clone(responses), func(a Response) bool { return errors.Is(a.Err, ErrTimeout) })
-	return 2*len(others) <= len(responses) && slices.ContainsFunc(others, func(a Response) bool { return a.hasLeader(group) })
+	hasLeader := func(a Response) bool { return a.Group(group) != nil && a.Group(group).Leader != 0 }
+	return 2*len(others) <= len(responses) && slices.ContainsFunc(others, hasLeader)
 }
 
 // isStarting reports whether the node is still loading its data. Err then describes the progress.

@@ -23,6 +23,7 @@ func TestUnreachableMembersAreNoOutage(t *testing.T) {
 			}
 			if m := &reached.Group(1).Membership; isLearner {
 				m.Voters, m.Learners = append(m.Voters[:3], m.Voters[4]), []admin.Member{reached.Member}
+				reached.Group(1).NotReady = "catching up"
 			}
 			report := func() string {
 				rows := Rows(responses, 1)
@@ -37,5 +38,25 @@ func TestUnreachableMembersAreNoOutage(t *testing.T) {
 				t.Errorf("%v, learner %t, without a leader: got %s", err, isLearner, text)
 			}
 		}
+	}
+}
+
+// Only member 2 responds. Its replica of the shard is catching up, and member 4 is a learner.
+func TestConnectedMembersAreNotDown(t *testing.T) {
+	responses := shardedResponses(5)
+	reached := responses[1].Status
+	for _, i := range []int{0, 2, 3, 4} {
+		stopMember(&responses[i])
+		reached.Peers = append(reached.Peers, admin.Peer{ID: responses[i].Member.ID, Connected: true})
+	}
+	m := &reached.Groups[0].Membership
+	m.Voters, m.Learners = append(m.Voters[:3], m.Voters[4]), []admin.Member{responses[3].Member}
+	reached.Sharding.Stored[0].Ready = false
+
+	if state := PlacementOf(responses).Shards[0].State; state != ShardUnknown {
+		t.Errorf("the shard's state is %q, want unknown", state)
+	}
+	if advice := fmt.Sprint(Next(responses, Rows(responses, 1), 1)); strings.Contains(advice, "member remove") {
+		t.Errorf("got the advice %s", advice)
 	}
 }
