@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 const laterGeneration = "20261222081500-0123456789abcdef"
@@ -69,11 +70,32 @@ func TestCommandsFindTheLaterGeneration(t *testing.T) {
 	t.Parallel()
 	left, recovered := twoClusters(t, laterGeneration)
 	left.set(func() { left.leader, left.nodes[3].reason = 0, "no leader" })
+	expect(t, 1, "snapshot", "2", "--admin", left.address(3)) // a cluster that has merely lost its quorum
 
+	left.set(func() { left.nodes[3].reason += "; node 2 has generation " + laterGeneration })
 	r := expect(t, 0, "transfer", "2", "--admin", left.address(3))
 	if changes := recovered.changes(); len(changes) != 1 || !strings.Contains(r.stderr, "earlier generation") {
 		t.Errorf("the recovered cluster got %q; stderr: %s", changes, r.stderr)
 	}
+}
+
+// The commands depend on the reason that a real node gives for not being ready.
+func TestNodeLeftBehindLeadsToTheRecoveredCluster(t *testing.T) {
+	t.Parallel()
+	c := proctest.New(t, proctest.Build(t, "../../example/counter"), 3, "")
+	c.StartAll()
+	c.Ready()
+	for _, n := range c.Nodes {
+		c.Kill(n)
+	}
+	left, recovered := c.Nodes[0], c.Nodes[1]
+	expect(t, 0, "recover", "--apply", "--config", c.Config, recovered.Dir)
+	c.Start(recovered)
+	c.Start(left)
+
+	c.Await("a command reaches member 2 through node 1", func() bool {
+		return connect(t, "snapshot", "2", "--admin", left.Admin).code == 0
+	})
 }
 
 func TestStatusAndBackupSeeBothClusters(t *testing.T) {
@@ -84,6 +106,12 @@ func TestStatusAndBackupSeeBothClusters(t *testing.T) {
 	if r := expect(t, 1, "status", "--admin", own.address(1)); !strings.Contains(r.stderr, "split brain") {
 		t.Errorf("status: %s", r.stderr)
 	}
+	tunnel := httptest.NewServer(own.nodes[1])
+	defer tunnel.Close()
+	if r := expect(t, 1, "status", "--admin", tunnel.Listener.Addr().String()); !strings.Contains(r.stderr, "is a tunnel") {
+		t.Errorf("status through a tunnel: %s", r.stderr)
+	}
+
 	r := connect(t, "backup", "--output", "saved", "--admin", own.address(1))
 	if want := `saving the one with the UUID "other", from member 3 at ` + other.address(3); !strings.Contains(r.stderr, want) {
 		t.Errorf("backup: %s\nwant %s", r.stderr, want)
@@ -130,6 +158,15 @@ func TestRequestsForOneMemberBehindALoadBalancer(t *testing.T) {
 	expectChanges()
 	expect(t, 0, "snapshot", "1", "2", "3", roundRobin)
 	expectChanges("snapshot of 1 at 1", "snapshot of 1 at 2", "snapshot of 1 at 3")
+	requests.Store(0) // member 2 responds first
+	if r := expect(t, 0, "drain", "1", roundRobin); strings.Contains(r.stderr, "quorum") {
+		t.Errorf("drain in a healthy cluster: %s", r.stderr)
+	}
+	expect(t, 3, "drain", "2", balancer(func(r *http.Request) uint64 {
+		r.Header.Del("Connect-Member") // release 0.9 ignores it
+		return map[string]uint64{"GET": 2, "POST": 1}[r.Method]
+	}))
+
 	expect(t, 0, "log", "level", "debug", "3", roundRobin)
 	f.set(func() {
 		if got := fmt.Sprint(f.nodes[1].log.Level, ",", f.nodes[2].log.Level, ",", f.nodes[3].log.Level); got != ",,debug" {

@@ -3,11 +3,10 @@ package remote
 import (
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // The addresses that members advertise can lead to another cluster, as behind a tunnel. So an address receives only status
@@ -18,11 +17,12 @@ import (
 type identity struct {
 	member           uint64
 	uuid, generation string
-	created          time.Time
+	// notReady is why the node does not serve. A node that a recovery or restore has left behind names its peers' generation there.
+	// Nothing else distinguishes that generation from an unrelated cluster that was restored later.
+	notReady string
 
 	isForeign bool // the status was rejected
 	isCurrent bool // the status was accepted, and no connection to the address has failed since
-	hadLeader bool // this or an earlier status with the same UUID showed a leader
 }
 
 // configuredAddresses returns the admin addresses from --admin or the cluster file.
@@ -52,11 +52,8 @@ func (c *Cluster) identify(address string, s *admin.Status, isNamed bool) error 
 		err = c.checkUUID(address, s)
 	}
 
-	last := c.identityAt(address)
-	hadLeader := last.hadLeader && last.uuid == s.UUID
-	hasLeader := max(s.Summary.NoLeader, s.Summary.NotReady) < s.Summary.Groups
-	c.identities.Store(address, identity{member: s.Self.ID, uuid: s.UUID, generation: s.Generation, created: s.Created,
-		isForeign: err != nil, isCurrent: err == nil, hadLeader: hadLeader || hasLeader})
+	c.identities.Store(address, identity{member: s.Self.ID, uuid: s.UUID, generation: s.Generation, notReady: s.NotReady,
+		isForeign: err != nil, isCurrent: err == nil})
 	return err
 }
 
@@ -67,21 +64,15 @@ func (c *Cluster) checkUUID(address string, s *admin.Status) (err error) {
 		case named.uuid == "", named.isForeign:
 		case named.uuid == s.UUID:
 			return nil
-		case named.isSupersededBy(s):
-			c.Logf("warning: %s has no leader and belongs to an earlier generation; using the later one at %s", configured, address)
+		case s.Generation > named.generation && strings.Contains(named.notReady, s.Generation):
+			c.Logf("warning: %s belongs to an earlier generation; using the later one at %s", configured, address)
 			return nil
 		default:
-			err = fmt.Errorf("response is from another cluster of the same name: its UUID is %q, not %q", s.UUID, named.uuid)
+			err = fmt.Errorf("response is from another cluster or generation of the same name (UUID %q, not %q); "+
+				"to use that one, pass its address to --admin", s.UUID, named.uuid)
 		}
 	}
 	return err
-}
-
-// isSupersededBy reports whether a recovery or restore may have left the node behind. A node with a leader belongs to a working
-// cluster, of which s may be a copy, restored from a backup.
-func (i identity) isSupersededBy(s *admin.Status) bool {
-	isNewer := i.created.Truncate(time.Second).After(generation.ID(s.Generation).Time())
-	return s.Generation > i.generation && !isNewer && !i.hadLeader
 }
 
 // ClusterAt returns the cluster UUID that an address has reported, and whether any address has reported another one under the same name.
