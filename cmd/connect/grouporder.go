@@ -24,7 +24,13 @@ type groupOrder struct {
 	rest  remote.GroupRequest // for the other groups
 	last  remote.GroupRequest // for the first group, after the others; nil = none
 	named []uint64            // members that some group must have at the end
+	// grows is set if first may add voters. The other groups must then have a quorum beforehand, or the command would fail and leave
+	// the first group with a larger quorum.
+	grows bool
 }
+
+// noChange is the request that only confirms a group's membership with its leader.
+func noChange(*admin.Membership) (admin.ChangeRequest, error) { return admin.ChangeRequest{}, nil }
 
 // groupsAtOnce bounds the groups that are changed at the same time.
 const groupsAtOnce = 32
@@ -53,9 +59,7 @@ func newChange(command *cobra.Command,
 // first and leaves last, and then looks for the remaining ids in all other groups.
 func (c *cluster) checkMembers(ctx context.Context, group uint64, list []uint64,
 	has func(m *admin.Membership, id uint64) bool) error {
-	m, err := c.ChangeGroup(ctx, max(group, remote.FirstGroup), func(*admin.Membership) (admin.ChangeRequest, error) {
-		return admin.ChangeRequest{}, nil
-	})
+	m, err := c.ChangeGroup(ctx, max(group, remote.FirstGroup), noChange)
 	if err != nil {
 		return err
 	}
@@ -126,7 +130,12 @@ func (c *cluster) changeInOrder(ctx context.Context, group uint64, order groupOr
 	}
 	if len(groups) == 1 {
 		order.first, order.last = order.rest, nil
+	} else if order.grows {
+		if _, err := c.changeAll(ctx, groups, noChange); err != nil {
+			return nil, err
+		}
 	}
+
 	done := make(map[uint64]*admin.Membership)
 	if order.first != nil {
 		if done[remote.FirstGroup], err = c.ChangeGroup(ctx, remote.FirstGroup, order.first); err != nil {

@@ -90,7 +90,7 @@ nodes by only a few seconds.`}
 				return err
 			}
 			add := c.addRequest(nodes, learner)
-			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add})
+			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add, grows: true})
 		})
 	})
 }
@@ -139,7 +139,7 @@ func newMemberPromote() *cobra.Command {
 			isStranger := func(id uint64) bool { return !m.Has(id) }
 			return admin.ChangeRequest{Promote: slices.DeleteFunc(slices.Clone(list), isStranger)}, nil
 		}
-		return c.changeGroups(ctx, group, groupOrder{first: promote, rest: promote, named: list})
+		return c.changeGroups(ctx, group, groupOrder{first: promote, rest: promote, named: list, grows: true})
 	})
 }
 

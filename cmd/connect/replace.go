@@ -47,7 +47,7 @@ With multiple groups, group 1 keeps both the old and the new voter until all oth
 		}
 		replace := c.replaceRequest(old, nodes)
 		return c.changeGroups(ctx, group, groupOrder{first: keepingOld(replace, nodes), rest: replace, last: replace,
-			named: remote.IDsOf(nodes)})
+			named: remote.IDsOf(nodes), grows: !slices.Equal(old, remote.IDsOf(nodes))})
 	})
 }
 

@@ -44,14 +44,12 @@ func (d *drill) rejoinThird() {
 	d.expectOldWALs(false)
 }
 
-func newRestoreDrill(t *testing.T) *drill {
+func newParallelDrill(t *testing.T, r *row) *drill {
 	if runtime.GOOS == "windows" {
 		t.Skip("the drill needs a POSIX shell")
 	}
 	t.Parallel()
-	d := newDrill(t, &row{})
-	d.backUp()
-	return d
+	return newDrill(t, r)
 }
 
 func TestOldWALAfterRestoreWarns(t *testing.T) {
@@ -60,7 +58,8 @@ func TestOldWALAfterRestoreWarns(t *testing.T) {
 		"restored before":       func(d *drill) { d.restore(1, 1, 2, 3); d.expectOldWALs(false) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newRestoreDrill(t)
+			d := newParallelDrill(t, &row{})
+			d.backUp()
 			d.MayWarn = true
 			history(d)
 			d.moveWALs("/wal", ".volume")
@@ -73,7 +72,8 @@ func TestOldWALAfterRestoreWarns(t *testing.T) {
 
 func TestRejoinAndRecoveryAfterRestoreDoNotWarn(t *testing.T) {
 	proctest.Long(t)
-	d := newRestoreDrill(t)
+	d := newParallelDrill(t, &row{})
+	d.backUp()
 	d.restore(1, 1, 2, 3)
 	d.expectOldWALs(false)
 
