@@ -171,7 +171,8 @@ func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice)
 	const steps = " Divergence alone does not stop a member from serving clients. Restart no running member yet, because the only " +
 		"correct state may be in its memory. First read the affected data from each member, and save the values that differ. " +
 		"Then find the cause with smtest: a snapshot that loses data, a command that depends on time.Now, a random number or map " +
-		"iteration order, or a change without a declared version. Keep a copy of each data directory before you deploy the fix, " +
+		"iteration order, or a change without a declared version. A rolled-back disk has the same effect. " +
+		"Keep a copy of each data directory before you deploy the fix, " +
 		"and run \"connect status --wait --may-differ\" after each restart. Replace only data that you know to be wrong. " +
 		"See \"Nodes that differ\" in docs/services.md."
 	all, outliers := divergedMembers(rows, group)

@@ -72,7 +72,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 	case isBound && r.Generation > current:
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
 			"not, or were restored from a different backup. Each side may have the only copy of some writes. "+
-			"If the whole cluster was to be restored, back up the serving members, and follow \"Restore\" in docs/backup.md on them, "+
+			"If the whole cluster was to be restored, keep a copy of the others' data, and follow \"Restore\" in docs/backup.md on them, "+
 			"with the backup that member %[1]d was restored from. If it has taken over in a failover, send all clients to it, "+
 			"and see \"Split brain\" in docs/incidents.md. Only if member %[1]d has the wrong data, %s", r.ID, rejoinEmpty)}
 	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):

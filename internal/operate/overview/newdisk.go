@@ -199,8 +199,8 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 		return r.newIDAdvice("has lost its log, and its ID is too large for automatic rejoin", adminArg)
 	case r.hasDuplicate:
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, but the members are still connected to another node "+
-			"with the same ID. If this persists, the node with the new log is a duplicate: "+
-			"stop the duplicate.", r.ID), Command: waitCommand + adminArg, waitOnly: true}
+			"with the same ID. If this persists and a second process runs with that ID, the one with the new log is a duplicate: "+
+			"stop the duplicate, and keep its directory.", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	case r.Role == admin.StateWaiting && r.moved:
 		return &Advice{Situation: NewDiskWaiting, Text: fmt.Sprintf("Node %d has lost its log and is not at the registered address of "+
 			"member %d. If it belongs to another cluster, correct its cluster file. If the member has moved and its previous disk is "+
@@ -220,7 +220,8 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 			"admit the new one:", r.ID), Command: r.replaceCommand(adminArg)}
 	}
 	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log and will rejoin automatically; its status shows the "+
-		"progress. To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
+		"progress. A group that has no quorum without it needs its previous disk: if that is just unmounted, mount it and restart "+
+		"the node. To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 }
 
 // admitAdvice suggests admitting a new disk without waiting for replace_after. It returns nil unless the node is awaiting

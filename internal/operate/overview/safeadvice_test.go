@@ -92,7 +92,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"a diverged member has panicked", 1, func(a []overview.Response) {
 			lossyMajority(a)
 			a[2].Status.State, a[2].Status.Groups[0].Role, a[2].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
-		}, "[service-stopped] ... [members-differ]", "still serving"},
+		}, "[service-stopped] ... keep a copy ... Restart the node ... [members-differ]", "still serving"},
 		{"no majority agrees, and a member is down", 1, func(a []overview.Response) { diverge(a, 1, 2); setDown(a, 3) },
 			"Only if its data is lost, keep a copy ... empty ... [members-differ]", "still serving"},
 		{"the primary site returns after a failover", 1, func(a []overview.Response) {
@@ -114,9 +114,9 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"one member was restored, and the others have later writes", 1, func(a []overview.Response) {
 			restored(a[2:], later)
 			isolate(a[2:])
-		}, "only copy ... back up the serving members ... Only if member 3 ... keep a copy ... empty directory", "empty their"},
+		}, "only copy ... keep a copy of the others' data ... Only if member 3 ... keep a copy ... empty directory", "empty their"},
 		{"a member with a deleted log may have a group of its own", 1, func(a []overview.Response) { a[2].Status.Files.LogDeleted = true },
-			"rename it back ... connect backup ... restart", "delete the"},
+			"rename it back ... connect backup --output ... only if connect backup verify ... restart", "delete the"},
 		{"two disks are only unmounted", 1, func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },
 			"mount it ... keep a copy ... connect recover", "--apply"},
 		{"a waiting node may be a standby", 1, func(a []overview.Response) {
@@ -129,6 +129,9 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"a long command blocks all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
 		{"a long command blocks all members, and one is down", 1, func(a []overview.Response) { stall(a); setDown(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
+		{"the previous disk has a group's only copy", 1, func(a []overview.Response) {
+			a[2].Status.State, a[2].Status.NewDisk = admin.StateNotReady, true
+		}, "needs its previous disk ... mount it", "empty"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
 		{"no admission without a leader", 1, func(a []overview.Response) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
 		{"no admission while the member runs elsewhere", 1, func(a []overview.Response) {

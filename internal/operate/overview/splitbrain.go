@@ -65,7 +65,7 @@ func splitBrainAdvice(rows []Row) (list []Advice) {
 	for _, side := range all[1:] {
 		list = append(list, Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, and each may have the only copy "+
 			"of some writes. If the failover, recovery or restore was intended, send all clients to %s. If it was a mistake, send them "+
-			"to %s. Take the backup below, then stop all nodes of the side without clients, and keep a copy of their data directories. "+
+			"to %s. Try the backup below. Even if it fails, stop all nodes of the side without clients, and keep a copy of their data directories. "+
 			"To add them again and recover their writes, see \"Split brain\" in docs/incidents.md. To back up %[1]s:", names(all[0]), names(side)),
 			Command: fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, ShellQuote(leader.Admin))})
 	}

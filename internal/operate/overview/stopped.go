@@ -65,6 +65,10 @@ func addHelp(rows []Row, m *admin.Membership) {
 			}
 		}
 		r.Stop.Help = r.Stop.help(stopped > len(voters)/2) + " See \"A service that has stopped\" in docs/incidents.md."
+		if slices.ContainsFunc(rows, func(r Row) bool { return r.Divergence != "" }) {
+			r.Stop.Help = "Replicas have also diverged, and a restart can discard the only correct data. First follow the advice for that, " +
+				"and keep a copy of each data directory. " + r.Stop.Help
+		}
 	}
 }
 
