@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // Resumer is an optional interface of the body given to [Store.Receive]. It lets the sender skip the bytes that
@@ -153,7 +155,7 @@ func copyBody(f *growingFile, at, size int64, body io.Reader, startSync func()) 
 
 // syncAndVerify fsyncs f while its digest is still being computed, and then verifies it against m.
 func syncAndVerify(f *os.File, m Manifest, awaitDigest func() ([32]byte, error)) error {
-	if err := f.Sync(); err != nil {
+	if err := vfs.Flush(f.Sync); err != nil {
 		return &WriteError{Op: "sync", File: f.Name(), Err: err}
 	}
 	found, err := verifyWith(f, func(int64) ([32]byte, error) { return awaitDigest() })

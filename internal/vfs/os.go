@@ -203,9 +203,9 @@ func (o *osFile) Truncate(size int64) error { return mapError(o.f.Truncate(size)
 
 func (o *osFile) Preallocate(size int64) error { return mapError(preallocate(o.f, size)) }
 
-func (o *osFile) SyncData() error { return mapError(syncData(o.f)) }
+func (o *osFile) SyncData() error { return mapError(Flush(func() error { return syncData(o.f) })) }
 
-func (o *osFile) Sync() error { return mapError(o.f.Sync()) }
+func (o *osFile) Sync() error { return mapError(Flush(o.f.Sync)) }
 
 func (o *osFile) Size() (int64, error) {
 	info, err := o.f.Stat()

@@ -69,7 +69,7 @@ func syncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
+	err = Flush(d.Sync)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EBADF) {
 		err = nil
 	}

@@ -129,6 +129,7 @@ func MarkCorrupt(dir string) {
 func open(path string, options bbolt.Options) (db *bbolt.DB, err error) {
 	var file *os.File
 	options.Timeout = lockTimeout
+	options.NoSync = vfs.SkipFlush
 	options.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 		file, err = os.OpenFile(name, flag, mode)
 		return file, err
