@@ -3,13 +3,13 @@ package node
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // shardHost implements shards.Host. Each operation has its own goroutine, because a state machine may block it.
@@ -69,10 +69,10 @@ func (h *shardHost) DeleteShard(id uint64, done func(error)) {
 	h.do(id, done, func() error {
 		// Rename the state first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
 		path := datadir.StatePath(n.options.Dir, id)
-		if err := os.RemoveAll(path + datadir.SetAside); err != nil {
+		if err := vfs.RemoveAll(path + datadir.SetAside); err != nil {
 			return err
 		}
-		if err := os.Rename(path, path+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := (vfs.OS{}).Rename(path, path+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return errors.Join(n.directory.removeState(id), n.snaps.RemoveGroup(id))

@@ -46,7 +46,12 @@ func (OS) OpenFile(name string, flag int) (File, error) {
 }
 
 // Remove removes a file or an empty directory.
-func (OS) Remove(name string) error { return mapError(os.Remove(name)) }
+func (OS) Remove(name string) error {
+	return mapError(retryInUse(func() error { return os.Remove(name) }))
+}
+
+// RemoveAll is like os.RemoveAll. On Windows it waits briefly for files that are in use, as [OS.Remove] and [OS.Rename] do.
+func RemoveAll(path string) error { return retryInUse(func() error { return os.RemoveAll(path) }) }
 
 // Rename moves a file over newName in one step.
 func (OS) Rename(oldName, newName string) error { return mapError(rename(oldName, newName)) }

@@ -18,6 +18,9 @@ func isNoHandles(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
+// retryInUse calls change once: open files do not prevent a removal or a rename.
+func retryInUse(change func() error) error { return change() }
+
 func rename(oldName, newName string) error { return os.Rename(oldName, newName) }
 
 func lockFile(f *os.File) error {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"time"
 
 	"golang.org/x/sys/windows"
 )
@@ -13,6 +14,20 @@ func isNoSpace(err error) bool {
 }
 
 func isNoHandles(err error) bool { return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) }
+
+// retryInUse repeats a removal or a rename for about two seconds while another handle prevents it, such as that of a directory listing.
+// Windows denies access, instead of reporting a sharing violation, if the open file is the target or is inside a renamed directory.
+func retryInUse(change func() error) error {
+	const retries, interval = 200, 10 * time.Millisecond
+	for i := 0; ; i++ {
+		err := change()
+		isInUse := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
+		if !isInUse || i == retries {
+			return err
+		}
+		time.Sleep(interval)
+	}
+}
 
 // rename asks for write-through, because a directory cannot be flushed here afterwards.
 func rename(oldName, newName string) error {
@@ -25,7 +40,7 @@ func rename(oldName, newName string) error {
 		return &os.LinkError{Op: "rename", Old: oldName, New: newName, Err: err}
 	}
 	const flags = windows.MOVEFILE_REPLACE_EXISTING | windows.MOVEFILE_WRITE_THROUGH
-	if err := windows.MoveFileEx(from, to, flags); err != nil {
+	if err := retryInUse(func() error { return windows.MoveFileEx(from, to, flags) }); err != nil {
 		return &os.LinkError{Op: "rename", Old: oldName, New: newName, Err: err}
 	}
 	return nil
