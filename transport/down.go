@@ -44,8 +44,14 @@ func (d *downDetector) isUndecided() bool { return d.refusals > 0 && !d.isDown()
 
 // isRefusedDial reports whether the peer's kernel has refused a connection, or a proxy has closed it before the handshake.
 func isRefusedDial(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
-		errors.Is(err, io.EOF)
+	// Sockets on Windows return these numbers instead of the constants of package syscall.
+	const wsaAborted, wsaReset, wsaRefused = 10053, 10054, 10061
+
+	switch errno, _ := errors.AsType[syscall.Errno](err); errno {
+	case syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, wsaAborted, wsaReset, wsaRefused:
+		return true
+	}
+	return errors.Is(err, io.EOF)
 }
 
 // detectDown passes the result of an attempt to the detector, and calls the DownHandler if the peer is down. A peer that is still

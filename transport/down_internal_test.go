@@ -41,3 +41,12 @@ func TestDownDetector(t *testing.T) {
 		})
 	}
 }
+
+func TestWinsockErrorsCountAsRefusedDials(t *testing.T) {
+	const aborted, reset, timedOut, refused = 10053, 10054, 10060, 10061
+	for errno, want := range map[syscall.Errno]bool{aborted: true, reset: true, refused: true, timedOut: false} {
+		if got := isRefusedDial(os.NewSyscallError("connectex", errno)); got != want {
+			t.Errorf("isRefusedDial(%d) = %t, want %t", errno, got, want)
+		}
+	}
+}
