@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
@@ -17,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 const (
@@ -388,7 +388,7 @@ func (c *chain) fetchLog(ctx context.Context) error {
 	}
 	if err != nil {
 		c.logFailure("log backup failed%s: %v", c.asOfText(), err)
-		c.needsFull = c.needsFull || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // a full backup attempt prunes expired files
+		c.needsFull = c.needsFull || c.keep > 0 && vfs.IsNoSpace(err) // a full backup attempt prunes expired files
 		c.Reload()
 		return nil
 	}

@@ -7,13 +7,13 @@ import (
 	"io"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/timeline"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // keepName is the file that stores the last --keep value, so that a restart without the flag does not delete the history.
@@ -54,7 +54,7 @@ func (c *chain) saveRetention(ctx context.Context) {
 // the cluster is down or replaced. The exception is a full disk, which would otherwise stay full. That attempt may have
 // ended before it checked the history, so prune confirms the cluster through t, and replaces w.err if it cannot.
 func (c *chain) prune(ctx context.Context, t *backupClient, w *fullResult) error {
-	if errors.Is(w.err, syscall.ENOSPC) {
+	if vfs.IsNoSpace(w.err) {
 		w.err = cmp.Or(c.confirmCluster(ctx, t), w.err)
 	}
 	if c.lock.Confirm(ctx, 0) != nil {
@@ -66,7 +66,7 @@ func (c *chain) prune(ctx context.Context, t *backupClient, w *fullResult) error
 		return timeline.RemoveBefore(c.store, c.dir, w.number)
 	case w.err == nil && w.Taken.Before(now): // use the earlier clock, so that skew cannot delete the history
 		return timeline.Prune(c.store, c.dir, w.Taken.Add(-c.keep))
-	case w.err == nil, errors.Is(w.err, syscall.ENOSPC):
+	case w.err == nil, vfs.IsNoSpace(w.err):
 		return timeline.Prune(c.store, c.dir, now.Add(-c.keep))
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -31,6 +32,16 @@ func oldBackup(t *testing.T, cluster string) []byte {
 }
 
 func TestFullDiskPrunesOnlyAfterVerifyingCluster(t *testing.T) {
+	causes := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}
+	if runtime.GOOS == "windows" {
+		causes = []syscall.Errno{112} // ERROR_DISK_FULL
+	}
+	for _, cause := range causes {
+		t.Run(cause.Error(), func(t *testing.T) { testPruneAfter(t, cause) })
+	}
+}
+
+func testPruneAfter(t *testing.T, cause error) {
 	for name, response := range map[string][]byte{"own": oldBackup(t, "own"), "other": oldBackup(t, "other"), "down": nil} {
 		t.Run(name, func(t *testing.T) {
 			member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(response) }))
@@ -45,7 +56,7 @@ func TestFullDiskPrunesOnlyAfterVerifyingCluster(t *testing.T) {
 			defer lock.Close()
 			c := &chain{backupClient: client, dir: dir, lock: lock}
 			expired, latest := filepath.Join(dir, backup.FileName(1, true)), filepath.Join(dir, backup.FileName(2, true))
-			w := &fullResult{err: syscall.ENOSPC}
+			w := &fullResult{err: cause}
 			err = errors.Join(os.WriteFile(expired, oldBackup(t, "own"), 0o600), os.WriteFile(latest, oldBackup(t, "own"), 0o600),
 				c.loadHistory([]backup.File{{Path: latest, IsFull: true}}), c.prune(t.Context(), client, w))
 			if err != nil {
