@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -50,8 +51,10 @@ func isMissing(path string) bool {
 }
 
 // isMountPoint reports whether a directory that is not empty is a mount point. Unlike a comparison of device numbers, rmdir also
-// detects a bind mount.
-func isMountPoint(dir string) bool { return errors.Is(syscall.Rmdir(dir), syscall.EBUSY) }
+// detects a bind mount. It must not be tried on a link, which Windows would remove.
+func isMountPoint(dir string) bool {
+	return !isLink(dir) && errors.Is(syscall.Rmdir(dir), syscall.EBUSY)
+}
 
 func isLink(path string) bool {
 	_, err := os.Readlink(path)
@@ -72,7 +75,12 @@ func archive(dir string, g generation.ID) (to string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
+	if runtime.GOOS == "windows" {
+		// Windows does not rename a directory that contains an open file. That also protects the WAL of a node that starts now.
+		_ = lock.Close() // nothing was written
+	} else {
+		defer func() { err = errors.Join(err, lock.Close()) }()
+	}
 	if isMountPoint(datadir.WALPath(dir)) { // it contains at least the lock file
 		return "", errors.New("its WAL is a mount point (see \"Empty a data directory\" in docs/deploy.md)")
 	}
