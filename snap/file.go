@@ -30,7 +30,7 @@ func (s *Store) OpenFile(group, index uint64) (*File, error) {
 		return nil, err
 	}
 	path := filepath.Join(s.dir, e.id.name())
-	f, err := os.Open(path)
+	f, err := s.openSnapshot(path)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("snap: open for transfer: %w", err), s.unpin(e))
 	}

@@ -68,7 +68,7 @@ func (s *Store) load(group, index uint64, trustsReceived bool) (*Reader, error) 
 // open checks the file and passes the same descriptor to bbolt, so that the file cannot be replaced in
 // between.
 func (r *Reader) open(check func(*os.File) (Manifest, error)) error {
-	f, err := os.Open(r.path)
+	f, err := r.store.openSnapshot(r.path)
 	if err != nil {
 		return fmt.Errorf("snap: load: %w", err)
 	}

@@ -280,6 +280,33 @@ func TestReplace(t *testing.T) {
 	}
 }
 
+// TestInterruptedReplacement opens the directories that a crash on Windows can leave.
+func TestInterruptedReplacement(t *testing.T) {
+	for _, want := range []string{"old", "new"} {
+		dir := t.TempDir()
+		s := open(t, dir)
+		write(t, s, meta(5), []byte("old"))
+		path := filepath.Join(dir, filepath.Base(files(t, dir)[0]))
+		if err := os.Rename(path, path+".replacing"); err != nil {
+			t.Fatal(err)
+		}
+		if want == "new" {
+			write(t, s, meta(5), []byte("new"))
+		}
+
+		s = open(t, dir)
+		if err := s.RemoveUnfinished(); err != nil {
+			t.Fatal(err)
+		}
+		if _, stream := load(t, s, 7, 5); string(stream) != want {
+			t.Errorf("Load reads %q, want %q", stream, want)
+		}
+		if got := files(t, dir); len(got) != 1 {
+			t.Errorf("files = %q, want only the %s snapshot", got, want)
+		}
+	}
+}
+
 func TestClosedStore(t *testing.T) {
 	dir := t.TempDir()
 	s, err := snap.Open(dir, snap.Options{})

@@ -92,6 +92,9 @@ func (s *Store) discover(name string) error {
 		s.unfinished = append(s.unfinished, path)
 		return nil
 	}
+	if original, ok := strings.CutSuffix(name, replacedSuffix); ok {
+		return s.discoverReplaced(original)
+	}
 	if id, ok := parsePartialName(name); ok {
 		s.partials.discover(name, id)
 		return nil
@@ -218,7 +221,7 @@ func (s *Store) publish(temp string, e *entry) error {
 		return ErrClosed
 	}
 	id := e.id
-	if err := (vfs.OS{}).Rename(temp, filepath.Join(s.dir, id.name())); err != nil {
+	if err := s.replace(temp, id); err != nil {
 		return &WriteError{Op: "rename", File: temp, Err: err}
 	}
 	s.mu.Lock()
