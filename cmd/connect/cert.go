@@ -106,7 +106,7 @@ func (m *certGenerator) checkCluster(cfg *config.Config) error {
 
 	for _, file := range files {
 		path := remote.CertFile(m.dir, file)
-		text, err := os.ReadFile(path)
+		text, err := certs.ReadFile(path)
 		if err != nil {
 			continue // a renewal also replaces missing and unreadable files
 		}
@@ -138,8 +138,8 @@ func (m *certGenerator) generate(cfg *config.Config) error {
 
 // openAuthority loads the CA, or creates one if none exists.
 func (m *certGenerator) openAuthority() error {
-	cert, certErr := os.ReadFile(remote.CertFile(m.dir, remote.CAFile))
-	key, keyErr := os.ReadFile(remote.KeyFile(m.dir, remote.CAFile))
+	cert, certErr := certs.ReadFile(remote.CertFile(m.dir, remote.CAFile))
+	key, keyErr := certs.ReadFile(remote.KeyFile(m.dir, remote.CAFile))
 	if errors.Is(certErr, fs.ErrNotExist) && errors.Is(keyErr, fs.ErrNotExist) {
 		var pair certs.Pair
 		var err error
@@ -183,7 +183,7 @@ func (m *certGenerator) checkExisting(file, name string, hosts []string) string 
 	if _, err := os.Stat(remote.KeyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
 		return "its key is missing"
 	}
-	text, err := os.ReadFile(remote.CertFile(m.dir, file))
+	text, err := certs.ReadFile(remote.CertFile(m.dir, file))
 	if err != nil {
 		return err.Error()
 	}

@@ -193,3 +193,23 @@ func TestCertRenewalOfAnotherCluster(t *testing.T) {
 		})
 	}
 }
+
+func TestCertLimitsFileSize(t *testing.T) {
+	for _, file := range []string{
+		remote.CertFile("certs", remote.CAFile), remote.KeyFile("certs", remote.CAFile), remote.CertFile("certs", remote.ClientFile),
+	} {
+		dir := t.TempDir()
+		for _, args := range [][]string{{"init", "127.0.0.1"}, {"cert"}} {
+			if code, _, stderr := runIn(t, dir, args...); code != cli.ExitOK {
+				t.Fatal(stderr)
+			}
+		}
+		appendTo(t, file, strings.Repeat("\n", 1<<20))
+
+		code, _, stderr := runIn(t, dir, "cert")
+		wantOK := strings.Contains(file, remote.ClientFile) // an unusable certificate only causes a warning
+		if (code == cli.ExitOK) != wantOK || !strings.Contains(stderr, file) || !strings.Contains(stderr, "1 MiB") {
+			t.Errorf("%s: exit code %d and %q, want success = %t, the file and the limit", file, code, stderr, wantOK)
+		}
+	}
+}

@@ -91,21 +91,28 @@ const (
 	wantCA   = "a PEM file with the CA certificate"
 )
 
+// ReadFile reads a certificate or key file, which must be a regular file of at most 1 MiB. The error is an *fs.PathError.
+func ReadFile(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.IsDir():
+		err = errors.New("is a directory (Docker creates a directory if the source of a bind mount is missing)")
+	case !info.Mode().IsRegular() || info.Size() > fileBytesMax:
+		err = errors.New("not a regular file, or larger than 1 MiB")
+	default:
+		return os.ReadFile(path)
+	}
+	return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+}
+
 func (f Files) read() (c content, err error) {
 	for _, file := range []struct {
 		key, path, want string
 		text            *string
 	}{{"cert", f.Cert, wantCert, &c.cert}, {"key", f.Key, wantKey, &c.key}, {"ca", f.CA, wantCA, &c.ca}} {
-		info, err := os.Stat(file.path)
-		if err == nil && info.IsDir() {
-			err = errors.New("is a directory (Docker creates a directory if the source of a bind mount is missing)")
-		} else if err == nil && (!info.Mode().IsRegular() || info.Size() > fileBytesMax) {
-			err = errors.New("not a regular file, or larger than 1 MiB")
-		}
-		var text []byte
-		if err == nil {
-			text, err = os.ReadFile(file.path)
-		}
+		text, err := ReadFile(file.path)
 		if e, ok := errors.AsType[*fs.PathError](err); ok {
 			err = e.Err // the problem names the file already
 		}

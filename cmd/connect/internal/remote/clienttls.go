@@ -29,7 +29,7 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	if dir == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(CertFile(dir, CAFile))
+	text, err := certs.ReadFile(CertFile(dir, CAFile))
 	if err != nil {
 		return nil, fmt.Errorf("the client ports require TLS: %w", err)
 	}
@@ -37,8 +37,8 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", CertFile(dir, CAFile), err)
 	}
-	cert, certErr := os.ReadFile(CertFile(dir, ClientFile))
-	key, keyErr := os.ReadFile(KeyFile(dir, ClientFile))
+	cert, certErr := certs.ReadFile(CertFile(dir, ClientFile))
+	key, keyErr := certs.ReadFile(KeyFile(dir, ClientFile))
 	if err := cmp.Or(certErr, keyErr); errors.Is(err, fs.ErrNotExist) {
 		return &tls.Config{RootCAs: roots}, nil
 	} else if err != nil {
