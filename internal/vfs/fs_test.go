@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -149,6 +150,10 @@ func TestFSNames(t *testing.T) {
 
 func TestFSRemoveKeepsOpenFile(t *testing.T) {
 	eachFS(t, func(t *testing.T, fsys vfs.FS, dir string) {
+		if _, isHost := fsys.(vfs.OS); isHost && runtime.GOOS == "windows" {
+			t.Skip("Windows does not remove an open file")
+		}
+
 		name := filepath.Join(dir, "a")
 		f := open(t, fsys, name, create)
 		write(t, f, "abc", 0)
