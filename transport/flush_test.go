@@ -3,6 +3,7 @@ package transport_test
 import (
 	"context"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -100,6 +101,10 @@ func (r slowRawConn) Write(f func(fd uintptr) bool) error {
 
 // startSlow starts a node whose flushes wait for proceed after they have written, and say so before.
 func startSlow(t *testing.T) (a *testNode, written, proceed chan struct{}) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a flush never writes to the socket on Windows, which has no nonblocking write in Go")
+	}
+
 	written, proceed = make(chan struct{}, 100), make(chan struct{})
 	a = startNode(t, 1, func(o *transport.Options) {
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
