@@ -35,7 +35,11 @@ func (OS) OpenFile(name string, flag int) (File, error) {
 	if err := CheckOpenFlags(name, flag); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(name, flag, 0o600)
+	var f *os.File
+	err := retryInUse(func() (err error) { // a concurrent rename or removal holds a handle
+		f, err = os.OpenFile(name, flag, 0o600)
+		return err
+	})
 	if err != nil {
 		return nil, mapError(err)
 	}

@@ -18,8 +18,8 @@ func isNoHandles(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// retryInUse calls change once: open files do not prevent a removal or a rename.
-func retryInUse(change func() error) error { return change() }
+// retryInUse calls operation once: other handles of a file do not prevent it.
+func retryInUse(operation func() error) error { return operation() }
 
 func rename(oldName, newName string) error { return os.Rename(oldName, newName) }
 

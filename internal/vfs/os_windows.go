@@ -15,12 +15,12 @@ func isNoSpace(err error) bool {
 
 func isNoHandles(err error) bool { return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) }
 
-// retryInUse repeats a removal or a rename for about two seconds while another handle prevents it, such as that of a directory listing.
+// retryInUse repeats a file operation for about two seconds while another handle prevents it, such as that of a directory listing.
 // Windows denies access, instead of reporting a sharing violation, if the open file is the target or is inside a renamed directory.
-func retryInUse(change func() error) error {
+func retryInUse(operation func() error) error {
 	const retries, interval = 200, 10 * time.Millisecond
 	for i := 0; ; i++ {
-		err := change()
+		err := operation()
 		isInUse := errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
 		if !isInUse || i == retries {
 			return err

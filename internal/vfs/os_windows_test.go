@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,4 +35,21 @@ func TestChangeWaitsForDirectoryListing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOpenFileWaitsForExclusiveHandle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "file")
+		handle, err := windows.CreateFile(windows.StringToUTF16Ptr(name), windows.GENERIC_WRITE, 0, nil, windows.CREATE_NEW, 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Second, func() { _ = windows.CloseHandle(handle) })
+
+		f, err := OS{}.OpenFile(name, os.O_RDONLY)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = f.Close()
+	})
 }
