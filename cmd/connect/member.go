@@ -90,7 +90,7 @@ nodes by only a few seconds.`}
 				return err
 			}
 			add := c.addRequest(nodes, learner)
-			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add, grows: true})
+			return c.changeGroups(ctx, group, groupOrder{first: add, rest: add, grows: !learner})
 		})
 	})
 }

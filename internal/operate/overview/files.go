@@ -67,9 +67,9 @@ func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, adminArg string)
 	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while the member was running, "+
 		"so its writes are not durable. If the log was renamed, rename it back. If it was replaced with a copy, "+
 		"move that stale copy out of the data directory. ", r.ID)}
-	const restart = "If the log cannot be moved back, first run connect backup --output rescue.backup: a group that no peer has " +
-		"can only be restored from it. Continue only if connect backup verify passes, or connect group list shows other voters " +
-		"for every group. Then restart the member: it will copy the data from its peers. "
+	const restart = "If the log cannot be moved back, first run connect backup --output rescue.backup. If connect group list shows " +
+		"this member as the only voter of a group, keep it running until connect backup verify has passed, and restore the cluster from " +
+		"that backup. Otherwise restart the member: it will copy the data from its peers. "
 	switch {
 	case len(repairFirst) > 0:
 		a.Text += fmt.Sprintf("Do not restart this member yet, because the quorum may depend on it: repair %s first.", membersText(repairFirst))

@@ -45,7 +45,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"a log is deleted while another member has a new disk", 1, func(a []overview.Response) {
 			loseLog(a, 3)
 			a[1].Status.Files.LogDeleted = true
-		}, "repair member 3 first", "Then restart the member"},
+		}, "repair member 3 first", "Otherwise restart the member"},
 		{"two logs are deleted", 1, func(a []overview.Response) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
 			"repair member 2 first", "--wait"},
 		{"two full disks prevent an election", 1, func(a []overview.Response) {
@@ -116,7 +116,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			isolate(a[2:])
 		}, "only copy ... keep a copy of the others' data ... Only if member 3 ... keep a copy ... empty directory", "empty their"},
 		{"a member with a deleted log may have a group of its own", 1, func(a []overview.Response) { a[2].Status.Files.LogDeleted = true },
-			"rename it back ... connect backup --output ... only if connect backup verify ... restart", "delete the"},
+			"rename it back ... connect backup --output ... until connect backup verify ... restore ... Otherwise restart", "delete the"},
 		{"two disks are only unmounted", 1, func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },
 			"mount it ... keep a copy ... connect recover", "--apply"},
 		{"a waiting node may be a standby", 1, func(a []overview.Response) {

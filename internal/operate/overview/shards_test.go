@@ -51,7 +51,7 @@ func TestAdviceInShardedClusters(t *testing.T) {
 		{"deleted log while a replica is lost", func(responses []Response) {
 			loseReplicas(responses, 1)
 			responses[1].Status.Files.LogDeleted = true
-		}, []string{"repair member 1 first"}, []string{"Then restart the member"}},
+		}, []string{"repair member 1 first"}, []string{"Otherwise restart the member"}},
 		{"deleted log while a learner is down", func(responses []Response) {
 			for _, a := range responses {
 				m := &a.Group(1).Membership
@@ -59,7 +59,7 @@ func TestAdviceInShardedClusters(t *testing.T) {
 			}
 			stopMember(&responses[5])
 			responses[1].Status.Files.LogDeleted = true
-		}, []string{"Then restart the member"}, []string{"repair member 6"}},
+		}, []string{"Otherwise restart the member"}, []string{"repair member 6"}},
 		{"panic on all replicas", func(responses []Response) {
 			for _, a := range responses[:3] {
 				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine"}

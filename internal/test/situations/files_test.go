@@ -25,7 +25,7 @@ func restartThird(d *drill) {
 
 func fileRows() []row {
 	return []row{
-		{situation: overview.LogDeleted, cause: deleteUnder("", 3), advice: "Then restart the member", manualFix: restartThird,
+		{situation: overview.LogDeleted, cause: deleteUnder("", 3), advice: "Otherwise restart the member", manualFix: restartThird,
 			command: statusWait},
 		{situation: overview.LogDeleted, variant: "on two nodes", advice: "when to restart the next", cause: deleteUnder("", 2, 3),
 			manualFix: func(d *drill) {
