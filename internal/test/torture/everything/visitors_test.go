@@ -113,6 +113,10 @@ func (r *run) sendVisit(ctx context.Context, number int, counter string) (count 
 		return got.number()
 	}
 	options := r.clientOptions()
+	// Spell the ports differently, so that each leader hint is a learned address, whose cluster the client checks.
+	for i, address := range options.Addresses {
+		options.Addresses[i] = strings.Replace(address, ":", ":0", 1)
+	}
 	options.Token = func(context.Context) (string, error) { return r.bearerToken(user), nil }
 	c, err := client.Open(options)
 	if err != nil {
