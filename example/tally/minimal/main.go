@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Vote is the command, and Tally the state. Export all their fields, and add new ones at the end.
+// Vote is the command, and Tally the state. Export all their fields.
 type Vote struct{ Name string }
 type Tally struct{ Votes map[string]int }
 
