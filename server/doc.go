@@ -68,9 +68,8 @@
 //	FOLLOWLIMIT  the node has reached its count or memory limit for watches; try another node
 //	UNKNOWN      a write may have been applied, or may be applied later; for a read, a timeout
 //
-// These codes are reserved for the server, with two exceptions: any service may return ERR, and a RESP service may also
-// return NOAUTH, WRONGPASS, NOPERM and EXECABORT. Use [statemachine.NewError] to define your own codes. After "ERR Protocol
-// error" the server closes the connection, because it cannot find the start of the next command.
+// Use [statemachine.NewError] to define your own codes; docs/errors.md says which of the above are reserved for the server.
+// After "ERR Protocol error" the server closes the connection, because it cannot find the start of the next command.
 //
 // # Admin port
 //

@@ -11,8 +11,8 @@
 //
 // # Typed services
 //
-// Declare commands separately to give each its own types, and to let Connect store the state. [Write] and [Read] turn the
-// methods of a struct into commands, which the service and its clients share:
+// Declare commands separately to give each its own types. [Write] and [Read] turn the methods of a struct into
+// commands, which the service and its clients share:
 //
 //	type Counter struct{ Value int }
 //
@@ -45,14 +45,14 @@
 // [NewError], so that errors.Is works in clients. Declare [Atomic], so that a write which returns an error
 // changes nothing.
 //
-// A typed service can also use:
+// A typed service, or an [Applier] whose snapshots Connect writes, can also use:
 //
 //   - [Table] and [Index] to look up and page rows by secondary keys;
 //   - [Timers] and [Timer] to run code at a deadline;
 //   - [Outbox] and [Effect] to call other systems after a write;
 //   - [Feed] and [ReadFeed] to publish ordered events;
 //   - [Upgrade] to change its behavior at the same log position on every replica;
-//   - [Command.Key] to partition the state into shards;
+//   - [Command.Key] to partition the state into shards, in a typed service only;
 //   - the setting state.storage = "disk" to keep its Maps on disk.
 //
 // # Determinism
