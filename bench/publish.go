@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 
 	"github.com/connectraft/connect/bench/machine"
@@ -60,7 +62,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		}
 	}
 	if len(o.pages) == 0 {
-		sections := o.sections(results, o.out)
+		sections := o.sections(results, o.out, "")
 		fmt.Print(sections["environment"])
 		for _, s := range o.studies {
 			fmt.Print("\n", sections[s.name])
@@ -71,7 +73,12 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		if err != nil {
 			return err
 		}
-		if err := o.sections(results, filepath.ToSlash(charts)).Update(page); err != nil {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			return err
+		}
+		environment := report.Section(string(text), "environment")
+		if err := o.sections(results, filepath.ToSlash(charts), environment).Update(page); err != nil {
 			return err
 		}
 	}
@@ -80,8 +87,9 @@ func (o *options) publish(results map[*study]*report.Report) error {
 
 // sections renders all known sections. Sections of unselected studies are empty, which leaves them unchanged in the page.
 //
-// With -all, the "environment" section lists the commit, machine and date once. Results from another run get their own header.
-func (o *options) sections(results map[*study]*report.Report, charts string) report.Sections {
+// The "environment" section describes the machine once. Its current text is environment, and only -all replaces it.
+// Results from another machine describe their own.
+func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": ""}
 	for _, s := range o.studies {
@@ -94,9 +102,11 @@ func (o *options) sections(results map[*study]*report.Report, charts string) rep
 		if o.all && all["environment"] == "" {
 			all["environment"] = r.Environment()
 		}
-		if r.Environment() != all["environment"] {
-			all[s.name] = r.Environment() + "\n" + all[s.name]
+		header := r.Conditions()
+		if r.Environment() != cmp.Or(all["environment"], environment) {
+			header += r.Environment()
 		}
+		all[s.name] = header + "\n" + all[s.name]
 	}
 	return all
 }
@@ -108,7 +118,7 @@ func (o *options) checkPages() error {
 		empty[s] = new(report.Report)
 	}
 	for _, page := range o.pages {
-		if err := o.sections(empty, "").Check(page); err != nil {
+		if err := o.sections(empty, "", "").Check(page); err != nil {
 			return err
 		}
 	}

@@ -20,9 +20,11 @@ func TestPublishSavedResults(t *testing.T) {
 	}
 	page := filepath.Join(directory, "benchmarks.md")
 	o := &options{all: true, studies: allStudies(systems(), 10, ""), out: directory, from: directory, pages: []string{page}}
+	processor := "Abacus"
 	save := func(s *study, commit string) {
 		r := s.report(time.Second)
 		r.Machine.Commit, r.Excluded = commit, []string{"a run of " + s.name}
+		r.Machine.Processor = processor
 		if err := o.save(s, r); err != nil {
 			t.Fatal(err)
 		}
@@ -40,13 +42,20 @@ func TestPublishSavedResults(t *testing.T) {
 	for _, s := range o.studies {
 		save(s, "c0ffee")
 	}
-	expect(false, "c0ffee", 1)
+	expect(false, "c0ffee", len(o.studies))
+	expect(false, "Abacus", 1)
 	expect(false, "Left out: a run of ", len(o.studies)) // Every study has a section.
 
 	save(o.studies[1], "decade+") // Results from a dirty tree are rejected.
 	expect(true, "decade", 0)
 	save(o.studies[1], "decade") // A study from another run states its commit.
 	expect(false, "decade", 1)
+
+	o.all = false // Single studies describe their machine only if it is not the page's.
+	processor = "Slide rule"
+	save(o.studies[1], "decade")
+	expect(false, "Abacus", 1)
+	expect(false, "Slide rule", 1)
 
 	if err := os.Remove(filepath.Join(directory, o.studies[1].name+".json")); err != nil {
 		t.Fatal(err)

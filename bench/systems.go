@@ -46,6 +46,8 @@ func comparisons() []report.Comparison {
 			Difference: "Connect reads from memory, and etcd from its multi-version store."},
 		{Workload: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp",
 			Difference: "The state machine is the same. Connect packs many commands into a log entry, and hashicorp/raft one."},
+		{Workload: "the same, against the closest peer", Row: write1024, Connect: "connect", Other: report.Dragonboat,
+			Difference: "dragonboat also has one command per entry, and keeps its log in Pebble."},
 	}
 }
 

@@ -33,6 +33,7 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	b.WriteString("Every system fsyncs before it acknowledges a write. ")
 	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"))
+	b.WriteString(r.caption())
 	return b.String()
 }
 

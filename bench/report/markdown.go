@@ -77,18 +77,31 @@ func titles(systems []System) (titles []string) {
 	return titles
 }
 
-// Environment returns a paragraph with the date, commit and machine of the run.
+// Environment returns a paragraph that describes the machine.
 func (r *Report) Environment() string {
 	f := &r.Machine
-	return fmt.Sprintf("%s, commit `%s`. %s, %d cores, %s, %s. The disk takes %.2f ms to fsync 4 KiB (p99 %.2f ms). "+
-		"Load average before: %s.\n", f.Time.Format("2 January 2006, 15:04 UTC"), f.Commit, f.Processor, f.Cores, f.System,
-		f.Go, f.Sync.P50, f.Sync.P99, f.Load)
+	return fmt.Sprintf("%s, %d cores, %s, %s.\n", f.Processor, f.Cores, f.System, f.Go)
+}
+
+// Conditions returns a paragraph with what differs between studies on one machine, such as the commit.
+func (r *Report) Conditions() string {
+	f := &r.Machine
+	return fmt.Sprintf("Commit `%s`, %s; fsync %.2f ms (p99 %.2f ms), load %s.\n",
+		f.Commit, f.Time.Format("2 January 2006"), f.Sync.P50, f.Sync.P99, f.Load)
+}
+
+// medianOf describes the repetitions behind a figure. The noun names one of them.
+func (r *Report) medianOf(noun string) string {
+	if r.Repetitions == 1 {
+		return "One " + noun
+	}
+	return "The median of " + Count(r.Repetitions, noun)
 }
 
 // caption describes the number, duration and variation of the runs.
 func (r *Report) caption() string {
-	line := fmt.Sprintf("The median of %d runs of %v s.", r.Repetitions, r.Seconds)
-	if len(r.Runs) > 0 {
+	line := fmt.Sprintf("%s of %v s.", r.medianOf("run"), r.Seconds)
+	if len(r.Runs) > 0 && r.Repetitions > 1 {
 		line += fmt.Sprintf(" Single runs differ from it by up to %.0f %%.", 100*r.spread())
 	}
 	return line + "\n"

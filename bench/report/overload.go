@@ -17,7 +17,8 @@ func (r *Report) Overload() string {
 	for _, row := range r.Rows {
 		r.writeOverloadRow(b, row.Name)
 	}
-	fmt.Fprintf(b, "\nOf the requests that were due, the load could not offer %.1f %% in the worst run.\n", 100*r.missed())
+	b.WriteString("\nRatios are medians of each run's own ratio. ")
+	fmt.Fprintf(b, "Of the requests that were due, the load could not offer %.1f %% in the worst run.\n", 100*r.missed())
 	return b.String()
 }
 

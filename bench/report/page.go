@@ -21,6 +21,13 @@ const (
 	sectionEnd   = "<!-- end -->"
 )
 
+// Section returns the current text of a page's section, or "" if there is none.
+func Section(page, name string) string {
+	_, rest, _ := strings.Cut(page, sectionBegin+name+commentEnd)
+	text, _, _ := strings.Cut(rest, sectionEnd)
+	return text
+}
+
 // Check is a dry run of Update.
 func (s Sections) Check(path string) error {
 	_, err := s.read(path)

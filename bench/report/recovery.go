@@ -8,7 +8,7 @@ import (
 // Recovery returns the section with the restart times.
 func (r *Report) Recovery() string {
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "The median of %s.\n%s", Count(r.Repetitions, "restart"), r.excludedRuns())
+	fmt.Fprintf(b, "%s.\n%s", r.medianOf("restart"), r.excludedRuns())
 	b.WriteString("\n| commands in the log | its size | read | apply | open | complete | complete / read |\n" +
 		"|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {

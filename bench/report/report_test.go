@@ -42,9 +42,10 @@ func TestThroughputTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := r.Environment() + r.Throughput("pictures") + r.Ratios([][2]string{{"connect", "x"}})
+	text := r.Environment() + r.Conditions() + r.Throughput("pictures") + r.Ratios([][2]string{{"connect", "x"}})
 	for _, want := range []string{
-		"commit `c0ffee`. Abacus, 2 cores",
+		"Abacus, 2 cores",
+		"Commit `c0ffee`",
 		"|  | Connect / X |\n|---|---|\n| write | 3.00 |\n| read & write | – |\n",
 		"by up to 229 %",
 		"|  | Connect | X |\n|---|---|---|\n",

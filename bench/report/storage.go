@@ -8,7 +8,7 @@ import (
 // Storage returns a table with a line for each metric, and a column for each state size.
 func (r *Report) Storage() string {
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "The median of %s, with phases of %v s.\n%s", Count(r.Repetitions, "run"), r.Seconds, r.excludedRuns())
+	fmt.Fprintf(b, "%s, with phases of %v s.\n%s", r.medianOf("run"), r.Seconds, r.excludedRuns())
 	if len(r.Runs) == 0 {
 		return b.String()
 	}
