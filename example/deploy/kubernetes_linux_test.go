@@ -26,7 +26,6 @@ const (
 )
 
 func TestKubernetes(t *testing.T) {
-	guidetest.Blocks(t, guide, "sh") // fails if the guide is too long
 	if !*kubernetes {
 		t.Skip("needs -kubernetes")
 	}

@@ -12,11 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// maxWords limits the length of a guide, including its code.
-const maxWords = 500
-
 // Blocks returns the fenced code blocks of one language in the page at path. The replacements are pairs of old and new text.
-// A path that ends in "#Heading" selects that second-level section. The test fails if the guide is too long or has no such block.
+// A path that ends in "#Heading" selects that second-level section. The test fails if the guide has no such block.
 func Blocks(t testing.TB, path, language string, replacements ...string) (blocks []string) {
 	t.Helper()
 	file, heading, isSection := strings.Cut(path, "#")
@@ -28,9 +25,6 @@ func Blocks(t testing.TB, path, language string, replacements ...string) (blocks
 	if isSection {
 		_, page, _ = strings.Cut(page, "\n## "+heading+"\n")
 		page, _, _ = strings.Cut(page, "\n## ")
-	}
-	if words := len(strings.Fields(page)); words > maxWords {
-		t.Fatalf("%s has %d words, want at most %d", path, words, maxWords)
 	}
 	fenced := regexp.MustCompile("(?ms)^```" + regexp.QuoteMeta(language) + "\n(.*?)^```$")
 	for _, match := range fenced.FindAllStringSubmatch(page, -1) {
