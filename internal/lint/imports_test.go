@@ -29,7 +29,7 @@ var layers = [][]string{
 }
 
 // harnesses exist only to test other packages. They form the top layer, so no service links them.
-var harnesses = []string{"docs", "internal/lint", "internal/test", "scripts", "statemachine/smtest"}
+var harnesses = []string{"internal/lint", "internal/test", "scripts", "statemachine/smtest"}
 
 func isHarness(pkg string) bool { return within(pkg, harnesses...) }
 

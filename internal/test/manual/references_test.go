@@ -1,8 +1,7 @@
-package docs_test
+package manual_test
 
 import (
 	"bytes"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,7 +12,7 @@ import (
 // mustExist fails the test unless the page exists and, if section is not empty, has that heading.
 func mustExist(t *testing.T, page, section string) {
 	t.Helper()
-	text, err := os.ReadFile(page)
+	text, err := readPage(page)
 	if err != nil {
 		t.Error(err)
 	} else if section != "" && !slices.Contains(anchors(string(text)), anchorOf(section)) {
@@ -89,12 +88,12 @@ func TestPagesReferencedByCodeExist(t *testing.T) {
 
 // Every page is in the index, except for the redirects whose paths appear in released binaries or manuals.
 func TestEveryPageIsInTheIndex(t *testing.T) {
-	index, err := os.ReadFile("README.md")
+	index, err := readPage("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, page := range pages(t) {
-		text, err := os.ReadFile(page)
+		text, err := readPage(page)
 		switch page = filepath.ToSlash(page); {
 		case err != nil:
 			t.Error(err)

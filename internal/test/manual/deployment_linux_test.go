@@ -1,4 +1,4 @@
-package docs_test
+package manual_test
 
 import (
 	"context"
@@ -60,7 +60,7 @@ func newDeployment(t *testing.T) *deployment {
 		}
 	})
 
-	d.output(exec.CommandContext(ctx, "go", "build", "-o", d.dir+"/bin/connect", "../cmd/connect"))
+	d.output(exec.CommandContext(ctx, "go", "build", "-o", d.dir+"/bin/connect", repository+"/cmd/connect"))
 	d.workstation = d.dir
 	d.run("connect new queue")
 	d.workstation += "/queue"
@@ -84,7 +84,7 @@ func (d *deployment) read(path string) string {
 // section returns the text between a heading of a page and the next heading.
 func (d *deployment) section(page, title string) string {
 	d.Helper()
-	_, text, ok := strings.Cut(d.read(page), "## "+title+"\n")
+	_, text, ok := strings.Cut(d.read(filepath.Join(manual, page)), "## "+title+"\n")
 	if !ok {
 		d.Fatalf("%s has no section %q", page, title)
 	}

@@ -1,4 +1,4 @@
-package docs_test
+package manual_test
 
 import (
 	"io/fs"
@@ -13,7 +13,7 @@ import (
 // goPaths returns the paths of the repository's Go files, relative to its root. It omits test data and hidden directories.
 func goPaths(t *testing.T) (paths []string) {
 	t.Helper()
-	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || name == "." {
 			return err
 		}
@@ -47,14 +47,14 @@ func treeDirectories(tree string) (dirs []string) {
 }
 
 func TestArchitectureListsEveryPackage(t *testing.T) {
-	text, err := os.ReadFile("internals/architecture.md")
+	text, err := readPage("internals/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(text), "## Packages")
 	listed := treeDirectories(fenced.FindString(section))
 	for _, dir := range listed {
-		if _, err := os.Stat(filepath.Join("..", dir)); err != nil {
+		if _, err := os.Stat(filepath.Join(repository, dir)); err != nil {
 			t.Errorf("architecture.md lists %s, which does not exist", dir)
 		}
 	}
@@ -73,7 +73,7 @@ func TestGoFilesNamedInInternalsExist(t *testing.T) {
 		if filepath.Dir(page) != "internals" {
 			continue
 		}
-		text, err := os.ReadFile(page)
+		text, err := readPage(page)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package docs_test
+package manual_test
 
 import (
 	"context"
@@ -53,13 +53,13 @@ func TestTutorial(t *testing.T) {
 	if !*tutorial {
 		t.Skip("needs -docs.tutorial: it takes a minute and uses the tutorial's ports")
 	}
-	page, err := os.ReadFile("tutorial.md")
+	page, err := readPage("tutorial.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "bin")
-	if out, err := exec.Command("go", "build", "-o", bin+"/connect", "../cmd/connect").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", bin+"/connect", repository+"/cmd/connect").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	steps := []string{prelude}

@@ -1,4 +1,4 @@
-package docs_test
+package manual_test
 
 import (
 	"flag"
@@ -153,7 +153,7 @@ func (o *operator) retire(id int) {
 func (o *operator) deploy() {
 	o.exports = o.steps("deploy.md", "Where commands run", 1)[0]
 	o.run(o.steps("deploy.md", "Create the files", 1)[0])
-	unit := strings.ReplaceAll(o.read("../example/deploy/kv.service"), "kv", "queue")
+	unit := strings.ReplaceAll(o.read(repository+"/example/deploy/kv.service"), "kv", "queue")
 	o.must(os.WriteFile(o.workstation+"/kv.service", []byte(unit), 0o600))
 	for id := 1; id <= 3; id++ {
 		o.install(id)

@@ -1,6 +1,6 @@
-// Package docs_test checks the manual and the README against the code: every Go snippet comes from a compiled file, links
+// Package manual_test checks the manual and the README against the code: every Go snippet comes from a compiled file, links
 // resolve, and the tutorial works.
-package docs_test
+package manual_test
 
 import (
 	"io/fs"
@@ -12,16 +12,26 @@ import (
 	"testing"
 )
 
-// pages returns the paths of all pages: those for users, those for maintainers, and those outside this directory.
+const (
+	repository = "../../.."
+	manual     = repository + "/docs"
+)
+
+// readPage reads a page by its path relative to the manual's directory.
+func readPage(page string) ([]byte, error) { return os.ReadFile(filepath.Join(manual, page)) }
+
+// pages returns the paths of all pages, for readPage: those for users, those for maintainers, and those outside the manual.
 func pages(t *testing.T) []string {
 	t.Helper()
 	all := []string{"../README.md", "../CHANGELOG.md", "../CONTRIBUTING.md", "../SECURITY.md", "../example/README.md"}
 	for _, pattern := range []string{"*.md", "internals/*.md", "../example/kv/*.md"} {
-		found, err := filepath.Glob(pattern)
+		found, err := filepath.Glob(filepath.Join(manual, pattern))
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no page matches %s: %v", pattern, err)
 		}
-		all = append(all, found...)
+		for _, path := range found {
+			all = append(all, filepath.Join(filepath.Dir(pattern), filepath.Base(path)))
+		}
 	}
 	return all
 }
@@ -29,7 +39,7 @@ func pages(t *testing.T) []string {
 // blocks returns a page's code blocks in the given language.
 func blocks(t *testing.T, page, language string) (found []string) {
 	t.Helper()
-	text, err := os.ReadFile(page)
+	text, err := readPage(page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +60,7 @@ func blocks(t *testing.T, page, language string) (found []string) {
 // sources returns the text of every Go file of the repository.
 func sources(t *testing.T) []string {
 	t.Helper()
-	return goFiles(t, "..", func(string) bool { return true })
+	return goFiles(t, repository, func(string) bool { return true })
 }
 
 // productSources returns the text of the Go files in and below a directory, without tests.
@@ -79,7 +89,7 @@ func goFiles(t *testing.T, dir string, wanted func(path string) bool) (all []str
 
 // Every Go snippet in the manual must appear in a file that is built and tested.
 func TestGoCodeIsFromTheRepository(t *testing.T) {
-	template, err := os.ReadFile("../cmd/connect/template/service.go.tmpl") // TestTutorial builds it.
+	template, err := os.ReadFile(repository + "/cmd/connect/template/service.go.tmpl") // TestTutorial builds it.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +126,7 @@ func anchorOf(heading string) string {
 // Every link must point to an existing file and heading. Source files that a page mentions must exist too.
 func TestLinksResolve(t *testing.T) {
 	for _, page := range pages(t) {
-		text, err := os.ReadFile(page)
+		text, err := readPage(page)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,13 +139,13 @@ func TestLinksResolve(t *testing.T) {
 			if path != "" {
 				to = filepath.Join(filepath.Dir(page), path)
 			}
-			target, err := os.ReadFile(to)
+			target, err := readPage(to)
 			if err != nil || anchor != "" && !slices.Contains(anchors(string(target)), anchor) {
 				t.Errorf("%s: broken link %s", page, m[1])
 			}
 		}
 		for _, m := range source.FindAllStringSubmatch(string(text), -1) {
-			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil && page != "tutorial.md" { // the tutorial names generated files
+			if _, err := os.Stat(filepath.Join(repository, m[1])); err != nil && page != "tutorial.md" { // the tutorial names generated files
 				t.Errorf("%s names %s, which does not exist", page, m[1])
 			}
 		}

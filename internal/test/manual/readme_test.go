@@ -1,4 +1,4 @@
-package docs_test
+package manual_test
 
 import (
 	"os"
@@ -21,7 +21,7 @@ func TestReadme(t *testing.T) {
 	if !*tutorial {
 		t.Skip("only with -docs.tutorial: it needs the default ports")
 	}
-	page, err := os.ReadFile("../README.md")
+	page, err := os.ReadFile(repository + "/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,12 +49,12 @@ func TestReadme(t *testing.T) {
 			steps = append(steps, commandStep(line))
 		}
 	}
-	t.Log(guidetest.Run(t, "..", strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster"), "GOBIN="+dir))
+	t.Log(guidetest.Run(t, repository, strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster"), "GOBIN="+dir))
 }
 
 // An interactive zsh passes a comment to the command as arguments.
 func TestReadmeCommandsHaveNoComments(t *testing.T) {
-	page, err := os.ReadFile("../README.md")
+	page, err := os.ReadFile(repository + "/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

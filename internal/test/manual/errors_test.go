@@ -1,7 +1,6 @@
-package docs_test
+package manual_test
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"testing"
@@ -22,14 +21,14 @@ func captured(pattern string, texts ...string) (found []string) {
 }
 
 func TestEveryClientErrorIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("errors.md")
+	text, err := readPage("errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	page := string(text)
 
 	// The server writes an error as a string that starts with its code. HTTP routes match the same pattern.
-	code := slices.Concat(productSources(t, "../server"), productSources(t, "../internal/shard"), productSources(t, "../internal/typed"))
+	code := slices.Concat(productSources(t, repository+"/server"), productSources(t, repository+"/internal/shard"), productSources(t, repository+"/internal/typed"))
 	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, code...)
 	// The HTTP port also passes a code as a separate argument, after the status.
 	sent = append(sent, captured(`http\.Status\w+, "([A-Z]{3,})"`, code...)...)
@@ -49,7 +48,7 @@ func TestEveryClientErrorIsDocumented(t *testing.T) {
 		t.Errorf("services must not use the codes\n%v\nand the table of errors.md has\n%v", codes, table)
 	}
 
-	declared := captured(`\b(Err[A-Z]\w*) += (?:errors\.New|errcode\.Err)`, productSources(t, "../client")...)
+	declared := captured(`\b(Err[A-Z]\w*) += (?:errors\.New|errcode\.Err)`, productSources(t, repository+"/client")...)
 	rows := captured("(?m)^\\| `(Err\\w+)` \\|", page)
 	if len(declared) == 0 || !slices.Equal(declared, rows) {
 		t.Errorf("package client has the errors\n%v\nand errors.md has rows for\n%v", declared, rows)
