@@ -67,16 +67,16 @@ func TestOIDCGuide(t *testing.T) {
 	t.Log("outage")
 	stop()
 	c.Await("a failed fetch", func() bool { return strings.Contains(run("cat "+n.Log), "failed to fetch OIDC keys") })
-	expectMatch(t, status("ops.token"), "200")
+	expectMatch(t, status("oidc.token"), "200")
 	c.Kill(n)
 	c.Start(n)
 	c.Ready()
-	expectMatch(t, status("file.token")+" "+status("ops.token"), "200 503")
+	expectMatch(t, status("file.token")+" "+status("oidc.token"), "200 503")
 	stop = startProvider(t, address, oldKey, "3600")
-	c.Await("recovery", func() bool { return status("ops.token") == "200" })
+	c.Await("recovery", func() bool { return status("oidc.token") == "200" })
 
 	t.Log("key withdrawal")
-	follow := exec.Command("./connect", "backup", "--follow", "backups", "--token-file", "ops.token")
+	follow := exec.Command("./connect", "backup", "--follow", "backups", "--token-file", "oidc.token")
 	follow.Dir = c.Dir
 	backup, err := harness.Start(follow, filepath.Join(dir, "backup.log"), nil)
 	if err != nil {
@@ -85,15 +85,15 @@ func TestOIDCGuide(t *testing.T) {
 	defer backup.Kill()
 	awaitBackup := func(command, args string) {
 		c.Await("a backup of "+command, func() bool {
-			run("REDISCLI_AUTH=$(cat ops.token) redis-cli -p " + portOf(n.Client) + " " + command + " " + args)
+			run("REDISCLI_AUTH=$(cat oidc.token) redis-cli -p " + portOf(n.Client) + " " + command + " " + args)
 			return strings.Contains(run("connect backup log backups || true"), command)
 		})
 	}
 	awaitBackup("deposit", "ann 1")
 	stop()
 	stop = startProvider(t, address, newKey, "3600")
-	c.Await("the old token to be rejected", func() bool { return status("ops.token") == "401" })
-	run(printToken + " > ops.token")
+	c.Await("the old token to be rejected", func() bool { return status("oidc.token") == "401" })
+	run(printToken + " > oidc.token")
 	awaitBackup("send", "rent ann carol 1")
 
 	t.Log("expiry")
