@@ -97,7 +97,7 @@ func TestEveryPageIsInTheIndex(t *testing.T) {
 		switch page = filepath.ToSlash(page); {
 		case err != nil:
 			t.Error(err)
-		case page == "operations.md", page == "undeclared-changes.md", page == "kv.md":
+		case page == "operations.md", page == "kv.md":
 			if n := bytes.Count(text, []byte("\n")); n > 30 {
 				t.Errorf("%s has %d lines, but should only point to where its text has moved", page, n)
 			}
