@@ -12,8 +12,8 @@ type tagOptions struct {
 	quoted, omitEmpty, omitZero bool
 	inURL                       string // the field's connect tag; see RawTag
 	// isUnchecked is set by the tag snapshot:"unchecked", which hides the field from Type.Losses. It has its own key, because
-	// argument types reject unknown connect tags.
-	isUnchecked bool
+	// argument types reject unknown connect tags. The Form of some states includes this struct, and must not change.
+	isUnchecked bool `digest:"-"`
 }
 
 func tagOptionsOf(f reflect.StructField) tagOptions {
