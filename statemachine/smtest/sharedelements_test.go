@@ -20,6 +20,7 @@ type club struct {
 // Elements that share memory become separate copies after a restore, so a command that modifies one must store it in both Maps.
 func TestElementsThatShareMemory(t *testing.T) {
 	fulltest.Only(t)
+	t.Setenv("CONNECT_ADVICE", "") // correct sharing gets advice, but must not fail
 	for name, test := range map[string]struct {
 		store func(c *club, id int, m *member, isNew bool)
 		want  string
