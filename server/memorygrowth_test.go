@@ -213,15 +213,20 @@ func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 		if _, err := startReports.Call(t.Context(), s, struct{}{}); err != nil {
 			t.Fatal(err)
 		}
-		m := awaitMemory(t, cfg, "timers are suspended", func(m admin.Memory) bool { return m.TimersSuspended })
+
+		// A collection also counts the temporary copies of reports, so the first suspension may end between two requests.
+		var metrics string
+		m := awaitMemory(t, cfg, "status and metrics show that timers are suspended", func(m admin.Memory) bool {
+			if m.TimersSuspended {
+				metrics = metricsText(t, cfg, "/metrics")
+			}
+			return strings.Contains(metrics, "\nconnect_memory_pressure 2\n")
+		})
 		if !strings.Contains(m.Cause, "is outboxes") {
 			t.Errorf("Cause = %q, want outboxes", m.Cause)
 		}
-		metrics := metricsText(t, cfg, "/metrics")
-		for _, want := range []string{`(?m)^connect_memory_pressure 2$`, `(?m)^connect_memory_consumer_bytes{consumer="outboxes"} [1-9]`} {
-			if !regexp.MustCompile(want).MatchString(metrics) {
-				t.Errorf("no metric matches %s:\n%s", want, metrics)
-			}
+		if want := `(?m)^connect_memory_consumer_bytes{consumer="outboxes"} [1-9]`; !regexp.MustCompile(want).MatchString(metrics) {
+			t.Errorf("no metric matches %s:\n%s", want, metrics)
 		}
 		dial(t, cfg).expectFlat("start", "-MEMORYFULL memory full on node 1; not applied, reads and commands that free memory still work; "+
 			"on node 1, the largest consumer is outboxes…")
