@@ -22,6 +22,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/node/backup"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/server/tracing"
 	"github.com/connectraft/connect/snap"
@@ -105,6 +106,21 @@ func TestWAL(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+func TestBackup(t *testing.T) {
+	machine, err := statemachine.NewMachine(func() *int { return new(7) })
+	check(t, err)
+	file, err := os.Create(t.TempDir() + "/backup")
+	check(t, err)
+	check(t, errors.Join(backup.Import(file, 100, machine), file.Close()))
+
+	options := node.Options{ClusterID: "outside", ID: 1, Dir: t.TempDir(), SegmentBytes: 1 << 20,
+		Members: []node.Member{{ID: 1, Address: "127.0.0.1:0"}}}
+	check(t, backup.Restore(t.Context(), options, file.Name()))
+	if err := backup.Restore(t.Context(), options, file.Name()); err == nil {
+		t.Error("a second Restore has overwritten the directory")
+	}
 }
 
 func TestSnap(t *testing.T) {
