@@ -192,7 +192,9 @@ func scanMarkdown(text string) (all []suggestion) {
 	for i, part := range strings.Split(text, "```") {
 		if isBlock := i%2 == 1; isBlock {
 			language, code, _ := strings.Cut(part, "\n")
-			all = append(all, scanLines(code, language == "sh" || language == "bash")...)
+			if language != "haproxy" { // it has a keyword "connect"
+				all = append(all, scanLines(code, language == "sh" || language == "bash")...)
+			}
 			continue
 		}
 		for _, code := range inlineCode.FindAllString(part, -1) {
