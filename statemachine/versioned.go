@@ -12,7 +12,7 @@ import (
 
 var _ typed.Versioned = (*machine)(nil)
 
-var errRulesUnsupported = errors.New("rules, indexes and Command.Since require a service that is created with server.Typed")
+var errRulesUnsupported = errors.New("rules, indexes and Command.Since require a service that is created with server.New or server.Typed")
 
 // dependsOnVersion reports whether any declaration needs the version outside of writes.
 func (c *commandTable) dependsOnVersion() bool {

@@ -9,7 +9,7 @@ import (
 // Consumer is a kind of data in the heap. Its value appears in metrics and messages.
 type Consumer string
 
-// The consumers. docs/deploy.md describes them.
+// The consumers. docs/capacity.md describes them.
 const (
 	State           Consumer = "state" // the live heap that no other consumer accounts for
 	Outboxes        Consumer = "outboxes"

@@ -70,7 +70,7 @@ func (a *Port) runOrRelay(r *http.Request, req listing.Request) (listing.Page, e
 
 func (a *Port) runLocally(ctx context.Context, req listing.Request) (listing.Page, error) {
 	if !a.options.IsInspectable {
-		return listing.Page{}, invalid("only a service created with server.Typed can be inspected, not a RESP or OnDisk service")
+		return listing.Page{}, invalid("only a service created with server.New or server.Typed can be inspected, not a RESP or OnDisk service")
 	}
 	req.Limit = min(max(req.Limit, 1), listing.ItemsMax)
 	switch req.Operation {
