@@ -25,6 +25,7 @@ func recoverFromIncompleteLearner(d *drill) {
 	d.Await("the learner has the new catalog", func() bool { return len(learner.Report().Unjoined) > 0 })
 	d.connect("snapshot 4") // the entry is then durable
 	d.connect("status --wait")
+	d.printed("connect member add --learner " + learner.Admin)
 	d.backUp()
 
 	kill(1, 2, 3, 4)(d)
