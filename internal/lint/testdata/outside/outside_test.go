@@ -109,7 +109,8 @@ func TestWAL(t *testing.T) {
 }
 
 func TestBackup(t *testing.T) {
-	machine, err := statemachine.NewMachine(func() *int { return new(7) })
+	read := statemachine.Read("read", func(n *int, _ struct{}) (int, error) { return *n, nil })
+	machine, err := statemachine.NewMachine(func() *int { return new(7) }, read)
 	check(t, err)
 	file, err := os.Create(t.TempDir() + "/backup")
 	check(t, err)
