@@ -108,7 +108,26 @@ func (o *options) sections(results map[*study]*report.Report, charts, environmen
 		}
 		all[s.name] = header + "\n" + all[s.name]
 	}
+
+	figures, hasNewFigures := o.latest("figures", results)
+	delayed, hasNewDelays := o.latest("delays", results)
+	if figures != nil && (hasNewFigures || hasNewDelays) {
+		all["headlines"] = figures.Headlines(comparisons(delayed), charts+"/"+report.HeadlineChart)
+	}
 	return all
+}
+
+// latest returns a study's results from this run, or else those in the output directory. The report is nil if neither
+// is available. The README's table combines two studies, which can be measured separately.
+func (o *options) latest(name string, results map[*study]*report.Report) (r *report.Report, isNew bool) {
+	for s, r := range results {
+		if s.name == name {
+			return r, true
+		}
+	}
+
+	r, _ = report.Read(filepath.Join(o.out, name+".json"))
+	return r, false
 }
 
 // checkPages verifies that each page has a section to update, so that a wrong path fails before the benchmarks run.

@@ -66,13 +66,7 @@ func TestPublishSavedResults(t *testing.T) {
 // Publishing only the comparison study updates its tables and the README's headline, and leaves the other studies unchanged.
 func TestPublishComparison(t *testing.T) {
 	s := comparison(systems())
-	r := s.report(time.Second)
-	for _, system := range r.Systems {
-		for _, row := range r.Rows {
-			outcome := trial.Outcome{Row: row.Name, Result: &load.Result{PerSecond: 777}}
-			r.Runs = append(r.Runs, report.Run{System: system.Name, Outcome: outcome})
-		}
-	}
+	r := uniformReport(s, 777)
 	for source, want := range map[string]string{
 		"../docs/benchmarks.md": "| write 4 KiB, 64 clients | 777 ",
 		"../README.md":          "| three servers, 64 writers | 777 | etcd: 777 |",
@@ -98,4 +92,40 @@ func TestPublishComparison(t *testing.T) {
 			t.Errorf("%s: want %q and the other studies unchanged, got %v and\n%s", source, want, err, after)
 		}
 	}
+}
+
+// Each of the two studies updates its rows of the README's table, and keeps the other's.
+func TestHeadlinesCombineStudies(t *testing.T) {
+	o := &options{out: t.TempDir()}
+	figures, delayed := comparison(systems()), delays(systems())
+	for _, s := range []*study{figures, delayed} {
+		if err := o.save(s, uniformReport(s, 111)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for s, rows := range map[*study][]string{
+		figures: {"64 writers | 222 |", "a slower disk | 111 |"},
+		delayed: {"64 writers | 111 |", "a slower disk | 222 |"},
+	} {
+		o.studies = []*study{s}
+		table := o.sections(map[*study]*report.Report{s: uniformReport(s, 222)}, "", "")["headlines"]
+		for _, row := range rows {
+			if !strings.Contains(table, row) {
+				t.Errorf("after the %s study, no %q in\n%s", s.name, row, table)
+			}
+		}
+	}
+}
+
+// uniformReport returns results in which every system has the same throughput in every row.
+func uniformReport(s *study, perSecond float64) *report.Report {
+	r := s.report(time.Second)
+	for _, system := range r.Systems {
+		for _, row := range r.Rows {
+			outcome := trial.Outcome{Row: row.Name, Result: &load.Result{PerSecond: perSecond}}
+			r.Runs = append(r.Runs, report.Run{System: system.Name, Outcome: outcome})
+		}
+	}
+	return r
 }

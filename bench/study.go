@@ -47,10 +47,7 @@ func (j *job) title() string {
 // comparison runs the same workloads on each system.
 func comparison(chosen []system) *study {
 	s := &study{name: "figures", render: func(r *report.Report, charts string) report.Sections {
-		return report.Sections{
-			"figures":   r.Throughput(charts) + r.Ratios(ratios()) + r.CPUTimes(serverKind),
-			"headlines": r.Headlines(comparisons(), charts+"/"+report.HeadlineChart),
-		}
+		return report.Sections{"figures": r.Throughput(charts) + r.Ratios(ratios()) + r.CPUTimes(serverKind)}
 	}, draw: func(r *report.Report, directory string) error {
 		return r.WriteCharts(directory, serverKind, []string{write64, read64})
 	}}

@@ -35,13 +35,16 @@ func systems() []system {
 	}
 }
 
-// comparisons returns the rows of the README's summary table.
-func comparisons() []report.Comparison {
+// comparisons returns the rows of the README's summary table. delayed has the results of -delays, or is nil.
+func comparisons(delayed *report.Report) []report.Comparison {
 	return []report.Comparison{
 		{Workload: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd",
 			Difference: "Connect keeps the latest values in memory. etcd does more: it keeps every revision in bbolt, and uses gRPC."},
 		{Workload: "the same, with state on disk", Row: write64, Connect: "connect-disk", Other: "etcd",
 			Difference: "Both use bbolt, but Connect keeps no revisions."},
+		{Workload: "three servers, 4 writers, a slower disk", Row: "fsync 5 ms: write, 4 clients", Source: delayed,
+			Connect: "connect-typed", Other: "etcd",
+			Difference: "Emulated: 5 ms per fsync, 0.5 ms per round trip. Connect waits briefly, so the writers share a commit."},
 		{Workload: "three servers, 64 linearizable readers", Row: read64, Connect: "connect-native", Other: "etcd",
 			Difference: "Connect reads from memory, and etcd from its multi-version store."},
 		{Workload: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp",

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -9,6 +10,8 @@ import (
 type Comparison struct {
 	// Workload describes the workload, and Row names the row that measures it.
 	Workload, Row string
+	// Source is the report that has the row, if another study measures it.
+	Source *Report
 	// Connect and Other are system names.
 	Connect, Other string
 	// Difference explains how the two systems differ in the work that they do per request.
@@ -21,12 +24,13 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	f := &r.Machine
 	b.WriteString("| requests per second | Connect | compared with | ratio | what differs |\n|---|---|---|---|---|\n")
 	for _, c := range comparisons {
-		ours, measured := r.summary(c.Connect, c.Row)
-		theirs, compared := r.summary(c.Other, c.Row)
+		source := cmp.Or(c.Source, r)
+		ours, measured := source.summary(c.Connect, c.Row)
+		theirs, compared := source.summary(c.Other, c.Row)
 		if !measured || !compared || theirs.perSecond == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, thousands(ours.perSecond), r.title(c.Other),
+		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, thousands(ours.perSecond), source.title(c.Other),
 			thousands(theirs.perSecond), ours.perSecond/theirs.perSecond, c.Difference)
 	}
 	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
