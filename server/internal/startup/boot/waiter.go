@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/wal"
 )
@@ -108,7 +109,7 @@ func isTemporary(err error) bool {
 		return isAny(err, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, wsaAddressInUse, wsaAddressNotAvailable,
 			syscall.ENODEV) // the interface of a link-local address does not exist yet
 	}
-	return isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, syscall.ENOSPC, errNotMounted, wal.ErrLocked,
+	return vfs.IsNoSpace(err) || isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, errNotMounted, wal.ErrLocked,
 		wal.ErrDiskFull, auth.ErrOwnToken)
 }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,6 +26,11 @@ func TestWaiterRetriesOnlyTemporaryErrors(t *testing.T) {
 	bind := func(errno syscall.Errno) error {
 		return &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", errno)}
 	}
+	diskFull, overQuota := syscall.ENOSPC, syscall.EDQUOT
+	if runtime.GOOS == "windows" {
+		diskFull, overQuota = 39, 112 // ERROR_HANDLE_DISK_FULL and ERROR_DISK_FULL
+	}
+
 	const limit = time.Minute
 	for _, c := range []struct {
 		err  error
@@ -35,7 +41,8 @@ func TestWaiterRetriesOnlyTemporaryErrors(t *testing.T) {
 		{&net.OpError{Op: "listen", Err: &net.DNSError{IsNotFound: true}}, limit},
 		{&fs.PathError{Op: "mkdir", Err: syscall.EROFS}, limit},
 		{&fs.PathError{Op: "mkdir", Err: syscall.EACCES}, limit},
-		{&fs.PathError{Op: "mkdir", Err: syscall.ENOSPC}, limit},
+		{&fs.PathError{Op: "mkdir", Err: diskFull}, limit},
+		{&fs.PathError{Op: "mkdir", Err: overQuota}, limit},
 		{wal.ErrDiskFull, limit},
 		{bind(syscall.EACCES), 0},
 		{&fs.PathError{Op: "sync", Err: syscall.EIO}, 0},
