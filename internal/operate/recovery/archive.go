@@ -87,7 +87,8 @@ func archive(dir string, g generation.ID) (to string, err error) {
 
 	to = dir + archiveInfix + string(g)
 	inside := filepath.Join(dir, filepath.Base(to))
-	mayRename := isMissing(inside) && !isLink(dir) && !isMountPoint(dir) // if inside exists, resume the interrupted move
+	// If inside exists, resume the interrupted move. If to is a file, Windows would replace it.
+	mayRename := isMissing(inside) && isMissing(to) && !isLink(dir) && !isMountPoint(dir)
 	if mayRename && files.Rename(dir, to) == nil {
 		return to, files.SyncName(to)
 	}

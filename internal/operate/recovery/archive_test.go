@@ -3,6 +3,7 @@ package recovery_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -106,7 +107,11 @@ func recoverWithLink(t *testing.T, path string) (archived *disk, volume string) 
 		1: {terms: []uint64{1, 1}, commit: 3, voters: five}}}).write()
 	link, volume := filepath.Join(two.dir, path), filepath.Join(t.TempDir(), "volume")
 	two.must(os.Rename(link, volume))
-	two.must(os.Symlink(volume, link))
+	linkErr := os.Symlink(volume, link)
+	if _, err := os.Readlink(link); err != nil && runtime.GOOS == "windows" {
+		t.Skip("Windows needs a privilege to create a symbolic link, and Wine reports success without creating it")
+	}
+	two.must(linkErr)
 
 	_, err := read(t, one, two).Apply()
 	two.must(err)

@@ -99,7 +99,7 @@ func (t *target) copyState(from string, group uint64) error {
 	if err := os.RemoveAll(to + datadir.SetAside); err != nil { // only now that its replacement is durable
 		return err
 	}
-	if err := os.Rename(to, to+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := files.Rename(to, to+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := files.Rename(copied, to); err != nil {
