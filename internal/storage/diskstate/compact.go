@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 const (
@@ -168,7 +169,7 @@ func (m *Machine) Install(c *Compaction) (isInstalled bool, err error) {
 	if err := m.Close(); err != nil {
 		return false, err
 	}
-	renameErr := os.Rename(filepath.Join(s.dir, copyFile), filepath.Join(s.dir, boltfile.MapsFile))
+	renameErr := vfs.OS{}.Rename(filepath.Join(s.dir, copyFile), filepath.Join(s.dir, boltfile.MapsFile))
 	for {
 		_, err = m.Open(s.dir) // fsyncs the directory; until then both files have the same commit
 		lacksDescriptors := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -119,7 +120,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	if old == nil {
 		return errNotOpen
 	}
-	if err := errors.Join(m.Close(), os.Remove(filepath.Join(old.dir, boltfile.MapsFile))); err != nil {
+	if err := errors.Join(m.Close(), vfs.OS{}.Remove(filepath.Join(old.dir, boltfile.MapsFile))); err != nil {
 		return err
 	}
 	if err := m.reset(old.dir); err != nil {
