@@ -47,7 +47,7 @@ the command prints one to standard output. To enable TLS for a cluster on one ma
 
 See docs/security.md for the files to copy to each machine.
 
-Exit codes: 0 success; 1 a file cannot be written or an existing file is unusable; 2 usage error or invalid cluster file.`,
+Exit codes: 0 success; 1 a file cannot be written or the CA is unusable; 2 usage error or invalid cluster file.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			for _, host := range m.hosts {
@@ -84,8 +84,12 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 			if cfg.TLS.Enabled() {
 				return nil
 			}
+
+			// Forward slashes work on every platform to which the cluster file is copied.
 			_, err = fmt.Fprintf(c.OutOrStdout(), "\n[tls]\ncert = %q\nkey = %q\nca = %q\n",
-				remote.CertFile(m.dir, remote.NodeFile("{id}")), remote.KeyFile(m.dir, remote.NodeFile("{id}")), remote.CertFile(m.dir, remote.CAFile))
+				filepath.ToSlash(remote.CertFile(m.dir, remote.NodeFile("{id}"))),
+				filepath.ToSlash(remote.KeyFile(m.dir, remote.NodeFile("{id}"))),
+				filepath.ToSlash(remote.CertFile(m.dir, remote.CAFile)))
 			return err
 		}}
 	f := command.Flags()
@@ -148,11 +152,16 @@ func (m *certGenerator) openAuthority() error {
 		}
 		return m.write(remote.CAFile, pair)
 	}
-	if err := errors.Join(certErr, keyErr); err != nil {
+
+	err := errors.Join(certErr, keyErr)
+	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w\nthe CA is incomplete: copy the missing file from the machine where the CA was created. "+
 			"If the key is lost, %s", err, newCAAdvice)
 	}
-	var err error
+	if err != nil {
+		return err
+	}
+
 	if m.ca, err = certs.ReadAuthority(certs.Pair{Cert: cert, Key: key}); err != nil {
 		return fmt.Errorf("%w\nif you do not have a valid CA certificate and key, %s", err, newCAAdvice)
 	}

@@ -211,5 +211,8 @@ func TestCertLimitsFileSize(t *testing.T) {
 		if (code == cli.ExitOK) != wantOK || !strings.Contains(stderr, file) || !strings.Contains(stderr, "1 MiB") {
 			t.Errorf("%s: exit code %d and %q, want success = %t, the file and the limit", file, code, stderr, wantOK)
 		}
+		if strings.Contains(stderr, "missing") {
+			t.Errorf("%s is reported as missing: %s", file, stderr)
+		}
 	}
 }
