@@ -33,12 +33,12 @@ type pendingFile interface {
 	Discard()
 }
 
-func createPending(ctx context.Context, store backup.Store, path string) (pendingFile, error) {
-	if bucket, ok := store.(*s3.Bucket); ok {
+func (t *backupClient) createPending(ctx context.Context, path string) (pendingFile, error) {
+	if bucket, ok := t.store.(*s3.Bucket); ok {
 		return bucket.Create(ctx, path), nil
 	}
 	f, err := createTemp(path)
-	return tempFile{f, path}, err
+	return tempFile{f, path, t.isSuperseded}, err
 }
 
 // dirLock excludes other writers from a continuous backup. It is safe for concurrent use.
