@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,6 +75,11 @@ func TestCreateGroupRejectsTheIDOfAPeersGroup(t *testing.T) {
 			if err := c.nodes[2].CreateGroup(ctx, id); !errors.Is(err, node.ErrGroupExists) {
 				t.Errorf("group %d: got %v, want ErrGroupExists", id, err)
 			}
+		}
+		short, cancel := context.WithTimeout(ctx, tick)
+		defer cancel()
+		if err := c.nodes[2].CreateGroup(short, 2); !errors.Is(err, node.ErrGroupExists) {
+			t.Errorf("with a short deadline: got %v, want ErrGroupExists", err)
 		}
 		if ids, err := c.nodes[2].Catalog(ctx); err != nil || len(ids) != 1 {
 			t.Errorf("the catalog is %v, %v; want only group 1", ids, err)
@@ -191,6 +197,31 @@ func TestSilentPeerDelaysCreateGroupBriefly(t *testing.T) {
 		start := time.Now()
 		if err := c.nodes[c.leader()].CreateGroup(background(t), 2); err != nil || time.Since(start) > 10*tick {
 			t.Errorf("got %v after %v, want success within an election timeout", err, time.Since(start))
+		}
+	})
+}
+
+func TestSilentPeerLeavesCreateGroupTimeToSucceed(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, isolate := newPartitionableCluster(t)
+		isolate(c.follower())
+		n := c.nodes[c.leader()]
+
+		short, cancel := context.WithTimeout(t.Context(), 3*tick)
+		defer cancel()
+		if err := n.CreateGroup(short, 2); err != nil {
+			t.Errorf("with a deadline of three ticks: %v", err)
+		}
+
+		// A cancellation ends the check of the peers, so the group must not be created.
+		canceled, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(tick, cancel)
+		start := time.Now()
+		if err := n.CreateGroup(canceled, 3); !errors.Is(err, context.Canceled) || time.Since(start) > tick {
+			t.Errorf("got %v after %v, want the cancellation after one tick", err, time.Since(start))
+		}
+		if ids, err := n.Catalog(background(t)); err != nil || !slices.Equal(ids, []uint64{1, 2}) {
+			t.Errorf("the catalog is %v, %v; want groups 1 and 2", ids, err)
 		}
 	})
 }

@@ -37,6 +37,8 @@ type site struct {
 	servers  map[uint64]*server.Server
 	replicas []uint64 // IDs of the rejoined replicas found on disk
 	seats    []string // the reserved seats
+	// keepsDisks is set by a test in which no member rejoins.
+	keepsDisks bool
 
 	mu     sync.Mutex
 	output bytes.Buffer
@@ -252,7 +254,7 @@ func (s *site) checkOutput() {
 		s.t.Logf("end of the output:\n%s", s.output.Bytes()[max(0, s.output.Len()-16<<10):])
 		return
 	}
-	if len(s.replicas) == 0 {
+	if len(s.replicas) == 0 && !s.keepsDisks {
 		s.t.Error("no member has had a rejoined replica")
 	}
 	var forms []string
