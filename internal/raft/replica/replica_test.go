@@ -48,6 +48,7 @@ type cluster struct {
 	cut     map[uint64]bool // messages from and to these nodes are lost
 	network []*pb.Message
 	mono    int64 // all nodes' monotonic clock
+	wall    int64 // all nodes' wall clock, in Unix nanoseconds
 	// answersLate keeps back that the reads of a round were answered.
 	answersLate bool
 
@@ -155,7 +156,7 @@ func (c *cluster) carryAll() {
 		for _, id := range slices.Sorted(maps.Keys(c.cores)) {
 			for c.cores[id].HasReady() {
 				moved = true
-				c.carry(id, c.cores[id].Ready(int64(len(c.network)), c.mono))
+				c.carry(id, c.cores[id].Ready(c.wall+int64(len(c.network)), c.mono))
 			}
 		}
 		for _, m := range c.network {
