@@ -19,7 +19,7 @@ import (
 //
 // Raft does not tolerate this in general (docs/incidents.md): a quorum that includes such a member may lack committed entries. So
 // the member restarts only when every quorum contains another member with all entries that it may have acknowledged. From then on
-// all invariants must hold, even under further faults.
+// all invariants must hold, even under further faults. quorumrollback_test.go covers the other case.
 
 // backup is a copy of a host's disk.
 type backup struct {

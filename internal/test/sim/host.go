@@ -95,8 +95,9 @@ func (h *host) local() int64 {
 // mono is local without the jumps, and without the time for which the machine was suspended.
 func (h *host) mono() int64 { return h.local() - h.jumped - h.missed }
 
-// epoch is the start of every run, as a correct wall clock shows it.
-const epoch = int64(50 * 365 * 24 * time.Hour)
+// epoch is the start of every run, as a correct wall clock shows it. It is in December 2026, because replicas derive terms from the
+// time only after the start of that year.
+const epoch = int64(57 * 365 * 24 * time.Hour)
 
 // readClocks is machineClocks of node/clock.go.
 func (h *host) readClocks() clocks.Reading {

@@ -14,6 +14,7 @@ import (
 func (o *oracle) checkAnswer(op *op) {
 	g := o.group(op.group)
 	switch {
+	case o.hasLostCommits:
 	case op.system: // opens a session, and is not in the state
 	case op.read && op.outcome == drive.Applied:
 		if op.fresh.MaxAge != 0 && !op.stale {

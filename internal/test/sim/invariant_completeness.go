@@ -9,7 +9,7 @@ import "go.etcd.io/raft/v3"
 func (g *group) checkComplete(term uint64) {
 	o := g.w.oracle.group(g.id)
 	last := o.last()
-	if last < firstIndex {
+	if last < firstIndex || g.w.oracle.hasLostCommits {
 		return
 	}
 	id := o.at(last)

@@ -47,6 +47,9 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
 			pace(500, 500))},
+	{"a rolled-back quorum reuses a term", []mutanttest.Edit{
+		{"internal/raft/replica/ready.go", "	r.skipUsedTerms(timestamp)\n", ""}},
+		quorumRollbacks},
 	{"response to another read round accepted", []mutanttest.Edit{
 		{"internal/raft/replica/reads.go",
 			"(state.RequestCtx) == o.id", "(state.RequestCtx) != 0"}},

@@ -54,6 +54,7 @@ type stats struct {
 	reopened          int    // on-disk states found by a starting group
 	refetched         int    // snapshots fetched by groups that needed one to start
 	rollbacks         int    // disks rolled back to an older copy
+	aheadOfLeader     int    // nodes that stopped a group because a rolled-back quorum lacked its entries
 	caughtUp          int    // groups that regained all acknowledged entries after a rollback
 	rejected          [2]int // entries and snapshots of the next release that the current one rejected
 	reached           reached
