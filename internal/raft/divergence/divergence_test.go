@@ -134,3 +134,26 @@ func onDisk(c *Checksums) *Checksums {
 	c.OnDisk = true
 	return c
 }
+
+// The digest of a large Go map is only its length, so equal partial digests do not show that a difference has ended.
+func TestOnlyACompleteComparisonWithdrawsAReport(t *testing.T) {
+	var c comparison
+	for i, step := range []struct {
+		own, other uint64
+		isPartial  bool
+		want       bool
+	}{
+		{own: 1, other: 1, isPartial: true, want: false},
+		{own: 1, other: 2, want: true},
+		{own: 3, other: 3, isPartial: true, want: true},
+		{own: 4, other: 4, want: false},
+	} {
+		state := func(sum uint64) []stateSum {
+			return []stateSum{{First: uint64(i + 1), Last: uint64(i + 1), Sums: []uint64{sum}, Partial: step.isPartial}}
+		}
+		c.compareStates(state(step.own), state(step.other))
+		if c.diverged() != step.want {
+			t.Errorf("after %+v: diverged = %t", step, c.diverged())
+		}
+	}
+}
