@@ -16,6 +16,11 @@ func address(v reflect.Value) unsafe.Pointer { return unsafe.Pointer(v.UnsafeAdd
 // variable is the inverse of address.
 func (t *Type) variable(at unsafe.Pointer) reflect.Value { return reflect.NewAt(t.goType, at).Elem() }
 
+// in returns the field's variable in an addressable struct.
+func (f *field) in(v reflect.Value) reflect.Value {
+	return f.variable(unsafe.Add(address(v), f.offset))
+}
+
 // pointer returns a typed pointer to the variable, for calling its methods.
 func (t *Type) pointer(at unsafe.Pointer) any { return reflect.NewAt(t.goType, at).Interface() }
 

@@ -76,6 +76,14 @@ assert.deepEqual((await three.GET("/echo", { params: { query } })).data,
 	{ ...zero, ...scalars, data: item.data, tree: item.tree, children: [child] });
 assert.equal((await one.GET("/sqrt", { params: { query: { value: -1 } } })).data, "NaN");
 
+// Fields with the tag connect:"json" have the form of encoding/json.
+const tagged = {
+	by: "ann", For: 5, doc: { a: [1, null] }, total: 12, audits: [{ by: "bob", For: 6 }], plain: { by: "", for: "0s", salt: "" },
+} satisfies Schemas["Tagged"];
+assert.deepEqual((await one.POST("/tagged", { body: tagged })).data, tagged);
+const taggedQuery = { by: "ann", For: 5, doc: JSON.stringify(tagged.doc), total: "12", audits: [JSON.stringify(tagged.audits[0])] };
+assert.deepEqual((await two.GET("/tagged", { params: { query: taggedQuery } })).data, tagged);
+
 // The schema and the port agree on which bodies are valid.
 const bodies: any[] = [item, { other: 1 }, { rank: 128 }, { id: "-1" }, { pair: [1] }, { set: { a: {} } }, { weight: "NaN" }];
 for (const name of Object.keys(item)) {
@@ -87,11 +95,15 @@ for (const body of bodies) {
 }
 
 // The generated types reject mistakes. This function is only compiled.
-export function mistakes(args: Schemas["addArgsInput"]) {
+export function mistakes(args: Schemas["addArgsInput"], response: Schemas["Tagged"]) {
 	// @ts-expect-error A write has no GET.
 	one.GET("/add");
 	// @ts-expect-error The node sets the user.
 	args.user;
+	// @ts-expect-error The field is hidden.
+	response.hash;
+	// @ts-expect-error The field is hidden inside a tagged one.
+	response.audits?.[0].salt;
 	// @ts-expect-error The ID is a string.
 	one.POST("/echo", { body: { children: [{ id: 1 }] } });
 	// @ts-expect-error A slice can be null.

@@ -2,7 +2,9 @@
 package main
 
 import (
+	"encoding/json"
 	"math"
+	"math/big"
 	"net/netip"
 	"net/url"
 	"time"
@@ -45,6 +47,23 @@ type Page[T any] struct {
 	Next  []byte
 }
 
+// Tagged has the forms of encoding/json.
+type Tagged struct {
+	Audit  `connect:"json"`
+	Hash   string          `json:"-" connect:"json"`
+	Doc    json.RawMessage `json:"doc" connect:"json"`
+	Total  *big.Int        `json:"total" connect:"json"`
+	Audits []Audit         `json:"audits" connect:"json"`
+	Plain  Audit           `connect:"plain"`
+}
+
+// Audit is used in both forms.
+type Audit struct {
+	By   string `json:"by"`
+	For  time.Duration
+	Salt string `json:"-"`
+}
+
 type state struct{ Names []string }
 
 type addArgs struct {
@@ -79,5 +98,6 @@ func main() {
 		statemachine.Write("add", (*state).add),
 		statemachine.Read("list", (*state).list),
 		statemachine.Read("echo", func(_ *state, item Item) (Item, error) { return item, nil }),
+		statemachine.Read("tagged", func(_ *state, t Tagged) (Tagged, error) { return t, nil }),
 		statemachine.Read("sqrt", func(_ *state, x float64) (float64, error) { return math.Sqrt(x), nil })))
 }

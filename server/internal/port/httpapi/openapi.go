@@ -69,7 +69,7 @@ func (a *api) security(roles []string) (schemes object, alternatives []object) {
 
 // operation describes one method of a command.
 func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method string) object {
-	result := schemas.Output(d.Response())
+	result := schemas.Output(d.HTTPResponse())
 	parameters := []object{}
 	if a.backend.ShardCount() == 0 {
 		parameters = append(parameters, header(groupHeader, "The Raft group. The default is 1.", object{"type": "integer", "minimum": 0}))
@@ -119,9 +119,9 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
-		parameters = append(parameters, schemas.Parameters(d.ClientArgs(), d.Response(), a.cursorRule(d))...)
+		parameters = append(parameters, schemas.Parameters(d.HTTPArgs(), d.Response(), a.cursorRule(d))...)
 	} else {
-		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(d.ClientArgs()))
+		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(d.HTTPArgs()))
 	}
 	if d.Role != "" && a.backend.Auth != nil {
 		operation["description"] = "Requires the role " + d.Role + "."
