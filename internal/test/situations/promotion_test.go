@@ -27,3 +27,14 @@ func TestGroupWithoutQuorumPreventsPromotionInOthers(t *testing.T) {
 		}
 	}
 }
+
+// The command asks member 3 first, which responds but has no leader.
+func TestChangeIgnoresAMemberThatIsCutOff(t *testing.T) {
+	proctest.Long(t)
+	d := newParallelDrill(t, &row{})
+	fourth := d.Add(1)[0]
+	d.Start(fourth)
+	cutOff(d)
+
+	d.mustRun("connect member add " + fourth.Admin + " --learner --admin " + d.Nodes[2].Admin)
+}

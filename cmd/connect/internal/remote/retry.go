@@ -13,6 +13,8 @@ import (
 type Retrier struct {
 	Group   uint64
 	Unknown bool // a request was sent, and its outcome is not known
+	// Alternative, if set, is a line that End adds to its error.
+	Alternative string
 }
 
 // ShouldRetry reports whether another attempt can succeed after err.
@@ -50,6 +52,9 @@ func (r *Retrier) End(ctx context.Context, last error) error {
 	hint := "run the same command again to resume"
 	if e, lost := errors.AsType[*majorityError](last); lost && !e.Stopped {
 		hint = "once a quorum is reachable, " + hint
+	}
+	if r.Alternative != "" {
+		hint += "\n" + r.Alternative
 	}
 	if r.Unknown {
 		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may be in progress or "+
