@@ -38,6 +38,8 @@ func TestRunbooks(t *testing.T) {
 		{"remove", o.removeMember},
 		{"replace", o.replaceMember},
 		{"renew", o.renewCertificates},
+		{"replace-ca", o.replaceCA},
+		{"replace-ca-again", o.replaceCA},
 		{"upgrade", o.upgrade},
 		{"copy", o.copyDirectories},
 		{"restore", o.restoreBackup},
@@ -75,11 +77,14 @@ func submatches(pattern *regexp.Regexp, text string) (found []string) {
 	return found
 }
 
+// balancer is the name that the test's client dials. Only the first connect cert names it, so all later certificates must inherit it.
+const balancer = "queue.test"
+
 // call sends an HTTP request to a node until it succeeds, and returns the response.
 func (o *operator) call(id int, command, flags string) string {
 	o.Helper()
 	o.await(fmt.Sprintf(`curl -fsS -o response --cacert certs/ca.crt -H "Authorization: Bearer $(cat app.token)" `+
-		`%s https://10.0.0.%d:7301/%s`, flags, id, command))
+		`%s --connect-to ::10.0.0.%d: https://%s:7301/%s`, flags, id, balancer, command))
 	return strings.TrimSpace(o.read(o.workstation + "/response"))
 }
 
@@ -152,7 +157,7 @@ func (o *operator) retire(id int) {
 
 func (o *operator) deploy() {
 	o.exports = o.steps("deploy.md", "Where commands run", 1)[0]
-	o.run(o.steps("deploy.md", "Create the files", 1)[0])
+	o.run(strings.Replace(o.steps("deploy.md", "Create the files", 1)[0], "connect cert ", "connect cert --host "+balancer+" ", 1))
 	unit := strings.ReplaceAll(o.read(repository+"/example/deploy/kv.service"), "kv", "queue")
 	o.must(os.WriteFile(o.workstation+"/kv.service", []byte(unit), 0o600))
 	for id := 1; id <= 3; id++ {
@@ -204,12 +209,42 @@ func (o *operator) renewCertificates() {
 
 	steps := o.steps("security.md", "Rotate certificates", 3)
 	o.output(o.shell(steps[0]))
-	o.distribute("certs/", o.members...)
+	o.installCertificates("certs/")
 	o.runOn(steps[1], o.members...)
-	for _, id := range o.members {
-		o.await("grep 'reloaded certificates' " + quote(o.root(id)+"/log"))
-	}
 	o.run(steps[2])
+}
+
+// installCertificates copies the files whose names start with prefix, and waits until each member has reloaded them.
+func (o *operator) installCertificates(prefix string) {
+	for _, id := range o.members {
+		log := o.root(id) + "/log"
+		reloads := strings.Count(o.read(log), "reloaded certificates")
+		o.distribute(prefix, id)
+		o.await(fmt.Sprintf("test $(grep -c 'reloaded certificates' %s) -gt %d", quote(log), reloads))
+	}
+}
+
+// replaceCA checks after each step that clients are served, and that only the intended CAs are trusted.
+func (o *operator) replaceCA() {
+	steps := o.steps("security.md", "Replace the CA", 3)
+	old := o.read(o.workstation + "/certs/ca.crt")
+	o.run(steps[0])
+	fresh := o.read(o.workstation + "/certs/new-ca.crt")
+	if fresh == old || o.read(o.workstation+"/certs/ca.crt") != fresh+old {
+		o.Fatal("after step 1, ca.crt must contain a new CA, the current one, and no other")
+	}
+
+	o.installCertificates("certs/ca.crt")
+	o.check()
+	o.installCertificates("certs/node-")
+	o.distribute("certs/operator", o.members...)
+	o.run(steps[1])
+
+	o.run(steps[2])
+	o.installCertificates("certs/ca.crt")
+	if o.read(o.workstation+"/certs/ca.crt") != fresh {
+		o.Fatal("after step 4, ca.crt must contain only the new CA")
+	}
 }
 
 // upgrade deploys the tutorial's change. The restarts also load the renewed certificates.
