@@ -12,7 +12,7 @@ import (
 func memoryRows() []row {
 	return []row{{situation: overview.MemoryFull,
 		config: "[limits]\nmemory = \"1GiB\"\n",
-		cause:  fillMemory, advice: "nearly full on member 3", command: "connect snapshot 3 ",
+		cause:  fillMemory, advice: "To resume writes, stop member 3", command: "connect snapshot 3 ",
 		manualFix: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hoards)) },
 		then: func(d *drill) {
 			d.write()
