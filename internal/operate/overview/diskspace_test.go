@@ -35,3 +35,31 @@ func TestAdviceForLowDiskSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForADiskThatIsTooFullForASnapshot(t *testing.T) {
+	const mib = 1 << 20
+	for name, test := range map[string]struct {
+		shortage              string
+		free, snapshot, state int64
+		want                  bool
+	}{
+		"no free byte":                     {admin.ShortageTight, 0, 0, 0, true},
+		"no snapshot yet":                  {admin.ShortageTight, 4096, 0, 0, true},
+		"a large snapshot":                 {admin.ShortageTight, 2000 * mib, 5000 * mib, 0, true},
+		"no space to copy an on-disk file": {"", 2000 * mib, 0, 5000 * mib, true},
+		"a small disk with enough space":   {admin.ShortageTight, 100 * mib, 50 * mib, 0, false},
+		"an on-disk file that fits":        {"", 2000 * mib, 0, 1000 * mib, false},
+	} {
+		responses := three()
+		s := responses[1].Status
+		s.Disk = admin.Disk{Shortage: test.shortage, FreeBytes: test.free, TotalBytes: 1 << 40}
+		s.Log.DiskBytes, s.Groups[0].SnapshotBytes, s.Groups[0].StateBytes = 128*mib, test.snapshot, test.state
+
+		rows := overview.Rows(responses, 1)
+		list := overview.Next(responses, rows, 1)
+		got := len(list) == 1 && strings.Contains(list[0].Text, "snapshots and backups may fail") && list[0].Command == ""
+		if verdict := overview.Verdict(rows); got != test.want || verdict != nil {
+			t.Errorf("%s: advice %v and verdict %v, want advice = %v and no verdict", name, list, verdict, test.want)
+		}
+	}
+}
