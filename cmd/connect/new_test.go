@@ -92,7 +92,7 @@ func TestNewAddsSecretsToGitignore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"/certs/", "*.token"} {
+	for _, want := range []string{"/certs/", "*.token", "*.backup", "/backups/"} {
 		if !slices.Contains(strings.Split(string(text), "\n"), want) {
 			t.Errorf(".gitignore lacks %s:\n%s", want, text)
 		}

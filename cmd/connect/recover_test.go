@@ -57,7 +57,8 @@ func TestRecoverIsIdempotent(t *testing.T) {
 	writeDataDir(t, three, 3, 1)
 	command := []string{"recover", "--apply", "--abandon-living", "--admin=" + f.address(1), one, three + "/"}
 	for range 3 {
-		if r := expect(t, 0, command...); !strings.Contains(r.stdout, "member 1 is now the only member") {
+		r := expect(t, 0, command...)
+		if !strings.Contains(r.stdout, "member 1 is now the only member") || !strings.Contains(r.stdout, "restart the continuous backup") {
 			t.Errorf("recover printed %q", r.stdout)
 		}
 	}

@@ -241,7 +241,7 @@ func TestNext(t *testing.T) {
 		{"only one member was restored", func(a []overview.Response) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			isolate(a[2:])
-		}, []string{"with the backup that member 3 was restored from", ""}},
+		}, []string{"Member 3 was restored or recovered without the other members", ""}},
 		{"all were restored from different backups", func(a []overview.Response) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")

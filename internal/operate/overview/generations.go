@@ -70,11 +70,9 @@ func (r *Row) generationAdvice(current string) *Advice {
 			"the cluster was restored or recovered without it. It may have the only copy of some writes. If that was a mistake, "+
 			"keep all data directories, and see \"Copy lost data back\" in docs/incidents.md. To make it rejoin, %s", r.ID, rejoinEmpty)}
 	case isBound && r.Generation > current:
-		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
-			"not, or were restored from a different backup. Each side may have the only copy of some writes. "+
-			"If the whole cluster was to be restored, keep a copy of the others' data, and follow \"Restore\" in docs/backup.md on them, "+
-			"with the backup that member %[1]d was restored from. If it has taken over in a failover, send all clients to it, "+
-			"and see \"Split brain\" in docs/incidents.md. Only if member %[1]d has the wrong data, %s", r.ID, rejoinEmpty)}
+		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered without the other members, "+
+			"so each side may have the only copy of some writes. First keep a copy of every data directory. Then choose the side to "+
+			"keep: see \"A member of a later generation\" in docs/incidents.md.", r.ID)}
 	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
 			"have changed. It may have the only copy of some writes. If they run on the wrong directories, restart them on the "+

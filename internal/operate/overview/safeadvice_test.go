@@ -114,7 +114,7 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 		{"one member was restored, and the others have later writes", 1, func(a []overview.Response) {
 			restored(a[2:], later)
 			isolate(a[2:])
-		}, "only copy ... keep a copy of the others' data ... Only if member 3 ... keep a copy ... empty directory", "empty their"},
+		}, "only copy ... First keep a copy of every data directory ... A member of a later generation", "empty"},
 		{"a member with a deleted log may have a group of its own", 1, func(a []overview.Response) { a[2].Status.Files.LogDeleted = true },
 			"rename it back ... connect backup --output ... until connect backup verify ... restore ... Otherwise restart", "delete the"},
 		{"two disks are only unmounted", 1, func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },

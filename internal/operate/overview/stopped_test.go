@@ -33,11 +33,11 @@ func TestStoppedService(t *testing.T) {
 		advice  [][]string // substrings of each item of advice
 	}{
 		{"on all members", func(a []overview.Response) { halt(a, 1, popPanics, 1, 2, 3) },
-			"the service has stopped on 3 of 3 members", [][]string{{"members 1 2 3: " + popPanics, replays}}},
+			"the service has stopped on 3 of 3 members", [][]string{{"members 1 2 3: " + popPanics, replays, "roll back instead, but only if"}}},
 		{"the last member does not receive the command", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1, 2) },
 			"the service has stopped on 2 of 3 members", [][]string{{"members 1 2: " + popPanics, replays}}},
 		{"on a follower", func(a []overview.Response) { halt(a, 1, popPanics, 2) },
-			"the cluster is available", [][]string{{"member 2: " + popPanics, restart}}},
+			"the cluster is available", [][]string{{"member 2: " + popPanics, restart, "roll this node back"}}},
 		{"on the leader, before a new election", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}}},
 		{"on one member, another is down", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1); setDown(a, 3) },

@@ -24,7 +24,7 @@ func generationRows() []row {
 				deleteUnder("wal", 3)(d)
 				d.startMajorityFirst()
 			}},
-		{situation: overview.LaterGeneration, advice: "start it with an empty directory", manualFix: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.LaterGeneration, advice: "keep a copy of every data directory", manualFix: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 3)
 			d.startMajorityFirst()

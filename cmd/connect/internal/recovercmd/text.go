@@ -175,6 +175,7 @@ func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error 
 		r.Printf("  keep a copy of the other survivors' data, start them with empty directories, and add them:\n    %s\n",
 			r.adminCommand(v, "connect member add"+others))
 	}
+	r.Printf("  restart the continuous backup, if you have one, with a new directory: it exits after a recovery\n")
 	if result.SavedWAL == "" || len(r.Configured) != 1 { // a repaired single node needs no others
 		r.Printf("  to add machines, see \"Recover without the majority\" in docs/incidents.md\n")
 	}
