@@ -36,7 +36,7 @@ func (s groupEnvironment) IncomingSnapshotBytes() uint64 {
 	if l := s.snapshots.loading.Load(); l != nil {
 		return uint64(l.size + l.read.Load())
 	}
-	for _, t := range s.snapshots.inFlight.list() {
+	for _, t := range s.SnapshotTransfers() {
 		if !t.Sending {
 			return uint64(t.Done)
 		}
