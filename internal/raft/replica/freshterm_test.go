@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
@@ -104,4 +106,15 @@ func TestClockBeforeTheEpochKeepsTerms(t *testing.T) {
 	c.restartAll()
 	c.campaignWhenAllowed(1)
 	c.wantTerm(1, 3)
+}
+
+func TestTransferToARestartedReplicaKeepsTerms(t *testing.T) {
+	c := newClusterIn2027(t)
+	c.restart(2)
+	must(t, c.cores[2].Step(1, &pb.Message{Type: pb.MsgTimeoutNow.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(2))}))
+	c.settle()
+	if leader := c.cores[3].Status().Leader; leader != 2 {
+		t.Errorf("leader is %d, want 2", leader)
+	}
+	c.wantTerm(2, 3)
 }

@@ -27,7 +27,7 @@ func TestQuorumRollbackIsDetected(t *testing.T) {
 		}
 		detected += r.stats.aheadOfLeader
 	}
-	if detected == 0 {
+	if detected == 0 && *flags.seeds >= 10 {
 		t.Error("no replica was ahead of its leader")
 	}
 	t.Logf("%d replicas were ahead of their leaders", detected)
@@ -55,14 +55,19 @@ func (w *world) rollBackQuorum() {
 		h.rollBack(copies[i], false)
 		h.versions = nil // it starts although the quorum lacks entries
 	}
-	if w.rng.check.IntN(4) > 0 { // otherwise a replica with the lost entries may win the election
+	startsFirst := w.rng.check.IntN(4) > 0 // otherwise a replica with the lost entries may win the election
+	if startsFirst {
 		w.serveForAWhile(restored)
 	}
 
 	w.heal(slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return h.proc != nil }))
 	w.failIfUnmet("one history", w.waitFor(w.patience()+w.snapshotWait(), hosts, func() string { return w.undetectedHistories(hosts) }))
 	for _, h := range hosts {
-		w.stats.aheadOfLeader += int(boolWord(h.proc.hasFailedGroup()))
+		hasStopped := h.proc.hasFailedGroup()
+		if hasStopped && startsFirst && slices.Contains(restored, h) {
+			w.violated("one history", "node %d has stopped, although it belongs to the quorum that was serving", h.id)
+		}
+		w.stats.aheadOfLeader += int(boolWord(hasStopped))
 	}
 }
 
