@@ -138,7 +138,7 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	}
 	in.OnKeepAlive = b.out.KeepAlive
 	return in.Each(func(g *backup.Group) (err error) {
-		if g.IsLost() && b.needsLog {
+		if g.IsLost() && !g.IsRolledBack && b.needsLog {
 			return nil
 		}
 		if hasNoEntries := g.IsLog() && g.After == g.Position; !hasNoEntries {

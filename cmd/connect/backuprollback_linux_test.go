@@ -1,0 +1,84 @@
+package main_test
+
+import (
+	"errors"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+// reportingFake returns the address of a member of a cluster, which responds to every request for a backup with the group g.
+func reportingFake(t *testing.T, cluster string, g backup.Group) string {
+	var response strings.Builder
+	w, err := backup.NewWriter(&response, backup.Header{Cluster: cluster, Member: 1, Taken: time.Now()})
+	must(errors.Join(err, w.Begin(g), w.Close()))
+	return servingFake(t, []byte(response.String()))
+}
+
+func TestFollowKeepsItsFilesAfterARollback(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+	follow := func(address, want string) {
+		t.Helper()
+		r := expect(t, 1, "backup", "--follow", dir, "--admin", address)
+		if !strings.Contains(r.stderr, want) {
+			t.Errorf("want %q in: %s", want, r.stderr)
+		}
+		if files := namesMatching(dir, "0*"); !slices.Equal(files, []string{backup.FileName(1, true)}) {
+			t.Fatalf("files = %q, want only the first full backup", files)
+		}
+	}
+
+	follow(reportingFake(t, "other", backup.Group{ID: 1, IsRolledBack: true}), "contains backups of a different cluster")
+	if marks := namesMatching(dir, "rolled-back"); len(marks) > 0 {
+		t.Fatal("the response of another cluster has marked the directory")
+	}
+
+	follow(reportingFake(t, "test", backup.Group{ID: 1, IsRolledBack: true}), "continue in a new directory")
+	// After a compaction, the member reports only a gap.
+	follow(reportingFake(t, "test", backup.Group{ID: 1}), "continue in a new directory")
+	expect(t, 0, "backup", "verify", dir)
+}
+
+// A rolled-back cluster may elect its leader just after a log backup has failed, or has reached a member without one.
+func TestFollowTakesNoFullBackupBeforeItHasComparedTheLogs(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"failure", "lagging"} {
+		t.Run(first, func(t *testing.T) {
+			t.Parallel()
+			f, dir, content := newFake(t, 1, 1), t.TempDir(), restorableContent(t)
+			followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+			var requests atomic.Int64
+			f.set(func() {
+				f.backup = func(member uint64, w io.Writer) {
+					switch n := requests.Add(1); {
+					case n == 1 && first == "lagging":
+						b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now(), Lagging: true})
+						_ = b.Close() // a failure has the same effect
+					case n == 2:
+						_, _ = w.Write(content)
+					}
+				}
+			})
+
+			startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", f.address(1)))
+			var files []backup.File
+			proctest.Within(t, waittest.Max, "there is a new file", func() bool {
+				files, _ = backup.ListAll(backup.Local{}, dir)
+				return len(files) > 0 && files[len(files)-1].Number > 1
+			})
+			if last := files[len(files)-1]; last.IsFull {
+				t.Errorf("files = %v, want a log backup before the next full backup", files)
+			}
+		})
+	}
+}
