@@ -1,8 +1,8 @@
 package node
 
 import (
+	"cmp"
 	"errors"
-	"io/fs"
 	"sync"
 	"time"
 
@@ -67,12 +67,12 @@ func (h *shardHost) StopShard(id uint64, done func(error)) {
 func (h *shardHost) DeleteShard(id uint64, done func(error)) {
 	n := h.node
 	h.do(id, done, func() error {
-		// Rename the state first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
-		path := datadir.StatePath(n.options.Dir, id)
+		// Rename the state durably first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
+		disk, path := vfs.OS{}, datadir.StatePath(n.options.Dir, id)
 		if err := vfs.RemoveAll(path + datadir.SetAside); err != nil {
 			return err
 		}
-		if err := (vfs.OS{}).Rename(path, path+datadir.SetAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := cmp.Or(disk.Rename(path, path+datadir.SetAside), disk.SyncName(path)); vfs.IgnoreMissing(err) != nil {
 			return err
 		}
 		return errors.Join(n.directory.removeState(id), n.snaps.RemoveGroup(id))
