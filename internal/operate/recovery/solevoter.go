@@ -67,7 +67,7 @@ func saveWAL(dir, to string) error {
 			return err
 		}
 	}
-	return errors.Join(files.SyncTree(to), files.SyncName(to))
+	return files.SyncTree(to) // MkdirAll has fsynced its name
 }
 
 // blockBytes is the unit in which a read fails: one page of the kernel's cache.
