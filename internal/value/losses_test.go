@@ -2,6 +2,7 @@ package value_test
 
 import (
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,7 @@ type wallets struct {
 	Markers    []*struct{}
 	Due        []time.Time
 	Nested     recursiveList
+	Opens      struct{ time.Time }
 	Immutable  []*wallet `snapshot:"unchecked"`
 }
 
@@ -66,6 +68,8 @@ func TestLosses(t *testing.T) {
 		"cycle":                {func(s *wallets) { s.First.Parent = &wallet{Parent: s.First} }, "wallet.Parent closes a cycle"},
 		"fixed zone":           {due(time.FixedZone("CET", 3600)), "wallets.Due has a time.Time with a time zone"},
 		"zone without offset":  {due(london), "time zone"},
+		"embedded time":        {func(s *wallets) { s.Opens.Time = time.Date(2027, 1, 1, 0, 0, 0, 0, london) }, "wallets.Opens has"},
+		"the tag is named":     {func(s *wallets) { fill(s, 1, same) }, "`snapshot:\"unchecked\"`"},
 		"deep in many rows": {func(s *wallets) {
 			fill(s, 20_000, func(w *wallet) *wallet {
 				w.Payments = slices.Grow(w.Payments, 1)[:1]
@@ -75,6 +79,7 @@ func TestLosses(t *testing.T) {
 		}, ".At has a time.Time"},
 
 		"UTC":             {due(time.UTC), ""},
+		"embedded offset": {func(s *wallets) { s.Opens.Time = time.Unix(0, 0).In(time.FixedZone("", 3600)) }, ""}, // it is preserved
 		"equal copies":    {func(s *wallets) { fill(s, 100_000, clone) }, ""},
 		"shared slice":    {func(s *wallets) { s.Copy = s.List }, ""},
 		"cycle of slices": {func(s *wallets) { s.Nested = recursiveList{nil}; s.Nested[0] = s.Nested }, ""},
@@ -95,6 +100,31 @@ func TestLosses(t *testing.T) {
 		if work == 0 || work > 1<<15 {
 			t.Errorf("%s: read %d values, want 1 to 32,768", name, work)
 		}
+	}
+}
+
+// Commands wait for the check, so it must not allocate for elements that nothing can point to, or for empty maps.
+func TestLossesAllocateLittle(t *testing.T) {
+	type sketch struct{ Registers [1 << 14]uint8 }
+	type state struct {
+		Window []time.Time
+		ByPage []map[string]sketch
+	}
+	s := state{Window: make([]time.Time, 40_000)}
+	for range 1000 {
+		s.ByPage = append(s.ByPage, map[string]sketch{})
+	}
+	codec, err := value.Of(reflect.TypeFor[state]())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	codec.Losses(reflect.ValueOf(&s).Elem(), false)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 512<<10 {
+		t.Errorf("the check allocated %d KiB, want at most 512", allocated>>10)
 	}
 }
 
