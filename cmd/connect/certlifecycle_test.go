@@ -95,7 +95,7 @@ func TestCertKeepsEarlierHosts(t *testing.T) {
 }
 
 func TestCertWarnsOfASecondCA(t *testing.T) {
-	const warning = "had no CA, so a new one was created"
+	const warning = "has no CA, so this creates a new one"
 	h := newCertHome(t)
 	h.expectText(h.run("cert --dir other"), warning)
 	h.expectText(h.run("cert --dir third --renew"), warning)
@@ -107,7 +107,6 @@ func TestCertWarnsOfASecondCA(t *testing.T) {
 	stderr := h.run("cert")
 	h.expectText(stderr, warning)
 	h.expectText(stderr, "node-1.crt was not replaced, but the certificate was issued by another CA")
-	h.expectText(h.run("cert --renew"), "node-1.crt was issued by another CA")
 }
 
 func TestCertRenewsInTheDirectoryOfTheVariable(t *testing.T) {

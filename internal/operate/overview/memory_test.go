@@ -37,9 +37,9 @@ func TestFullMemberIsStoppedOnlyIfEveryQuorumRemains(t *testing.T) {
 			m := &a[2].Status.Groups[1].Membership
 			m.Voters, m.Learners = m.Voters[1:], m.Voters[:1]
 		}, false},
-		"another group is missing on a voter": {func(a []overview.Response) {
+		"another group is not ready on a voter": {func(a []overview.Response) {
 			addGroup(a)
-			a[1].Status.Groups = a[1].Status.Groups[:1]
+			a[1].Status.Summary.NotReady = 1
 		}, false},
 	} {
 		responses := three()
