@@ -249,3 +249,31 @@ func FuzzCompare(f *testing.F) {
 		}
 	})
 }
+
+func TestCompareCopyFindsMovedFields(t *testing.T) {
+	type original struct {
+		UserID, OwnerID, Count int
+	}
+	layoutOf := func(v any) value.Layout {
+		codec, err := value.Of(reflect.TypeOf(v))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return codec.Layout()
+	}
+	for copied, want := range map[any]bool{
+		struct{ UserId, OwnerId, Total int }{}:          false,
+		struct{ UserID, OwnerID, Count, Limit int32 }{}: false,
+		struct{ UserID, Count int32 }{}:                 true,
+		struct{ OwnerId int }{}:                         true,
+		struct{ OwnerId, UserId, Count int }{}:          true,
+	} {
+		got := false
+		for _, d := range value.CompareCopy(layoutOf(copied), layoutOf(original{})) {
+			got = got || d.IsMove
+		}
+		if got != want {
+			t.Errorf("%T: found a moved field: %v, want %v", copied, got, want)
+		}
+	}
+}
