@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/test/nettest"
 )
@@ -13,7 +14,9 @@ import (
 func TestLogBackupReportsOnlyCertainRollbacks(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		servers, configs := openThree(t, groupsService)
+		configs := threeConfigs(t)
+		configs[0].Snapshot.Entries = 5
+		servers := openAll(t, configs, groupsService)
 		awaitRegistered(t, configs[0])
 		g := servers[0].Node().Group(1)
 		if err := g.CatchUp(t.Context()); err != nil {
@@ -39,6 +42,17 @@ func TestLogBackupReportsOnlyCertainRollbacks(t *testing.T) {
 		check("an entry of a later term", index, term+1, true)
 		check("an entry after the end of a current log", index+100, term, true)
 
+		c := openClient(t, configs[0].Self().Client)
+		await(t, "the entry is compacted", func() bool {
+			if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {
+				t.Fatal(err)
+			}
+			return g.Status().FirstIndex > index+1
+		})
+		check("a compacted entry", index, term, false)
+		check("a compacted entry of an earlier term", index, term-1, true)
+
+		index = g.Status().LastIndex
 		closeServer(t, servers[1])
 		closeServer(t, servers[2])
 		check("an entry after the end of a lagging log", index+100, g.Status().LastTerm, false)

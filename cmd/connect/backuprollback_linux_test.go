@@ -82,3 +82,25 @@ func TestFollowTakesNoFullBackupBeforeItHasComparedTheLogs(t *testing.T) {
 		})
 	}
 }
+
+// A member that has started to send its log has compared it with the backup. If it cannot read that log, only a full backup can continue.
+func TestFollowTakesAFullBackupIfTheLogIsUnreadable(t *testing.T) {
+	t.Parallel()
+	f, dir, content := newFake(t, 1, 1), t.TempDir(), restorableContent(t)
+	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+	var requests atomic.Int64
+	f.set(func() {
+		f.backup = func(member uint64, w io.Writer) {
+			if requests.Add(1) == 2 {
+				_, _ = w.Write(content)
+				return
+			}
+			b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now()})
+			log := backup.Group{ID: 1, After: backup.Position{Index: 10, Term: 2}, Position: backup.Position{Index: 20, Term: 2}}
+			_ = errors.Join(b.Begin(log), b.Fail(errors.New("wal: corruption"))) // the command may have exited
+		}
+	})
+
+	startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", f.address(1)))
+	awaitFile(t, dir, backup.FileName(2, true))
+}

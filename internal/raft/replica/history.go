@@ -47,6 +47,9 @@ func readHistory(log raft.Storage, last uint64) (h history) {
 	return h
 }
 
+// TermAt returns the term of an entry, or 0 if it is unknown. It covers the entries that were compacted since the replica started.
+func (r *Replica) TermAt(index uint64) uint64 { return r.terms.at(index) }
+
 // append notes entries that go to the log. They replace everything from the first of them on.
 func (h *history) append(entries []*pb.Entry) {
 	if len(entries) == 0 {
