@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/operate/backup"
@@ -42,6 +43,7 @@ func TestLogBackupReportsOnlyCertainRollbacks(t *testing.T) {
 		check("an entry of a later term", index, term+1, true)
 		check("an entry after the end of a current log", index+100, term, true)
 
+		time.Sleep(2 * time.Minute) // virtual time, after which the member no longer retains the log for those requests
 		c := openClient(t, configs[0].Self().Client)
 		await(t, "the entry is compacted", func() bool {
 			if _, err := c.Write(t.Context(), client.Command("incr")); err != nil {

@@ -70,7 +70,7 @@ func (s *site) startTally(id uint64) {
 func (s *site) checkUnlisted(ids string) {
 	s.t.Helper()
 	status := s.run("status", "--wait")
-	_, command, _ := strings.Cut(status, "run connect group create ")
+	_, command, _ := strings.Cut(status, "Run connect group create ")
 	if got, _, _ := strings.Cut(command, " before"); got != ids {
 		s.t.Errorf("want the unlisted groups %q:\n%s", ids, status)
 	}
@@ -128,4 +128,17 @@ func TestWarningOfUnlistedGroupsEnds(t *testing.T) {
 	_, err = s.servers[1].Node().StartGroup(3, machine)
 	s.must(err)
 	s.checkUnlisted("")
+}
+
+// A new voter lacks the imported data, so creating the groups would start a second, empty history of them.
+func TestWarningOfUnlistedGroupsAfterAMemberWasAdded(t *testing.T) {
+	t.Parallel()
+	s := newImportedSite(t, 1, "memory")
+	s.addMember(2, "join = true\n")
+	s.startTally(2)
+	s.run("member", "add", s.admin(2))
+
+	if status := s.run("status"); !strings.Contains(status, "Do not create them yet") || strings.Contains(status, "group create") {
+		t.Errorf("status does not advise against creating the groups:\n%s", status)
+	}
 }
