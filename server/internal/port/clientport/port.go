@@ -60,15 +60,10 @@ type Port struct {
 // New creates a port that accepts at most limit connections. A connection whose first byte is wire.Magic uses the binary
 // protocol; all others use the Redis protocol.
 func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) *Port {
-	limits, files := b.Config.Limits, socket.OpenFiles()
-	if limit < limits.Connections {
-		b.Logger.Warn("the open file limit is too low for limits.connections; accepting fewer client connections until the limit is raised",
-			"connections", limit, "configured", limits.Connections, "open_files", files)
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Port{backend: b, binary: binary, redis: redis, listener: l, Limit: limit,
 		stop: make(chan struct{}), ctx: ctx, cancel: cancel,
-		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each uses two file descriptors
+		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, socket.OpenFiles())/2), // each uses two file descriptors
 	}
 	p.mu.connections = make(map[net.Conn]struct{})
 	return p
