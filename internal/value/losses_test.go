@@ -59,9 +59,9 @@ func TestLosses(t *testing.T) {
 		change func(*wallets)
 		want   string
 	}{
-		"two maps":             {func(s *wallets) { fill(s, 1, same) }, "wallets.ByNumber shares a value_test.wallet"},
+		"two maps":             {func(s *wallets) { fill(s, 1, same) }, "wallets.ByNumber shares a value of type value_test.wallet"},
 		"two sampled maps":     {func(s *wallets) { fill(s, 2000, same) }, "wallets.ByNumber shares"}, // the samples overlap
-		"one map twice":        {func(s *wallets) { fill(s, 0, same); s.ByNumber = s.ByID }, "shares a map[int]"},
+		"one map twice":        {func(s *wallets) { fill(s, 0, same); s.ByNumber = s.ByID }, "of type map[int]"},
 		"a Map":                {func(s *wallets) { s.Table.Set(1, s.First) }, "wallets.Table shares"},
 		"pointer before slice": {func(s *wallets) { s.First = &s.List[1] }, "wallets.List shares"},
 		"pointer after slice":  {func(s *wallets) { s.ByID = map[int]*wallet{1: &s.List[1]} }, "wallets.ByID shares"},
