@@ -121,6 +121,12 @@ func TestCertRenewsInTheDirectoryOfTheVariable(t *testing.T) {
 		t.Error("the certificates in $CONNECT_CERTS were not renewed with their CA")
 	}
 
+	appendTo(t, "cluster.toml", "[[member]]\nid = 3\npeer = \"c:1\"\nclient = \"c:2\"\nadmin = \"c:3\"\njoin = true\n")
+	h.run("cert")
+	if after = read(t, "pki"); cli.Exists("certs") || after["node-3.crt"] == "" {
+		t.Error("the certificate of a new member was not created in $CONNECT_CERTS")
+	}
+
 	c := &remote.Cluster{Command: newStatus()}
 	h.must(c.Locate())
 	h.expectText(c.AdviceText([]overview.Advice{{Command: "connect cert --renew"}}), "connect cert --renew --dir pki")
@@ -130,4 +136,7 @@ func TestCertRenewsInTheDirectoryOfTheVariable(t *testing.T) {
 	if code != cli.ExitFailed || !maps.Equal(after, read(t, "pki")) {
 		t.Errorf("another cluster's renewal: exit code %d, want 1 and no change: %s", code, stderr)
 	}
+
+	h.run("cert --dir certs")
+	h.expectText(h.run("cert --renew"), "$CONNECT_CERTS has another one")
 }
