@@ -138,7 +138,8 @@ func TestWarningOfUnlistedGroupsAfterAMemberWasAdded(t *testing.T) {
 	s.startTally(2)
 	s.run("member", "add", s.admin(2))
 
-	if status := s.run("status"); !strings.Contains(status, "Do not create them yet") || strings.Contains(status, "group create") {
+	status := s.run("status", "--wait")
+	if !strings.Contains(status, "Do not create them yet") || strings.Contains(status, "group create") {
 		t.Errorf("status does not advise against creating the groups:\n%s", status)
 	}
 }
