@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -37,7 +36,7 @@ func typedExamples(t *testing.T) (dirs []string) {
 
 // Package proctest fails a test whose node logs a state warning, such as that of ignored JSON tags.
 func TestNoExampleWarnsAtStartup(t *testing.T) {
-	fulltest.Only(t)
+	proctest.Long(t) // it links every example
 	t.Parallel()
 	for _, dir := range typedExamples(t) {
 		t.Run(dir[len(repository+"/example/"):], func(t *testing.T) {
