@@ -32,7 +32,7 @@ func (r *run) rollBackQuorum() {
 	r.kill(r.members...)
 	for _, n := range restored {
 		r.cluster.Wipe(n)
-		must(r.t, os.Rename(filepath.Join(copies, fmt.Sprint(n.ID)), n.Dir))
+		must(r.t, os.CopyFS(n.Dir, os.DirFS(filepath.Join(copies, fmt.Sprint(n.ID))))) // it may be on another file system
 	}
 	r.start(restored...)
 	r.await("the backup reports the rollback", func() bool {
