@@ -15,9 +15,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// The table is printed by scripts/faults.sh. The columns of the other libraries were measured in
-// 2026 with 100 acknowledged one-entry batches, one fault, and a normal open by each library's own
-// path.
+// scripts/faults.sh prints the table. Each row has 100 acknowledged one-entry batches, one fault, and a normal open.
 
 // faultRow is one row: what is done to the real files, and what must come of it.
 type faultRow struct {
@@ -26,12 +24,7 @@ type faultRow struct {
 	run func(t *testing.T, dir string) outcome
 	// want is what the outcome must be.
 	want outcome
-	// peers are the cells of the other libraries.
-	peers peers
 }
-
-// peers are the cells of raft-wal, raft-boltdb v2, etcd wal and tidwall/wal.
-type peers [4]string
 
 // outcome is how a log came out of a fault.
 type outcome string
@@ -40,7 +33,7 @@ const (
 	// whole: opens, all 100 entries are there and identical, and it takes more.
 	whole outcome = "opens, all 100 entries identical"
 	// refused: Open returns a CorruptionError and changes nothing.
-	refused outcome = "refuses to open: typed error with file, offset, group and index range"
+	refused outcome = "fails to open: typed error with file, offset, group and index range"
 	// cutTorn: opens without the write that was torn, and takes more.
 	cutTorn outcome = "opens without the torn write, all 99 entries before it identical"
 	// retried: the append gets ErrDiskFull, and the same append succeeds when there is room again.
@@ -52,53 +45,40 @@ const tableEntries = 100
 var faultRows = []faultRow{
 	{"one bit flipped in the payload of entry 50", onFrame(50, func(f frameBytes) {
 		f.data[0] ^= 4
-	}), refused, peers{"wrong bytes, no error", "wrong bytes, no error",
-		"refuses to start (right, but the node is down)", "wrong bytes, no error"}},
+	}), refused},
 	{"one bit flipped in the type of entry 50", onFrame(50, func(f frameBytes) {
 		f.header[4] ^= 8
-	}), refused, peers{"opens with last=49: 51 acknowledged entries gone, no error", "–",
-		"repair cuts 51 acknowledged entries, one info line", "undefined"}},
+	}), refused},
 	{"one bit flipped in the length of entry 50", onFrame(50, func(f frameBytes) {
 		f.header[0] ^= 8
-	}), refused, peers{"opens with last=49: 51 acknowledged entries gone, no error", "–",
-		"repair cuts 51 acknowledged entries, one info line", "undefined"}},
+	}), refused},
 	{"the length of entry 50 reads zero", onFrame(50, func(f frameBytes) {
 		clear(f.header[:4])
-	}), refused, peers{"opens with last=49: 51 acknowledged entries gone, no error", "–",
-		"err=nil, 51 entries gone", "–"}},
+	}), refused},
 	{"a 512 B sector in the middle reads zero", onFrame(50, func(f frameBytes) {
 		clear(f.sector)
-	}), refused, peers{"opens with last=49: 51 acknowledged entries gone, no error", "–",
-		"repair cuts 52 acknowledged entries", "–"}},
+	}), refused},
 	{"torn tail (last 7 bytes missing)", onFrame(100, func(f frameBytes) {
 		clear(f.data[len(f.data)-7:])
-	}), cutTorn, peers{"recovers", "recovers", "recovers", "the whole log is unusable"}},
-	{"file extended with zeros", extended, whole,
-		peers{"recovers", "recovers", "recovers", "4,096 phantom entries"}},
-	{"the tail segment's file is gone", tailGone, refused,
-		peers{"opens silently empty", "–", "–", "–"}},
-	{"Close right after the append that seals a segment", closeAtSeal, whole,
-		peers{"29 of 30 logs refuse every later append", "–", "–", "–"}},
-	{"creating the next segment fails once (disk full, then space again)", createFails, retried,
-		peers{"every append fails until restart", "error, retry works", "the process exits",
-			"–"}},
-	{"a torn batch whose user bytes look like frames", frameLikeBytes, cutTorn,
-		peers{"19 phantom entries", "–", "safe", "–"}},
+	}), cutTorn},
+	{"file extended with zeros", extended, whole},
+	{"the tail segment's file is gone", tailGone, refused},
+	{"Close right after the append that seals a segment", closeAtSeal, whole},
+	{"creating the next segment fails once (disk full, then space again)", createFails, retried},
+	{"a torn batch whose user bytes look like frames", frameLikeBytes, cutTorn},
 }
 
 // TestFaultTable runs every row on the file system of the host, and prints the table.
 func TestFaultTable(t *testing.T) {
 	t.Parallel()
-	table := "| fault | Connect | raft-wal | raft-boltdb v2 | etcd wal (with its automatic" +
-		" repair) | tidwall/wal |\n|---|---|---|---|---|---|\n"
+	table := "| fault | outcome |\n|---|---|\n"
 	for _, row := range faultRows {
 		t.Run(row.name, func(t *testing.T) {
 			got := row.run(t, t.TempDir())
 			if got != row.want {
 				t.Errorf("the log %s; want: %s", got, row.want)
 			}
-			cells := append([]string{row.name, string(got)}, row.peers[:]...)
-			table += "| " + strings.Join(cells, " | ") + " |\n"
+			table += fmt.Sprintf("| %s | %s |\n", row.name, got)
 		})
 	}
 	fmt.Print(table)
