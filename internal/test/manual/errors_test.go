@@ -37,6 +37,9 @@ func TestEveryClientErrorIsDocumented(t *testing.T) {
 	sent = slices.DeleteFunc(sent, func(word string) bool { return slices.Contains([]string{"GET", "POST", "DELETE"}, word) })
 	listed := captured("`([A-Z]{3,})`", page)
 	listed = slices.DeleteFunc(listed, func(word string) bool { return slices.Contains([]string{"EXEC", "HELLO", "WRONGTYPE"}, word) })
+	// Feeds, tables and versions declare their errors as a service does. The page may name those that exist.
+	builtIn := captured(`(?:NewError\(|Code += )"([A-Z]{3,})"`, slices.Concat(code, productSources(t, repository+"/statemachine"))...)
+	listed = slices.DeleteFunc(listed, func(word string) bool { return slices.Contains(builtIn, word) && !slices.Contains(sent, word) })
 	if len(sent) == 0 || !slices.Equal(sent, listed) {
 		t.Errorf("the server sends the codes\n%v\nand errors.md has\n%v", sent, listed)
 	}
