@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// This file contains the state machine shown in docs/state-machine.md.
+// This file tests the snapshot methods shown in docs/state-machine.md, and the Hash of docs/service-reference.md.
 
 type Command struct{ Op, Key, Value string }
 
