@@ -33,21 +33,24 @@ func TestReadme(t *testing.T) {
 
 	dir := t.TempDir()
 	steps := []string{readmePrelude}
-	responses := []string{"1", "2", "2"} // to the curl commands, in order
+	responses := []string{"1", "2", "3", "3"} // of the curl commands and the Go client, in order
 	for _, block := range codeBlock.FindAllStringSubmatch(sections, -1) {
 		language, code := block[1], block[2]
 		if language == "go" {
 			if strings.HasPrefix(code, "package ") {
-				steps = append(steps, "printf %s "+quote(code)+" > main.go")
+				steps = append(steps, saveStep(t, sections, block[0], code))
 			}
 			continue
 		}
 		for line := range strings.Lines(strings.ReplaceAll(code, "../tally", quote(filepath.Join(dir, "tally")))) {
-			if strings.HasPrefix(line, "curl ") {
+			if isRequest(line) {
 				line, responses = strings.TrimSpace(line)+" # "+responses[0], responses[1:]
 			}
 			steps = append(steps, commandStep(line))
 		}
+	}
+	if len(responses) > 0 {
+		t.Fatalf("README.md has no requests for the responses %q", responses)
 	}
 	t.Log(guidetest.Run(t, repository, strings.Join(steps, "\n"), "CLUSTER_DIR="+filepath.Join(dir, "cluster"), "GOBIN="+dir))
 }

@@ -47,8 +47,8 @@ kib=$({ du -skc .connect/[1-4] || true; } | tail -n 1 | cut -f 1)
 
 var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
 
-// TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, applies the diff to the service, appends
-// the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
+// TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, saves the complete Go files, applies the diff
+// to the service, appends the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
 func TestTutorial(t *testing.T) {
 	if !*tutorial {
 		t.Skip("needs -docs.tutorial: it takes a minute and uses the tutorial's ports")
@@ -78,7 +78,10 @@ func TestTutorial(t *testing.T) {
 			steps = append(steps, editStep(code))
 		case "toml":
 			steps = append(steps, configStep(code))
-		case "go": // TestGoCodeIsFromTheRepository compares it with the template.
+		case "go": // TestGoCodeIsFromTheRepository compares the excerpts with the template.
+			if strings.HasPrefix(code, "package ") {
+				steps = append(steps, saveStep(t, string(page), block[0], code))
+			}
 		default:
 			t.Fatalf("cannot test a block in the language %q", language)
 		}
@@ -97,7 +100,7 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// commandStep translates one line of an sh block. A comment after curl is the expected output.
+// commandStep translates one line of an sh block. A comment after a request is the expected output.
 func commandStep(line string) string {
 	command, comment, _ := strings.Cut(strings.TrimSpace(line), " # ")
 	switch {
@@ -107,12 +110,30 @@ func commandStep(line string) string {
 		return command + "\n" + configStep(relaxedTimeouts)
 	case command == "kill -9 PID":
 		return `killed=$(leader); kill -9 "$(process "$killed")"`
-	case strings.HasPrefix(command, "curl "):
+	case isRequest(command):
 		command = strings.Replace(command, ":730N/", ":730$((killed % 3 + 1))/", 1)
 		return `expect "$(` + command + `)" ` + quote(comment)
 	default:
 		return command
 	}
+}
+
+// isRequest reports whether a command calls the service and prints the response.
+func isRequest(command string) bool {
+	return strings.HasPrefix(command, "curl ") || strings.HasPrefix(command, "go run ")
+}
+
+var saveAs = regexp.MustCompile("Save [a-z ]+ as `([^`]+)`:\n\n$")
+
+// saveStep writes the code of a block to the file that the sentence before the block names.
+func saveStep(t *testing.T, page, block, code string) string {
+	t.Helper()
+	before, _, _ := strings.Cut(page, block)
+	match := saveAs.FindStringSubmatch(before)
+	if match == nil {
+		t.Fatalf("the page does not name a file for:\n%s", code)
+	}
+	return "printf %s " + quote(code) + " > " + quote(match[1])
 }
 
 // editStep applies all hunks of a diff to the service, and saves the file once.
