@@ -1,0 +1,79 @@
+package vfs
+
+import (
+	"os"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// A file system that is mounted with "discard" may occupy the disk with all the blocks of a deleted file at once, for about a second per
+// gigabyte. Every fsync then waits. So large files are truncated in steps of freeStepBytes before they are closed.
+const freeStepBytes = 2 << 20
+
+// FreeInSteps closes a writable file that has been unlinked, and first truncates it in steps for as long as [isFreeable] allows. It
+// pauses between the steps, so it takes about twice as long as Close, unless stop is closed.
+//
+// The unlink must be durable, unless no one would read the file after a crash.
+func FreeInSteps(f *os.File, stop <-chan struct{}) {
+	defer f.Close()
+	for {
+		start := time.Now()
+		size, ok := isFreeable(f)
+		if !ok || isClosed(stop) || f.Truncate(size-freeStepBytes) != nil {
+			return
+		}
+		time.Sleep(time.Since(start))
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Freer runs FreeInSteps in the background, for one file at a time. Its methods must not be called concurrently.
+type Freer struct {
+	stop    chan struct{}
+	running sync.WaitGroup
+	turn    sync.Mutex // held while a file is being freed
+}
+
+// NewFreer returns a Freer, which the caller must close.
+func NewFreer() *Freer { return &Freer{stop: make(chan struct{})} }
+
+// Remove calls unlink, which must durably remove the file at path. If the file cannot be freed in steps, for example because the disk
+// is nearly full, its space is free when Remove returns.
+func (r *Freer) Remove(path string, unlink func() error) error {
+	if runtime.GOOS != "linux" {
+		return unlink()
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return unlink()
+	}
+
+	err = unlink()
+	if _, ok := isFreeable(f); !ok || err != nil || isClosed(r.stop) {
+		_ = f.Close() // nothing was written
+		return err
+	}
+	r.running.Go(func() {
+		r.turn.Lock()
+		defer r.turn.Unlock()
+		FreeInSteps(f, r.stop)
+	})
+	return nil
+}
+
+// Close frees the remaining blocks at once, and makes later calls of Remove do the same. It is idempotent.
+func (r *Freer) Close() {
+	if !isClosed(r.stop) {
+		close(r.stop)
+	}
+	r.running.Wait()
+}

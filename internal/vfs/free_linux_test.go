@@ -1,0 +1,141 @@
+package vfs_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+const largeBytes = 16 << 20
+
+// largeFile is a sparse file, whose size can be read after it was removed.
+type largeFile struct {
+	t    *testing.T
+	path string
+	// observer is an O_PATH descriptor, which cannot read the file, and so does not count as a user.
+	observer int
+}
+
+func newLargeFile(t *testing.T, dir string) *largeFile {
+	f := &largeFile{t: t, path: filepath.Join(dir, "large")}
+	f.check(errors.Join(os.WriteFile(f.path, nil, 0o600), os.Truncate(f.path, largeBytes)))
+
+	var err error
+	f.observer, err = unix.Open(f.path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	f.check(err)
+	t.Cleanup(func() { _ = unix.Close(f.observer) })
+	return f
+}
+
+func (f *largeFile) check(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *largeFile) unlink() error { return os.Remove(f.path) }
+
+func (f *largeFile) open() *os.File {
+	opened, err := os.OpenFile(f.path, os.O_RDWR, 0)
+	f.check(err)
+	f.t.Cleanup(func() { _ = opened.Close() })
+	return opened
+}
+
+func (f *largeFile) isTruncated() bool {
+	var info unix.Stat_t
+	f.check(unix.Fstat(f.observer, &info))
+	return info.Size != largeBytes
+}
+
+// freeableDir returns a directory whose files are freed in steps.
+func freeableDir(t *testing.T) string {
+	dir := t.TempDir()
+	var system unix.Statfs_t
+	if err := unix.Statfs(dir, &system); err != nil {
+		t.Fatal(err)
+	}
+
+	isSupported := system.Type == unix.EXT4_SUPER_MAGIC || system.Type == unix.XFS_SUPER_MAGIC
+	if space, _ := vfs.SpaceOf(dir); !isSupported || space.Free < 2<<30 {
+		t.Skip("requires ext4 or XFS with 2 GiB of free space")
+	}
+	return dir
+}
+
+func TestFreerTruncatesOnlyAFileWithoutUsers(t *testing.T) {
+	errNotDurable := errors.New("the directory fsync failed")
+	for name, c := range map[string]struct {
+		prepare     func(*largeFile, *vfs.Freer)
+		unlinkErr   error
+		isTruncated bool
+	}{
+		"unused": {isTruncated: true},
+		"open":   {prepare: func(f *largeFile, _ *vfs.Freer) { f.open() }},
+		"mapped": {prepare: func(f *largeFile, _ *vfs.Freer) {
+			opened := f.open()
+			mapping, err := unix.Mmap(int(opened.Fd()), 0, largeBytes, unix.PROT_READ, unix.MAP_SHARED)
+			f.check(errors.Join(err, opened.Close()))
+			f.t.Cleanup(func() { _ = unix.Munmap(mapping) })
+		}},
+		"hard link": {prepare: func(f *largeFile, _ *vfs.Freer) { f.check(os.Link(f.path, f.path+".link")) }},
+		"target of a symbolic link": {prepare: func(f *largeFile, _ *vfs.Freer) {
+			f.check(errors.Join(os.Rename(f.path, f.path+".target"), os.Symlink(f.path+".target", f.path)))
+		}},
+		"unlink is not durable": {unlinkErr: errNotDurable},
+		"after Close":           {prepare: func(_ *largeFile, r *vfs.Freer) { r.Close() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := freeableDir(t)
+			synctest.Test(t, func(t *testing.T) {
+				f, freer := newLargeFile(t, dir), vfs.NewFreer()
+				defer freer.Close()
+				if c.prepare != nil {
+					c.prepare(f, freer)
+				}
+
+				err := freer.Remove(f.path, func() error { return errors.Join(f.unlink(), c.unlinkErr) })
+				synctest.Wait()
+				if !errors.Is(err, c.unlinkErr) || f.isTruncated() != c.isTruncated {
+					t.Errorf("Remove = %v, truncated = %v; want %v and %v", err, f.isTruncated(), c.unlinkErr, c.isTruncated)
+				}
+			})
+		})
+	}
+}
+
+func TestFreeInStepsEndsAtShutdown(t *testing.T) {
+	f, stop := newLargeFile(t, freeableDir(t)), make(chan struct{})
+	opened := f.open()
+	f.check(f.unlink())
+	close(stop)
+
+	vfs.FreeInSteps(opened, stop)
+	if err := opened.Close(); f.isTruncated() || !errors.Is(err, os.ErrClosed) {
+		t.Errorf("truncated = %v, another Close = %v; want a file that was closed at once", f.isTruncated(), err)
+	}
+}
+
+// The file is sparse, and as large as the free space.
+func TestFreeInStepsDoesNotDelaySpaceThatIsNeeded(t *testing.T) {
+	dir := freeableDir(t)
+	f := newLargeFile(t, dir)
+	opened := f.open()
+	space, _ := vfs.SpaceOf(dir)
+	if err := errors.Join(opened.Truncate(space.Free), f.unlink()); err != nil {
+		t.Skip("cannot create a sparse file of that size:", err)
+	}
+
+	vfs.FreeInSteps(opened, nil)
+	var info unix.Stat_t
+	if f.check(unix.Fstat(f.observer, &info)); info.Size != space.Free {
+		t.Errorf("the file was truncated from %d to %d bytes, want it closed at once", space.Free, info.Size)
+	}
+}
