@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"syscall"
 	"time"
@@ -60,6 +61,9 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		return nil, err
 	}
 	mapped.Add(1)
+	if runtime.GOOS == "linux" {
+		Pace(db, func() error { return writeBack(db) })
+	}
 	if err := check(db, path, readAll); err != nil {
 		return nil, errors.Join(err, Close(db))
 	}
@@ -67,6 +71,21 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 		return nil, errors.Join(fmt.Errorf("bolt: open database: %w", err), Close(db))
 	}
 	return db, nil
+}
+
+// writeBack is vfs.WriteBack for the file of db. It uses a new descriptor, so that bbolt's own still reports every write error to its
+// fsync. Without a free descriptor it does nothing.
+func writeBack(db *bbolt.DB) error {
+	if db.NoSync {
+		return nil
+	}
+
+	file, err := os.Open(db.Path())
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	return vfs.WriteBack(file)
 }
 
 // isPartlyCreated reports whether a process was killed while bbolt wrote the four pages of a new file. The first commit would have

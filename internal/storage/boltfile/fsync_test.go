@@ -1,7 +1,6 @@
 package boltfile_test
 
 import (
-	"os"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -20,17 +19,6 @@ func TestOpenAndCommitAreDurable(t *testing.T) {
 		}).WantSynced(boltfile.MapsFile, ".")
 		defer boltfile.Close(db)
 
-		file, err := os.Open(db.Path())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer file.Close()
-		fsynctest.Record(t, dir, func() error {
-			tx, err := db.Begin(true)
-			if err != nil {
-				return err
-			}
-			return boltfile.Commit(tx, file)
-		}).WantSynced(boltfile.MapsFile)
+		fsynctest.Record(t, dir, func() error { return commitMebibytes(db, 2) }).WantSynced(boltfile.MapsFile)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -55,7 +56,7 @@ func (m *Machine) SendFile(ctx context.Context, send func(records []statemachine
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
 	out := &spoolingWriter{ctx: ctx, dir: s.dir, direct: w}
-	defer out.close()
+	defer out.close(s.closing)
 
 	var running sync.WaitGroup
 	var sendErr error
@@ -135,6 +136,9 @@ func (w *spoolingWriter) Write(p []byte) (n int, err error) {
 		}
 		_ = os.Remove(w.spool.Name()) // so that a crash frees the space; on Windows, close removes it
 	}
+	if err := vfs.WriteBack(w.spool); err != nil { // the kernel would otherwise write the entire file at once, ahead of the WAL
+		return 0, err
+	}
 	return w.spool.Write(p)
 }
 
@@ -147,8 +151,10 @@ func (w *spoolingWriter) drain() error {
 	return err
 }
 
-func (w *spoolingWriter) close() {
+// close frees the temporary file, at once if stop is closed.
+func (w *spoolingWriter) close(stop <-chan struct{}) {
 	if w.spool != nil {
-		_ = errors.Join(w.spool.Close(), os.Remove(w.spool.Name()))
+		vfs.FreeInSteps(w.spool, stop) // no one reads this file after a crash
+		_ = os.Remove(w.spool.Name())
 	}
 }
