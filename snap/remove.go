@@ -69,13 +69,18 @@ func (s *Store) removeLocked(victims []*entry) error {
 			continue
 		}
 		path := filepath.Join(s.dir, e.id.name())
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, err)
-			continue
-		}
-		s.logger.Info("removed snapshot", "file", path)
+		errs = append(errs, s.freer.Remove(path, func() error { return s.unlink(path) }))
 	}
-	return errors.Join(append(errs, syncDir(s.dir))...)
+	return errors.Join(errs...)
+}
+
+// unlink durably removes a file of the store, if it exists.
+func (s *Store) unlink(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	s.logger.Info("removed snapshot", "file", path)
+	return syncDir(s.dir)
 }
 
 // dropEntry removes e from the index and reports true if its file may be unlinked now. It marks a pinned entry

@@ -31,6 +31,8 @@ type Store struct {
 	// namesMu is held across every rename and unlink in dir and the matching change of the index, so that
 	// directory and index agree. It is locked before mu.
 	namesMu sync.Mutex
+	// freer frees the blocks of removed snapshots. It is guarded by namesMu.
+	freer *vfs.Freer
 
 	// unfinished are the paths of the temporary files that Open has found.
 	unfinished []string
@@ -60,7 +62,7 @@ type entry struct {
 // but no bodies. A file with a corrupt trailer is logged and left on disk. List omits it, and Load returns a
 // [*CorruptionError].
 func Open(dir string, o Options) (*Store, error) {
-	s := &Store{dir: dir, logger: o.Logger}
+	s := &Store{dir: dir, logger: o.Logger, freer: vfs.NewFreer()}
 	if s.logger == nil {
 		s.logger = slog.New(slog.DiscardHandler)
 	}
@@ -171,6 +173,8 @@ func (s *Store) Groups() []uint64 {
 func (s *Store) Close() error {
 	s.namesMu.Lock() // waits for a rename or unlink under way
 	defer s.namesMu.Unlock()
+	s.freer.Close()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true
