@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/internal/storage/diskstate"
@@ -13,28 +14,56 @@ import (
 // The leader applies a membership change only after an fsync, during which Raft already requests a snapshot for the new member.
 func TestStateFileWaitsForItsRecipientToBeAdded(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 0, func(o *node.Options) {
-			o.Members, o.Tick = []node.Member{{ID: 1, Address: network.Address()}}, 200*time.Millisecond
-			private.Of(o).SetStateTypes("texts")
-		})
-		typed, err := sm.NewMachine(func() *texts { return new(texts) }, addTexts)
-		if err != nil {
-			t.Fatal(err)
-		}
-		machine, err := diskstate.New(typed, diskstate.Options{NoSync: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		if c.groups[1], err = c.open(1).StartGroup(1, machine); err != nil {
-			t.Fatal(err)
-		}
-		c.ready()
+		g := startOnDisk(t)
 
 		start := time.Now() // in virtual time
-		_, err = node.SendStateFile(c.groups[1], 2)
+		_, err := node.SendStateFile(g, 2)
 		if waited := time.Since(start); err == nil || waited < 10*time.Second {
 			t.Errorf("got %v after %v, want an error after at least five election timeouts", err, waited)
 		}
 	})
+}
+
+// A commit on request would pause all commands, and take no virtual time.
+func TestStateFileWaitsForThePeriodicCommit(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		g := startOnDisk(t)
+		add, err := addTexts.With(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		result, err := g.Propose(t.Context(), add.Command)
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // until the applied index is published
+
+		applied, start := result.Index, time.Now()
+		committed, err := node.AwaitStateCommit(g)
+		if waited := time.Since(start); err != nil || committed < applied || waited == 0 || waited > 2*time.Second {
+			t.Errorf("got index %d and %v after %v, want index %d within two seconds, but not at once", committed, err, waited, applied)
+		}
+	})
+}
+
+// startOnDisk starts a single node whose Maps are on disk.
+func startOnDisk(t *testing.T) *node.Group {
+	c := newTestCluster(t, 0, func(o *node.Options) {
+		o.Members, o.Tick = []node.Member{{ID: 1, Address: network.Address()}}, 200*time.Millisecond
+		private.Of(o).SetStateTypes("texts")
+	})
+	typed, err := sm.NewMachine(func() *texts { return new(texts) }, addTexts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	machine, err := diskstate.New(typed, diskstate.Options{NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if c.groups[1], err = c.open(1).StartGroup(1, machine); err != nil {
+		t.Fatal(err)
+	}
+	c.ready()
+	return c.groups[1]
 }
