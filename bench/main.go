@@ -7,7 +7,7 @@
 //
 //	go run . -all -duration 2s -update ../docs/benchmarks.md,../README.md
 //
-// With -shards, -overload, -recovery, -storage or -watch it measures Connect alone. The flags of studies can be combined.
+// With -shards, -overload, -recovery, -snapshots, -storage or -watch it measures Connect alone. The flags of studies can be combined.
 //
 // With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
 //
@@ -69,8 +69,9 @@ func parse() (*options, error) {
 	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
 	runComparison := flag.Bool("compare", false, "compare the systems; this is the default study")
 	runStorage := flag.Bool("storage", false, "measure one node whose on-disk state exceeds its memory limit")
-	gigabytes := flag.Float64("gigabytes", 10, "state size for -storage, which also measures a tenth of it; -disk uses the tenth")
+	gigabytes := flag.Float64("gigabytes", 10, "state size for -storage, which also measures a tenth of it; -disk and -snapshots use the tenth")
 	runDisk := flag.Bool("disk", false, "compare on-disk state with etcd: joining, large writes, and the file size after deletes")
+	runSnapshots := flag.Bool("snapshots", false, "measure the latency of writes across snapshots of a large state in memory")
 	baseline := flag.String("baseline", "", "with -disk, also measure the joins of this `commit`")
 	runFailover := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
 	runFaults := flag.Bool("faults", false, "measure silent, cut-off and slow leaders between emulated regions, in Connect and etcd")
@@ -120,7 +121,7 @@ func parse() (*options, error) {
 	}
 	selected := map[string]bool{"figures": *runComparison, "groups": *runGroups, "failover": *runFailover, "shards": *runShards,
 		"overload": *runOverload, "recovery": *runRecovery, "following": *runWatches, "storage": *runStorage, "disk": *runDisk,
-		"faults": *runFaults, "delays": *runDelays}
+		"faults": *runFaults, "delays": *runDelays, "snapshots": *runSnapshots}
 	o.studies = slices.DeleteFunc(allStudies(chosen, *gigabytes, *baseline), func(s *study) bool { return !o.all && !selected[s.name] })
 	if len(o.studies) == 0 {
 		o.studies = []*study{comparison(chosen)}

@@ -91,7 +91,8 @@ func (o *options) publish(results map[*study]*report.Report) error {
 // Results from another machine describe their own.
 func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
-		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": ""}
+		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": "",
+		"snapshots": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

@@ -69,7 +69,7 @@ func TestPublishComparison(t *testing.T) {
 	r := uniformReport(s, 777)
 	for source, want := range map[string]string{
 		"../docs/benchmarks.md": "| write 4 KiB, 64 clients | 777 ",
-		"../README.md":          "| three servers, 64 writers | 777 | etcd: 777 |",
+		"../README.md":          "| three servers, 64 writers | 777 (",
 	} {
 		before, err := os.ReadFile(source)
 		if err != nil {
@@ -105,8 +105,8 @@ func TestHeadlinesCombineStudies(t *testing.T) {
 	}
 
 	for s, rows := range map[*study][]string{
-		figures: {"64 writers | 222 |", "a slower disk | 111 |"},
-		delayed: {"64 writers | 111 |", "a slower disk | 222 |"},
+		figures: {"64 writers | 222 (", "a slower disk | 111 ("},
+		delayed: {"64 writers | 111 (", "a slower disk | 222 ("},
 	} {
 		o.studies = []*study{s}
 		table := o.sections(map[*study]*report.Report{s: uniformReport(s, 222)}, "", "")["headlines"]

@@ -7,6 +7,7 @@ import (
 
 // Names of rows that the headlines and other studies use.
 const (
+	write1    = "write, 1 client"
 	write64   = "write, 64 clients"
 	write1024 = "write, 1,024 clients"
 	write4KiB = "write 4 KiB, 64 clients"
@@ -23,7 +24,7 @@ func rows() []trial.Row {
 			ValueBytes: valueBytes}}
 	}
 	return []trial.Row{
-		row("write, 1 client", 1, 0, 128),
+		row(write1, 1, 0, 128),
 		row(write64, 64, 0, 128),
 		row(write1024, 1024, 0, 128),
 		row(read64, 64, 100, 128),

@@ -28,7 +28,7 @@ type study struct {
 // allStudies lists the most important studies first, in case the run is interrupted.
 func allStudies(chosen []system, gigabytes float64, baseline string) []*study {
 	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
-		storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
+		snapshots(gigabytes / 10), storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
 }
 
 // job is a list of workloads that run on one system, starting from an empty data directory.

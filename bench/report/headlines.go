@@ -22,7 +22,7 @@ type Comparison struct {
 func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	b := new(strings.Builder)
 	f := &r.Machine
-	b.WriteString("| requests per second | Connect | compared with | ratio | what differs |\n|---|---|---|---|---|\n")
+	b.WriteString("| requests per second (p50 / p99 in ms) | Connect | compared with | ratio | what differs |\n|---|---|---|---|---|\n")
 	for _, c := range comparisons {
 		source := cmp.Or(c.Source, r)
 		ours, measured := source.summary(c.Connect, c.Row)
@@ -30,8 +30,8 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 		if !measured || !compared || theirs.perSecond == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, thousands(ours.perSecond), source.title(c.Other),
-			thousands(theirs.perSecond), ours.perSecond/theirs.perSecond, c.Difference)
+		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, ours.cell(), source.title(c.Other),
+			theirs.cell(), ours.perSecond/theirs.perSecond, c.Difference)
 	}
 	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
 	b.WriteString("Every system fsyncs before it acknowledges a write. ")

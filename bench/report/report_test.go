@@ -98,7 +98,8 @@ func TestHeadlines(t *testing.T) {
 		{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
 		{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
 	}, "p.svg")
-	if !strings.Contains(text, "| to write | 30,000 | X: 10,000 | × 3.0 | X does more. |\n") || strings.Contains(text, "to read") ||
+	if !strings.Contains(text, "| to write | 30,000 (0.46 / 12) | X: 10,000 (1.3 / 12) | × 3.0 | X does more. |\n") ||
+		strings.Contains(text, "to read") ||
 		!strings.Contains(text, "(p.svg)") {
 		t.Errorf("unexpected headlines:\n%s", text)
 	}

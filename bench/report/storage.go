@@ -7,8 +7,16 @@ import (
 
 // Storage returns a table with a line for each metric, and a column for each state size.
 func (r *Report) Storage() string {
+	return r.metricTable(fmt.Sprintf("%s, with phases of %v s.", r.medianOf("run"), r.Seconds))
+}
+
+// Snapshots returns a table with a line for each metric, and a column for each value of snapshot.bytes.
+func (r *Report) Snapshots() string { return r.metricTable(r.medianOf("run") + ".") }
+
+// metricTable returns a caption, and a table with a line for each metric and a column for each row.
+func (r *Report) metricTable(caption string) string {
 	b := new(strings.Builder)
-	fmt.Fprintf(b, "%s, with phases of %v s.\n%s", r.medianOf("run"), r.Seconds, r.excludedRuns())
+	fmt.Fprintf(b, "%s\n%s", caption, r.excludedRuns())
 	if len(r.Runs) == 0 {
 		return b.String()
 	}

@@ -6,9 +6,11 @@ const (
 	SizeWhenFull = "file size / data"
 	SizeAfter    = "file size / data after deleting 90 %"
 	WriteP99     = "p99 without a join, in ms"
+	BusyJoinTime = "join at the default rate with 1,000 writes/s, in s"
+	BusyJoinP99  = "p99 of those writes, in ms"
 )
 
-// WriteRate is the number of writes per second for WriteP99.
+// WriteRate is the number of writes per second for WriteP99 and BusyJoinP99.
 const WriteRate = 1000
 
 // KeptEvery is the distance between the keys that the disk study does not delete.

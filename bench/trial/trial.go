@@ -168,6 +168,19 @@ func (r Row) Run(ctx context.Context, dial load.Dial) (*load.Result, error) {
 	return result, checkResult(ctx, r, result)
 }
 
+// RunDuring generates the row's load, without a warm-up, until action calls stop or returns.
+func (r Row) RunDuring(ctx context.Context, dial load.Dial, action func(stop func()) error) (*load.Result, error) {
+	r.WarmUp, r.Duration = 0, 24*time.Hour
+	running, stop := context.WithCancel(ctx)
+	done := make(chan *load.Result)
+	go func() { done <- load.Run(running, r.Plan, dial, func(load.Second) {}) }()
+
+	err := action(stop)
+	stop()
+	result := <-done
+	return result, errors.Join(err, checkResult(ctx, r, result))
+}
+
 // checkResult returns an error if the run was canceled or any request failed.
 func checkResult(ctx context.Context, row Row, result *load.Result) error {
 	if ctx.Err() != nil {

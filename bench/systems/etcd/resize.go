@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,21 +26,24 @@ type resizing struct {
 	row     trial.Row
 	outcome trial.Outcome
 	peers   []string // the peer URLs, in the order of cluster.urls
-	members []string // the started members, as etcd's initial cluster lists them
+	learner uint64   // the member ID of the last learner
 }
 
-// resize fills one member, adds a learner, writes at a fixed rate, and deletes 90 % of the keys.
+// resize fills one member, adds a learner, writes at a fixed rate, adds another during such writes, and deletes
+// 90 % of the keys.
 func resize(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
-	a, err := servers.Addresses(4)
+	a, err := servers.Addresses(6)
 	if err != nil {
 		return err
 	}
 	r := &resizing{row: task.Rows[0], outcome: trial.Outcome{Row: task.Rows[0].Name, Result: new(load.Result)}}
 	r.row.WarmUp, r.row.Duration = task.WarmUp, task.Duration
 	r.Group = servers.New(task.Directory)
-	r.urls, r.peers = []string{"http://" + a[0], "http://" + a[1]}, []string{"http://" + a[2], "http://" + a[3]}
+	for pair := range slices.Chunk(a, 2) {
+		r.urls, r.peers = append(r.urls, "http://"+pair[0]), append(r.peers, "http://"+pair[1])
+	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	for _, phase := range []func(context.Context) error{r.bootstrap, r.fill, r.join, r.write, r.deleteMost} {
+	for _, phase := range []func(context.Context) error{r.bootstrap, r.fill, r.joinIdle, r.write, r.joinDuringWrites, r.deleteMost} {
 		if err := phase(ctx); err != nil {
 			return err
 		}
@@ -46,18 +51,23 @@ func resize(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 	return json.NewEncoder(out).Encode(r.outcome)
 }
 
-func (r *resizing) startMember(name, clusterState string) error {
+// startMember starts the member with the given index. Member 0 bootstraps the cluster, and each other joins it alone.
+func (r *resizing) startMember(i int) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	i := len(r.members)
-	r.members = append(r.members, name+"="+r.peers[i])
-	return r.Start(name, self, "serve", name, r.urls[i], r.peers[i], strings.Join(r.members, ","), clusterState)
+
+	name, members, clusterState := "first", "first="+r.peers[0], "new"
+	if i > 0 {
+		name, clusterState = fmt.Sprint("learner", i), "existing"
+		members += "," + name + "=" + r.peers[i]
+	}
+	return r.Start(name, self, "serve", name, r.urls[i], r.peers[i], members, clusterState)
 }
 
 func (r *resizing) bootstrap(ctx context.Context) (err error) {
-	if err := r.startMember("first", "new"); err != nil {
+	if err := r.startMember(0); err != nil {
 		return err
 	}
 	return trial.Await(ctx, "etcd does not serve", func(ctx context.Context) error {
@@ -97,15 +107,31 @@ func (r *resizing) fill(ctx context.Context) error {
 	return r.recordSize(ctx, trial.SizeWhenFull, r.row.DataBytes())
 }
 
-// join measures the time until a new learner serves the last key, and then kills it.
-func (r *resizing) join(ctx context.Context) error {
+func (r *resizing) joinIdle(ctx context.Context) error { return r.join(ctx, 1, trial.JoinTime) }
+
+// joinDuringWrites replaces the killed learner, under the load of write. etcd's default is an unlimited rate.
+func (r *resizing) joinDuringWrites(ctx context.Context) error {
+	if _, err := r.client.MemberRemove(ctx, r.learner); err != nil {
+		return err
+	}
+
+	during, err := r.writers().RunDuring(ctx, r.dialWriter, func(func()) error { return r.join(ctx, 2, trial.BusyJoinTime) })
+	r.outcome.Record(trial.BusyJoinP99, during.Writes.P99)
+	return err
+}
+
+// join adds the learner with the given index, records the time until it serves the last key, and then kills it.
+func (r *resizing) join(ctx context.Context, i int, metric string) error {
 	start := time.Now()
-	if _, err := r.client.MemberAddAsLearner(ctx, r.peers[1:]); err != nil {
+	added, err := r.client.MemberAddAsLearner(ctx, r.peers[i:i+1])
+	if err != nil {
 		return err
 	}
-	if err := r.startMember("learner", "existing"); err != nil {
+	r.learner = added.Member.ID
+	if err := r.startMember(i); err != nil {
 		return err
 	}
+
 	hasLastKey := func(ctx context.Context, learner *clientv3.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // A longer wait would include gRPC's backoff.
 		defer cancel()
@@ -121,26 +147,32 @@ func (r *resizing) join(ctx context.Context) error {
 		}
 		return err
 	}
-	if err := harness.Poll(ctx, 10*time.Minute, func() error { return withClient(ctx, r.urls[1], hasLastKey) }); err != nil {
+	if err := harness.Poll(ctx, 10*time.Minute, func() error { return withClient(ctx, r.urls[i], hasLastKey) }); err != nil {
 		return err
 	}
-	r.outcome.Record(trial.JoinTime, time.Since(start).Seconds())
-	_, err := r.Fail(1, trial.Killed)
+	r.outcome.Record(metric, time.Since(start).Seconds())
+	_, err = r.Fail(i, trial.Killed)
 	return err
 }
 
 // write measures the latency of writes to random keys.
 func (r *resizing) write(ctx context.Context) error {
-	put := func(ctx context.Context, request load.Request) error {
-		_, err := r.client.Put(ctx, keyOf(request.Key), string(request.Value))
-		return err
-	}
-
-	writers := r.row
-	writers.Rate = trial.WriteRate
-	result, err := writers.Run(ctx, func(context.Context, int) (load.Conn, error) { return &trial.Caller{Do: put}, nil })
+	result, err := r.writers().Run(ctx, r.dialWriter)
 	r.outcome.Record(trial.WriteP99, result.Writes.P99)
 	return err
+}
+
+func (r *resizing) writers() trial.Row {
+	writers := r.row
+	writers.Rate = trial.WriteRate
+	return writers
+}
+
+func (r *resizing) dialWriter(context.Context, int) (load.Conn, error) {
+	return &trial.Caller{Do: func(ctx context.Context, request load.Request) error {
+		_, err := r.client.Put(ctx, keyOf(request.Key), string(request.Value))
+		return err
+	}}, nil
 }
 
 // deleteMost does not compact or defragment, because etcd leaves that to the operator.

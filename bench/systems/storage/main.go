@@ -1,10 +1,12 @@
-// Storage measures one node whose on-disk state exceeds its memory limit. With the argument "serve", it runs as that node.
+// Storage measures one node with a large state, which is on disk and exceeds the memory limit, or in memory. With the argument "serve",
+// it runs as that node.
 package main
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -54,7 +56,16 @@ func run(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	nodes, err := b.group.StartNodes(ctx, self, 1, false, unlimitedRate, "serve")
+
+	phases, tables := b.serve, unlimitedRate
+	switch {
+	case *joins:
+		phases, b.outcome.Result = b.resize, new(load.Result)
+	case *snapshotBytes > 0:
+		phases, tables = b.writeAcrossSnapshots, fmt.Sprintf("[snapshot]\nbytes = \"%dB\"\n", *snapshotBytes)
+	}
+
+	nodes, err := b.group.StartNodes(ctx, self, 1, false, tables, "serve")
 	if err != nil {
 		return err
 	}
@@ -63,10 +74,6 @@ func run(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.client.Close()) }()
-	phases := b.serve
-	if *joins {
-		phases, b.outcome.Result = b.resize, new(load.Result)
-	}
 	if err := phases(ctx, self); err != nil {
 		return err
 	}

@@ -119,7 +119,12 @@ func (b *benchmark) join(ctx context.Context, binary string, hooks joinHooks) (c
 }
 
 func (b *benchmark) changeMembers(ctx context.Context, change string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+b.node.Admin+"/v1/members", strings.NewReader(change))
+	return b.post(ctx, "/v1/members", change, `{"membership":`)
+}
+
+// post sends a request to the admin port, and fails unless the response contains success.
+func (b *benchmark) post(ctx context.Context, path, content, success string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+b.node.Admin+path, strings.NewReader(content))
 	if err != nil {
 		return err
 	}
@@ -130,8 +135,8 @@ func (b *benchmark) changeMembers(ctx context.Context, change string) error {
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	if err == nil && !strings.Contains(string(body), `{"membership":`) {
-		err = fmt.Errorf("membership change %s: %q", change, body)
+	if err == nil && !strings.Contains(string(body), success) {
+		err = fmt.Errorf("POST %s %s: %q", path, content, body)
 	}
 	return err
 }

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"path/filepath"
 	"time"
 
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/test/harness"
 )
@@ -65,18 +63,14 @@ func (b *benchmark) writeAtFixedRate(ctx context.Context) error {
 func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
 	writers := b.row
 	writers.Rate = trial.WriteRate
-	writers.WarmUp, writers.Duration = 0, time.Hour
-	writing, stop := context.WithCancel(ctx)
-	result := make(chan *load.Result)
-	go func() { result <- load.Run(writing, writers.Plan, b.dial, func(load.Second) {}) }()
-	cost, err := b.join(ctx, binary, joinHooks{onReady: stop})
-	stop()
-	during := <-result
-	if len(during.Failures) > 0 {
-		return errors.Join(err, fmt.Errorf("a write has failed during the join: %s", during.Failures[0].First))
-	}
-	b.outcome.Record("join at the default rate with 1,000 writes/s, in s", cost.seconds)
-	b.outcome.Record("p99 of those writes, in ms", during.Writes.P99)
+	var cost joinCost
+	during, err := writers.RunDuring(ctx, b.dial, func(stop func()) (err error) {
+		cost, err = b.join(ctx, binary, joinHooks{onReady: stop})
+		return err
+	})
+
+	b.outcome.Record(trial.BusyJoinTime, cost.seconds)
+	b.outcome.Record(trial.BusyJoinP99, during.Writes.P99)
 	b.recordPeaks("the join with writes", cost)
 	return err
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/operate/load"
@@ -23,7 +24,7 @@ type keyRange struct{ First, End int }
 var (
 	put = statemachine.Write("put", func(s *store, _ statemachine.Meta, a putArgs) (struct{}, error) {
 		for i := range a.Count {
-			s.Values.Set(a.First+i, a.Value)
+			s.Values.Set(a.First+i, strings.Clone(a.Value)) // a state in memory must not share its values
 		}
 		return struct{}{}, nil
 	})

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/connectraft/connect/bench/machine"
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+var snapshotBytes = flag.Int64("snapshot-bytes", 0, "keep the state in memory, and measure writes across snapshots with this snapshot.bytes")
+
+// measuredSnapshots is how many snapshots the node takes during the measurement. Each one after the first deletes an older one.
+const measuredSnapshots = 3
+
+// writeAcrossSnapshots runs the snapshots study.
+func (b *benchmark) writeAcrossSnapshots(ctx context.Context, _ string) error {
+	if err := b.fill(ctx); err != nil {
+		return err
+	}
+	b.outcome.Metrics = nil
+	if err := b.post(ctx, "/v1/snapshots", `{"group":1}`, `{"index":`); err != nil {
+		return err
+	}
+
+	var newest admin.Group
+	space := machine.SampleSpace(b.group.Processes()[0], filepath.Join(b.directory, "1"))
+	result, err := b.row.RunDuring(ctx, b.dial, func(func()) (err error) {
+		newest, err = b.awaitSnapshots(ctx)
+		time.Sleep(b.row.Duration) // includes the deletion that follows the last snapshot
+		return err
+	})
+
+	b.outcome.Result = result
+	b.outcome.Record("length of the run, in s", result.Seconds)
+	b.outcome.Record("time to write the last snapshot, in s", newest.SnapshotTook)
+	b.outcome.Record("writes per second", result.PerSecond)
+	b.outcome.Record("median latency, in ms", result.Writes.P50)
+	b.outcome.Record("p99, in ms", result.Writes.P99)
+	b.outcome.Record("longest pause, in ms", result.Writes.Longest)
+	b.outcome.Record("peak disk space, in MiB", space())
+	return err
+}
+
+// awaitSnapshots waits until the node has finished measuredSnapshots further snapshots, and returns the status of its group.
+func (b *benchmark) awaitSnapshots(ctx context.Context) (group admin.Group, _ error) {
+	const pollInterval, timeout = 100 * time.Millisecond, time.Hour
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	for seen := map[uint64]bool{}; len(seen) <= measuredSnapshots; time.Sleep(pollInterval) {
+		var status admin.Status
+		if err := b.node.AdminClient().GetJSON(ctx, "/v1/status?group=1", &status); err != nil {
+			return group, fmt.Errorf("wait for snapshots: %w", err)
+		}
+		if len(status.Groups) != 1 {
+			return group, errors.New("wait for snapshots: the node does not report its group")
+		}
+		group = status.Groups[0]
+		seen[group.SnapshotIndex] = true
+	}
+	return group, nil
+}
