@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"os"
 	"runtime"
 	"sync"
@@ -19,32 +20,31 @@ func FreeInSteps(f *os.File, stop <-chan struct{}) {
 	defer f.Close()
 	for {
 		start := time.Now()
-		size, ok := isFreeable(f)
-		if !ok || isClosed(stop) || f.Truncate(size-freeStepBytes) != nil {
+		if size, ok := isFreeable(f); !ok || f.Truncate(size-freeStepBytes) != nil {
 			return
 		}
-		time.Sleep(time.Since(start))
-	}
-}
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
+		select {
+		case <-stop:
+			return
+		case <-time.After(time.Since(start)):
+		}
 	}
 }
 
 // Freer runs FreeInSteps in the background, for one file at a time. Its methods must not be called concurrently.
 type Freer struct {
-	stop    chan struct{}
+	ctx     context.Context // canceled by Close
+	cancel  context.CancelFunc
 	running sync.WaitGroup
 	turn    sync.Mutex // held while a file is being freed
 }
 
 // NewFreer returns a Freer, which the caller must close.
-func NewFreer() *Freer { return &Freer{stop: make(chan struct{})} }
+func NewFreer() *Freer {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &Freer{ctx: ctx, cancel: cancel}
+}
 
 // Remove calls unlink, which must durably remove the file at path. If the file cannot be freed in steps, for example because the disk
 // is nearly full, its space is free when Remove returns.
@@ -58,22 +58,20 @@ func (r *Freer) Remove(path string, unlink func() error) error {
 	}
 
 	err = unlink()
-	if _, ok := isFreeable(f); !ok || err != nil || isClosed(r.stop) {
+	if _, ok := isFreeable(f); !ok || err != nil || r.ctx.Err() != nil {
 		_ = f.Close() // nothing was written
 		return err
 	}
 	r.running.Go(func() {
 		r.turn.Lock()
 		defer r.turn.Unlock()
-		FreeInSteps(f, r.stop)
+		FreeInSteps(f, r.ctx.Done())
 	})
 	return nil
 }
 
 // Close frees the remaining blocks at once, and makes later calls of Remove do the same. It is idempotent.
 func (r *Freer) Close() {
-	if !isClosed(r.stop) {
-		close(r.stop)
-	}
+	r.cancel()
 	r.running.Wait()
 }

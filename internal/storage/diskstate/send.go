@@ -45,6 +45,9 @@ func (m *Machine) SendableBytes() int64 {
 
 // SendFile calls send with the records and the file of the last commit, for [Machine.ReceiveFile]. It may be called from any goroutine.
 func (m *Machine) SendFile(ctx context.Context, send func(records []statemachine.Record, size int64, file io.Reader) error) error {
+	out := new(spoolingWriter)
+	defer out.close(ctx.Done()) // after the unlock, so that it delays no compaction
+
 	m.installing.RLock()
 	defer m.installing.RUnlock()
 	s := m.store.Load()
@@ -55,8 +58,7 @@ func (m *Machine) SendFile(ctx context.Context, send func(records []statemachine
 	defer abort(nil)
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
-	out := &spoolingWriter{ctx: ctx, dir: s.dir, direct: w}
-	defer out.close(s.closing)
+	out.ctx, out.dir, out.direct = ctx, s.dir, w
 
 	var running sync.WaitGroup
 	var sendErr error
