@@ -21,7 +21,7 @@ import (
 
 // openRelease05 opens a file that release 0.5 has written with the entries of corruptedFile.
 func openRelease05(t *testing.T, isHeld bool) hosted {
-	m := hosted{scripted: openScripted[texts](t, t.TempDir(), diskstate.Options{}), host: &host{free: ample, isHeld: isHeld}}
+	m := newHosted(t, t.TempDir(), &host{free: ample, isHeld: isHeld})
 	check(t, m.Close())
 	m.dir = t.TempDir()
 	m.path = filepath.Join(m.dir, boltfile.MapsFile)
