@@ -62,7 +62,7 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 	}
 	mapped.Add(1)
 	if runtime.GOOS == "linux" {
-		Pace(db, func() error { return writeBack(db) })
+		Pace(db, func() error { return writeBack(path) })
 	}
 	if err := check(db, path, readAll); err != nil {
 		return nil, errors.Join(err, Close(db))
@@ -73,14 +73,10 @@ func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// writeBack is vfs.WriteBack for the file of db. It uses a new descriptor, so that bbolt's own still reports every write error to its
+// writeBack is vfs.WriteBack for a database file. It uses a new descriptor, so that bbolt's own still reports every write error to its
 // fsync. Without a free descriptor it does nothing.
-func writeBack(db *bbolt.DB) error {
-	if db.NoSync {
-		return nil
-	}
-
-	file, err := os.Open(db.Path())
+func writeBack(path string) error {
+	file, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
