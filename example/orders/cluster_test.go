@@ -23,6 +23,7 @@ import (
 	v2 "github.com/connectraft/connect/example/orders/v2/orders"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
+	"github.com/connectraft/connect/statemachine"
 )
 
 var kills = flag.Int("orders.kills", 2, "number of leader kills in TestLeaderKills, with 200 orders for each")
@@ -106,6 +107,9 @@ func (s *shop) order(i int) error {
 		return nil
 	}
 	for o, err := range orders.Get.Watch(ctx, s.client, id) {
+		if errors.Is(err, statemachine.ErrUnconfirmed) {
+			continue // the cluster has no leader yet, and the watch resumes by itself
+		}
 		if err != nil {
 			return err
 		}
