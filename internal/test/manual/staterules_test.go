@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -160,6 +162,31 @@ func TestRuleOfIDs(t *testing.T) {
 	compareExamples(t, "both orders are stored", keepsBoth((*Orders).placeWrong), keepsBoth((*Orders).place))
 }
 
+type Savings struct{ Cents int64 }
+
+// Wrong: math.Pow may round differently on another processor, and the replicas then differ by a cent.
+func (s *Savings) addInterestWrong(_ statemachine.Meta, years uint8) (int64, error) {
+	s.Cents = int64(float64(s.Cents) * math.Pow(1.15, float64(years)))
+	return s.Cents, nil
+}
+
+// Right: integer arithmetic has the same result on every processor.
+func (s *Savings) addInterest(_ statemachine.Meta, years uint8) (int64, error) {
+	for range years {
+		s.Cents += s.Cents * 15 / 100
+	}
+	return s.Cents, nil
+}
+
+// One host cannot show a difference between processors, so this test shows only that the wrong example depends on rounding.
+func TestRuleOfRounding(t *testing.T) {
+	isExact := func(addInterest func(*Savings, statemachine.Meta, uint8) (int64, error)) bool {
+		cents, _ := addInterest(&Savings{Cents: 100}, entryMeta, 1)
+		return cents == 115
+	}
+	compareExamples(t, "the result is exact", isExact((*Savings).addInterestWrong), isExact((*Savings).addInterest))
+}
+
 type Cache struct {
 	Values statemachine.Map[string, string]
 	Hits   statemachine.Map[string, int] // a write evicts the key with the fewest hits
@@ -188,6 +215,28 @@ func TestRuleOfReads(t *testing.T) {
 		return serving.Hits.At("a") == other.Hits.At("a")
 	}
 	compareExamples(t, "the replicas are equal after a read", agrees((*Cache).getWrong), agrees((*Cache).get))
+}
+
+// Wrong: the result changes without a write, so a watcher never sees the lease expire.
+func (s *Leases) isHeldWrong(name string) (bool, error) {
+	return time.Now().Before(s.Until.At(name)), nil
+}
+
+// Right: the read returns the deadline, and the client compares it with its own clock.
+func (s *Leases) deadline(name string) (time.Time, error) { return s.Until.At(name), nil }
+
+func TestRuleOfClocksInReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Leases
+		s.Until.Set("ann", time.Now().Add(time.Minute))
+		wasHeld, _ := s.isHeldWrong("ann")
+		oldDeadline, _ := s.deadline("ann")
+
+		time.Sleep(time.Hour)
+		isHeld, _ := s.isHeldWrong("ann")
+		deadline, _ := s.deadline("ann")
+		compareExamples(t, "the result is the same without a write", isHeld == wasHeld, deadline.Equal(oldDeadline))
+	})
 }
 
 // Wrong: Connect can encode neither field, so the node does not start.
@@ -293,6 +342,69 @@ func TestRuleOfCopies(t *testing.T) {
 		return s.ByID.At(1).Cents == 100
 	}
 	compareExamples(t, "the deposit is stored", isStored((*Bank).depositWrong), isStored((*Bank).deposit))
+}
+
+// Wrong: a child points to its parent, and the parent to the child.
+type FolderWrong struct {
+	Parent   *FolderWrong
+	Children []*FolderWrong
+}
+
+// Right: the folders are in one Map, and refer to each other by key.
+type Folders struct {
+	ByID statemachine.Map[int, Folder]
+}
+
+type Folder struct {
+	Parent   int
+	Children []int
+}
+
+func TestRuleOfCycles(t *testing.T) {
+	wrong := new(FolderWrong)
+	wrong.Children = []*FolderWrong{{Parent: wrong}}
+
+	right := new(Folders)
+	right.ByID.Set(1, Folder{Children: []int{2}})
+	right.ByID.Set(2, Folder{Parent: 1})
+
+	compareExamples(t, "a snapshot succeeds",
+		newReplica(t, func() *FolderWrong { return wrong }).Snapshot(io.Discard) == nil,
+		newReplica(t, func() *Folders { return right }).Snapshot(io.Discard) == nil)
+}
+
+type Chat struct {
+	Rooms statemachine.Map[string, Room]
+}
+
+type Room struct {
+	Members statemachine.Map[string, bool]
+}
+
+// Wrong: room.Members is a copy of a Map, so the stored room may miss the new member.
+func (s *Chat) joinWrong(_ statemachine.Meta, member string) (int, error) {
+	room := s.Rooms.At("lobby")
+	room.Members.Set(member, true)
+	return room.Members.Len(), nil
+}
+
+// Right: the changed copy replaces the original.
+func (s *Chat) join(_ statemachine.Meta, member string) (int, error) {
+	room := s.Rooms.At("lobby")
+	room.Members.Set(member, true)
+	s.Rooms.Set("lobby", room)
+	return room.Members.Len(), nil
+}
+
+func TestRuleOfNestedMaps(t *testing.T) {
+	isStored := func(join func(*Chat, statemachine.Meta, string) (int, error)) bool {
+		var s Chat
+		s.Rooms.Set("lobby", Room{})
+		_, _ = join(&s, entryMeta, "ann")
+		room := s.Rooms.At("lobby")
+		return room.Members.At("ann")
+	}
+	compareExamples(t, "the member is stored", isStored((*Chat).joinWrong), isStored((*Chat).join))
 }
 
 type Plan struct{ Due time.Time }
