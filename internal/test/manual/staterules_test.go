@@ -608,6 +608,8 @@ type Shop struct {
 	Sales    int
 }
 
+var ErrCustomer = statemachine.NewError("CUSTOMER", "the customer has no account")
+
 // Wrong: for an unknown customer, this counts the sale, charges no account, and reports success.
 func (s *Shop) sellWrong(_ statemachine.Meta, customer string) (int, error) {
 	defer func() { _ = recover() }()
@@ -620,7 +622,7 @@ func (s *Shop) sellWrong(_ statemachine.Meta, customer string) (int, error) {
 func (s *Shop) sell(_ statemachine.Meta, customer string) (int, error) {
 	account := s.Accounts[customer]
 	if account == nil {
-		return 0, fmt.Errorf("unknown customer %q", customer)
+		return 0, ErrCustomer
 	}
 	s.Sales++
 	account.Cents -= 100

@@ -3,7 +3,6 @@ package kv
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -25,8 +24,11 @@ func (c Command) Validate() error {
 	return nil
 }
 
-// ErrMissing is an error that clients can match with errors.Is.
-var ErrMissing = statemachine.NewError("MISSING", "no such key")
+// Clients can match these errors with errors.Is.
+var (
+	ErrMissing   = statemachine.NewError("MISSING", "no such key")
+	ErrOperation = statemachine.NewError("OPERATION", "the operation must be put or delete")
+)
 
 // Apply executes a write, and returns the key's previous value. It runs on every node, in log order.
 func (kv *KV) Apply(meta statemachine.Meta, c Command) (string, error) {
@@ -37,7 +39,7 @@ func (kv *KV) Apply(meta statemachine.Meta, c Command) (string, error) {
 	case "delete":
 		delete(kv.Values, c.Key)
 	default:
-		return "", fmt.Errorf("unknown operation %q", c.Op)
+		return "", ErrOperation
 	}
 	return old, nil
 }
