@@ -28,6 +28,13 @@ func fillMemory(d *drill) {
 		return d.Nodes[2].Report().Memory.Full || strings.HasPrefix(d.send(d.Nodes[2], "incr"), ":")
 	})
 	d.Await("the member is full", func() bool { return d.Nodes[2].Report().Memory.Full })
+
+	// The member is full as soon as the write has allocated, but it takes no snapshot while that write is blocked.
+	d.Await("the member has applied the write", func() bool {
+		status, ok := d.Nodes[2].Status()
+		return ok && status.Applied == status.LastIndex
+	})
+
 	if reply := d.send(d.Nodes[2], "incr"); !strings.HasPrefix(reply, "-MEMORYFULL") {
 		d.t.Fatalf("write on the full member = %q, want -MEMORYFULL", reply)
 	}

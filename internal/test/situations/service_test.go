@@ -50,7 +50,7 @@ const (
 	failsSnapshots = ".fails-snapshots"
 	stopsEarly     = ".stops-early" // Restore does not read the padding that bloats adds
 	bloats         = ".bloats"      // snapshots have 3.5 MiB of padding
-	hoards         = ".hoards"      // each write leaves 750 MiB of live heap, which is never touched
+	hoards         = ".hoards"      // the next write leaves 750 MiB of live heap, which is never touched
 )
 
 func isEnabled(bug string) bool {
@@ -73,8 +73,9 @@ func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
 	if isEnabled(lags) {
 		time.Sleep(50 * time.Millisecond)
 	}
-	c.hoard = nil
-	if isEnabled(hoards) {
+	if !isEnabled(hoards) {
+		c.hoard = nil
+	} else if c.hoard == nil { // a second allocation could reuse the pages, which the runtime would have to clear
 		c.hoard = make([]byte, 750<<20)
 	}
 	if isEnabled(miscounts) {
