@@ -22,19 +22,25 @@ func PeerClosed(conn net.Conn) (closed bool) {
 }
 
 // Unsent returns the number of bytes in the kernel's send queue, or 0 if it is unavailable.
-func Unsent(conn net.Conn) (bytes int) {
-	raw := rawConn(conn)
-	if raw == nil {
-		return 0
-	}
-	if err := raw.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) }); err != nil {
-		return 0
-	}
+func Unsent(conn net.Conn) int {
+	bytes, _ := sendQueue(conn)
 	return bytes
 }
 
-// Delivered reports whether the peer has acknowledged everything that was written to conn.
-func Delivered(conn net.Conn) bool { return Unsent(conn) == 0 }
+// Delivered reports whether the peer has acknowledged everything that was written to conn. It returns false if the kernel does not
+// report that, as in some sandboxes.
+func Delivered(conn net.Conn) bool {
+	bytes, err := sendQueue(conn)
+	return err == nil && bytes == 0
+}
+
+// sendQueue returns the size of the kernel's send queue. A connection without a descriptor, or one that is closed, has none.
+func sendQueue(conn net.Conn) (bytes int, err error) {
+	if raw := rawConn(conn); raw != nil {
+		_ = raw.Control(func(fd uintptr) { bytes, err = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) })
+	}
+	return bytes, err
+}
 
 // rawConn returns nil if conn has no file descriptor.
 func rawConn(conn net.Conn) syscall.RawConn {
