@@ -185,7 +185,7 @@ func TestEveryPackageHasOneComment(t *testing.T) {
 
 func TestNoInitAndNoTestHelpersInProduction(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test {
+		if s.test || s.dir == envtest { // only tests link it, and it must run before their package variables are set
 			continue
 		}
 		if slices.Contains(s.imports(), "testing") && !strings.HasSuffix(s.dir, "test") && s.dir != "internal/test/sim" {

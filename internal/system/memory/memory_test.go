@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 func TestCgroupLimit(t *testing.T) {

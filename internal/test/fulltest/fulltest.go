@@ -1,5 +1,5 @@
-// Package fulltest keeps go test ./... short. Expensive tests run fewer seeds, or are skipped, unless -run selects them or the
-// environment has CONNECT_TESTS=full.
+// Package fulltest keeps go test ./... short, and independent of the host. Tests that are expensive or need more than Go, bash, a
+// temporary directory and loopback run fewer seeds, or are skipped, unless -run selects them or the environment has CONNECT_TESTS=full.
 //
 // scripts/prove.sh always sets that variable. .ci/run repeats the tests that Only has skipped, which it recognizes
 // by the message, and the Test functions that mention Count. Call Count from those, not from their helpers.
@@ -9,6 +9,8 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 func isFull() bool {
@@ -23,10 +25,11 @@ func Count[N int | uint64](short, full N) N {
 	return short
 }
 
-// Only skips the test, except in a full run. Use it for a test that cannot be made smaller.
+// Only skips the test, except in a full run. Use it for a test that cannot be made smaller, that observes the kernel, or that
+// calls a program other than Go, bash and our own.
 func Only(t testing.TB) {
 	t.Helper()
 	if !isFull() {
-		t.Skip("an expensive test: select it with -run, or set CONNECT_TESTS=full")
+		t.Skip("not a default test: select it with -run, or set CONNECT_TESTS=full")
 	}
 }

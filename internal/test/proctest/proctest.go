@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/waittest"

@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 // TestDevWritesAClusterFile checks that a missing cluster file is generated, and that other commands find it.

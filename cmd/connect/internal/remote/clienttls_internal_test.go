@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/security/certs"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 func TestClientTLSLimitsFileSize(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 func TestProgressOfLongReadings(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/server/internal/background/balance"
 )
 

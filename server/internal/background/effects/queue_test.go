@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/internal/typed"
 )
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )

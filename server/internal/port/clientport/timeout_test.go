@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 // The shortest default timeout among Redis client libraries is 3 s, which must also cover the network latency.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"

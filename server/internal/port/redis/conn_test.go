@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"

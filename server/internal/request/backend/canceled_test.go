@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )

@@ -19,6 +19,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 	"github.com/connectraft/connect/wal"
 )
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
 
 func TestAddressesInJSONAreText(t *testing.T) {
