@@ -111,7 +111,7 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 // testReusedValues replaces the chart's defaults with those of a release, as helm upgrade --reuse-values does.
 func (c *cluster) testReusedValues(t *testing.T) {
 	const release05, release06, release07 = "af1f6804", "8c8170e7", "869de4af"
-	const release08, release09, release010 = "69a17406", "f0982a28", "a11cb2b6"
+	const release08, release09, release010, release011 = "69a17406", "f0982a28", "a11cb2b6", "ffcccf51"
 	c.run(t, `cp -r "$CHART" reused`)
 	for _, test := range []struct {
 		release, values string
@@ -126,6 +126,7 @@ func (c *cluster) testReusedValues(t *testing.T) {
 		{release08, "image=x", 1},
 		{release09, "image=x", 1},
 		{release010, "image=x", 1},
+		{release011, "image=x", 1},
 	} {
 		c.run(t, `git -C "$ROOT" show `+test.release+`:example/deploy/chart/values.yaml >reused/values.yaml`)
 		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set "+test.values)
