@@ -1,7 +1,9 @@
 package vfs_test
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -59,15 +61,9 @@ func (f *largeFile) size() int64 {
 
 // freeableDir returns a directory whose files are freed in steps.
 func freeableDir(t *testing.T) string {
-	dir := t.TempDir()
-	var system unix.Statfs_t
-	if err := unix.Statfs(dir, &system); err != nil {
-		t.Fatal(err)
-	}
-
-	isSupported := system.Type == unix.EXT4_SUPER_MAGIC || system.Type == unix.XFS_SUPER_MAGIC
-	if space, _ := vfs.SpaceOf(dir); !isSupported || space.Free < 2<<30 {
-		t.Skip("requires ext4 or XFS with 2 GiB of free space")
+	dir := diskDir(t)
+	if space, _ := vfs.SpaceOf(dir); space.Free < 2<<30 {
+		t.Skip("requires 2 GiB of free space")
 	}
 	return dir
 }
@@ -141,4 +137,45 @@ func TestFreeInStepsDoesNotDelaySpaceThatIsNeeded(t *testing.T) {
 	if f.size() != space.Free {
 		t.Errorf("the file was truncated from %d to %d bytes, want it closed at once", space.Free, f.size())
 	}
+}
+
+// sendfile and splice queue references to cached pages, which outlive the sender's descriptor and its lease. Truncating within such a
+// page or large folio would zero the rest of it.
+func TestFreeInStepsKeepsQueuedPagesIntact(t *testing.T) {
+	const size, queuedBytes = 8<<20 + 1000, 3 << 20
+	f, content := newLargeFile(t, freeableDir(t)), bytes.Repeat([]byte{0xff}, size)
+	f.check(os.WriteFile(f.path, content, 0o600))
+	queue := f.spliceRange(size-queuedBytes, size)
+
+	opened := f.open()
+	f.check(f.unlink())
+	vfs.FreeInSteps(opened, nil)
+	if f.size() > size-queuedBytes {
+		t.Fatalf("the file was only truncated to %d bytes, want at most %d", f.size(), size-queuedBytes)
+	}
+
+	received, err := io.ReadAll(queue)
+	f.check(err)
+	if !bytes.Equal(received, content[size-queuedBytes:]) {
+		t.Errorf("received %d bytes with %d zeros, want %d without any", len(received), bytes.Count(received, []byte{0}), queuedBytes)
+	}
+}
+
+// spliceRange queues a range of the file in pipes, and closes its descriptor. The pipes stand for the send queue of a socket, whose
+// capacity depends on the machine.
+func (f *largeFile) spliceRange(offset, end int64) io.Reader {
+	source := f.open()
+	var pipes []io.Reader
+	for offset < end {
+		r, w, err := os.Pipe()
+		f.check(err)
+		f.t.Cleanup(func() { _ = r.Close() })
+
+		_, err = unix.Splice(int(source.Fd()), &offset, int(w.Fd()), nil, int(end-offset), unix.SPLICE_F_NONBLOCK)
+		f.check(errors.Join(err, w.Close()))
+		pipes = append(pipes, r)
+	}
+
+	f.check(source.Close())
+	return io.MultiReader(pipes...)
 }

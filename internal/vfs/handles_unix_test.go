@@ -9,11 +9,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // TestOSNoHandles lets the process have no more files than it has.
 func TestOSNoHandles(t *testing.T) {
+	fulltest.Only(t)
 	name := filepath.Join(t.TempDir(), "a")
 	var limit syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))

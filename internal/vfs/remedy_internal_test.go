@@ -30,7 +30,7 @@ func TestRemedy(t *testing.T) {
 		t.Errorf("remedy for a read-only file system = %q, want mount advice", got)
 	}
 	_, command, _ := strings.Cut(Remedy(denied, dir), "0500: ")
-	if out, err := exec.Command("/bin/sh", "-c", command).CombinedOutput(); command == "" || err != nil {
+	if out, err := exec.Command("bash", "--posix", "-c", command).CombinedOutput(); command == "" || err != nil {
 		t.Fatalf("%q: %v: %s", command, err, out)
 	}
 	if got := Remedy(denied, dir); got != "" {
@@ -48,7 +48,7 @@ func TestRemedyForLinkedSubdirectory(t *testing.T) {
 
 	denied := &fs.PathError{Op: "open", Path: filepath.Join(log, "lock"), Err: syscall.EACCES}
 	_, command, _ := strings.Cut(Remedy(denied, dir), "0500: ")
-	if out, err := exec.Command("/bin/sh", "-c", command).CombinedOutput(); command == "" || err != nil {
+	if out, err := exec.Command("bash", "--posix", "-c", command).CombinedOutput(); command == "" || err != nil {
 		t.Fatalf("%q: %v: %s", command, err, out)
 	}
 	if got := Remedy(denied, dir); got != "" {

@@ -8,12 +8,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // TestWriteVectorAtShort makes the host write less than it was asked to, by a part that reaches
 // into unreadable memory. Only Linux reports the bytes that it wrote before the fault.
 func TestWriteVectorAtShort(t *testing.T) {
+	fulltest.Only(t)
 	page := os.Getpagesize()
 	memory, err := unix.Mmap(-1, 0, 2*page, unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_ANON|unix.MAP_PRIVATE)
