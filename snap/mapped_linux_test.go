@@ -3,6 +3,7 @@ package snap
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -17,6 +18,9 @@ func mapped(t *testing.T, dir string) (sum int) {
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
 		t.Skip("needs /proc: ", err)
+	}
+	if dir, err = filepath.EvalSymlinks(dir); err != nil { // as /proc shows it
+		t.Fatal(err)
 	}
 	for _, found := range regexp.MustCompile(regexp.QuoteMeta(dir)+`.*\n(?:.*\n)*?Rss: +(\d+) kB`).
 		FindAllStringSubmatch(string(maps), -1) {

@@ -22,7 +22,7 @@ func TestGeneratedClusterIDsAreUnique(t *testing.T) {
 		return c.Cluster.ID
 	}
 	long := strings.Repeat("q", 63)
-	for subdir, args := range map[string][]string{"": {"init", "127.0.0.1"}, "queue": {"new", "queue"}, long: {"new", long}} {
+	for subdir, args := range map[string][]string{"": {"init", "127.0.0.1"}, "queue": newCommand("queue"), long: newCommand(long)} {
 		if first := idOf(subdir, args...); first == idOf(subdir, args...) {
 			t.Errorf("%v: two clusters have the id %q", args, first)
 		}

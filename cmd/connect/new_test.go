@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,17 @@ func runIn(t *testing.T, dir string, args ...string) (code int, stdout, stderr s
 	var out, errors bytes.Buffer
 	code = run(t.Context(), args, &out, &errors)
 	return code, out.String(), errors.String()
+}
+
+// testedCheckout is determined before any test changes the working directory.
+var testedCheckout, _ = filepath.Abs("../..")
+
+// newCommand returns the arguments of connect new. They name the checkout only if the binary cannot find it, because of -trimpath.
+func newCommand(name string) []string {
+	if _, file, _, _ := runtime.Caller(0); !filepath.IsAbs(file) {
+		return []string{"new", name, "--source", testedCheckout}
+	}
+	return []string{"new", name}
 }
 
 // TestInit checks that init writes valid cluster files, and never overwrites an existing one.
@@ -86,8 +98,9 @@ func TestNewRejectsInvalidNames(t *testing.T) {
 
 // Users run connect cert and connect user in the service's directory, so Git must ignore the secrets that they create.
 func TestNewAddsSecretsToGitignore(t *testing.T) {
+	t.Setenv("PATH", "") // the files are written before go runs, which could need the network
 	dir := t.TempDir()
-	runIn(t, dir, "new", "queue") // writes its files before it resolves modules
+	runIn(t, dir, newCommand("queue")...)
 	text, err := os.ReadFile(filepath.Join(dir, "queue", ".gitignore"))
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +117,7 @@ func TestNewBuildContextIsComplete(t *testing.T) {
 	fulltest.Only(t)
 	for _, name := range []string{"certs", "documentation", "vendor", "work"} {
 		dir := t.TempDir()
-		if code, _, stderr := runIn(t, dir, "new", name); code != cli.ExitOK {
+		if code, _, stderr := runIn(t, dir, newCommand(name)...); code != cli.ExitOK {
 			t.Fatalf("%s: exit code %d: %s", name, code, stderr)
 		}
 		t.Chdir(name)

@@ -16,7 +16,7 @@ func TestNewReportsTheReplaceDirective(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	_, stdout, stderr := runIn(t, dir, "new", "queue")
+	_, stdout, stderr := runIn(t, dir, newCommand("queue")...)
 	goMod, err := os.ReadFile(filepath.Join(dir, "queue", "go.mod"))
 	if err != nil || !strings.Contains(string(goMod), "replace "+modulePath+" => ") {
 		t.Fatalf("go.mod: %q, %v\n%s", goMod, err, stderr)

@@ -9,13 +9,14 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // printedCommand returns the arguments of the first indented command with the given prefix, or nil.
 func printedCommand(output, prefix string) []string {
 	for line := range strings.Lines(output) {
 		if strings.HasPrefix(line, " ") && strings.HasPrefix(strings.TrimSpace(line), prefix) {
-			return strings.Fields(line)[1:]
+			return proctest.Words(line)[1:]
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -200,7 +201,8 @@ func TestRecoverFindsTheDirectories(t *testing.T) {
 		writeDataDir(t, filepath.Join(dir, "data", name), 1, 1)
 	}
 	out := expect(t, 0, "recover", "--config", file).stdout
-	want := "connect recover --apply --config " + file + " " + filepath.Join(dir, "data", "1") + "\n"
+	want := "connect recover --apply --config " + overview.ShellQuote(file) + " " +
+		overview.ShellQuote(filepath.Join(dir, "data", "1")) + "\n"
 	if !strings.HasSuffix(out, want) {
 		t.Errorf("recover printed %q, want %q at the end", out, want)
 	}

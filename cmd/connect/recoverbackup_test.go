@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -46,8 +47,9 @@ func TestRecoverSuggestsNewestSource(t *testing.T) {
 	restorable(t, file)
 	output := dryRun("--backup", file)
 	must(os.Rename(dir, dir+".old"))
-	command := strings.ReplaceAll(regexp.MustCompile(`connect restore .*`).FindString(output), "'", "")
-	if r := expect(t, 0, append(strings.Fields(command)[1:], "--config", config)...); !strings.Contains(r.stdout, "member 3: "+dir+" is ready") {
+	command := regexp.MustCompile(`connect restore .*`).FindString(output)
+	r := expect(t, 0, append(proctest.Words(command)[1:], "--config", config)...)
+	if !strings.Contains(r.stdout, "member 3: "+dir+" is ready") {
 		t.Errorf("%s printed %q", command, r.stdout)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -45,7 +46,7 @@ func TestReplayIsInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	program, marker := filepath.Join(dir, "program"), filepath.Join(dir, "marker")
-	if err := proctest.WriteScript(program, "echo >"+marker+"\nexec tail -f /dev/null\n"); err != nil {
+	if err := proctest.WriteScript(program, "echo >"+overview.ShellQuote(marker)+"\nexec tail -f /dev/null\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mkfifo(marker, 0o600); err != nil {

@@ -60,7 +60,8 @@ func walk(t *testing.T, visit func(path string)) {
 		}
 		name := entry.Name()
 		hidden := strings.HasPrefix(name, ".") && name != ".ci"
-		if path != root && (hidden || name == "testdata" || name == "bin") {
+		isDependency := name == "vendor" || strings.Contains(name, "@") // a module cache has directories like lib@v1.0.0
+		if path != root && (hidden || isDependency || name == "testdata" || name == "bin") {
 			return fs.SkipDir
 		}
 		if _, err := os.Stat(filepath.Join(path, "go.mod")); err == nil && path != root {

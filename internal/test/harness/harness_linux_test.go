@@ -14,7 +14,7 @@ import (
 func TestExitAndLog(t *testing.T) {
 	log, exits := filepath.Join(t.TempDir(), "log"), 0
 	for i, line := range []string{"panic: x", "corrupt", "fine"} {
-		p, err := harness.Start(exec.Command("sh", "-c", "echo "+line+" >&2; exit 3"), log, func(*os.ProcessState) { exits++ })
+		p, err := harness.Start(exec.Command("bash", "-c", "echo "+line+" >&2; exit 3"), log, func(*os.ProcessState) { exits++ })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestKillPausedProcess(t *testing.T) {
 }
 
 func TestCLILineLimit(t *testing.T) {
-	cli := harness.CLI{Binary: "sh", LogPath: filepath.Join(t.TempDir(), "log")}
+	cli := harness.CLI{Binary: "bash", LogPath: filepath.Join(t.TempDir(), "log")}
 	i, err := cli.Start(t.Context(), []string{"-c", "echo a; echo b; exec sleep 60"}, 2)
 	if err != nil {
 		t.Fatal(err)

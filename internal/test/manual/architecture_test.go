@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// goPaths returns the paths of the repository's Go files, relative to its root. It omits test data and hidden directories.
+// goPaths returns the paths of the repository's Go files, relative to its root. It omits test data, hidden directories and dependencies.
 func goPaths(t *testing.T) (paths []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || name == "." {
 			return err
 		}
-		if d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".")) {
+		if d.IsDir() && (d.Name() == "testdata" || isForeign(d.Name())) {
 			return fs.SkipDir
 		}
 		if path.Ext(name) == ".go" {

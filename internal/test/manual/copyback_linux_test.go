@@ -39,7 +39,7 @@ func (o *operator) copyBack() {
 // copyBackWithShards reads a balance from a backup of the bank, because the tutorial's service cannot be sharded.
 func (o *operator) copyBackWithShards() {
 	o.run("rm -r second second.toml")
-	o.output(exec.CommandContext(o.ctx, "go", "build", "-o", o.dir+"/bin/bank", repository+"/example/bank"))
+	o.output(exec.CommandContext(o.ctx, "go", "build", "-buildvcs=false", "-o", o.dir+"/bin/bank", repository+"/example/bank"))
 	o.backUpShardedBank()
 
 	steps := o.steps("incidents.md", "Read a sharded backup", 2)

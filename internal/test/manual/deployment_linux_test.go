@@ -60,7 +60,7 @@ func newDeployment(t *testing.T) *deployment {
 		}
 	})
 
-	d.output(exec.CommandContext(ctx, "go", "build", "-o", d.dir+"/bin/connect", repository+"/cmd/connect"))
+	d.output(exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-o", d.dir+"/bin/connect", repository+"/cmd/connect"))
 	d.workstation = d.dir
 	d.run("connect new queue")
 	d.workstation += "/queue"

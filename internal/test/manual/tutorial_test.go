@@ -59,7 +59,8 @@ func TestTutorial(t *testing.T) {
 	}
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "bin")
-	if out, err := exec.Command("go", "build", "-o", bin+"/connect", repository+"/cmd/connect").CombinedOutput(); err != nil {
+	install := exec.Command("go", "build", "-buildvcs=false", "-o", bin+"/connect", repository+"/cmd/connect")
+	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	steps := []string{prelude}

@@ -2,7 +2,9 @@ package proctest
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,13 +26,29 @@ func NewOperator(t testing.TB, path string) *Operator {
 	return &Operator{t, Build(t, path)}
 }
 
-// Try runs a command, whose arguments are split at spaces, and returns its exit code and its output.
+// Try runs a command, whose arguments are split by [Words], and returns its exit code and its output.
 func (o *Operator) Try(args ...string) (code int, said string) {
 	var out bytes.Buffer
-	cmd := exec.Command(o.Binary, Unhurried(strings.Fields(strings.Join(args, " ")))...)
+	cmd := exec.Command(o.Binary, Unhurried(Words(strings.Join(args, " ")))...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	code = ExitCode(cmd.Run())
 	return code, out.String()
+}
+
+// Words splits a command line at spaces, except for those in the path of the temporary directory. It removes the single quotes that
+// connect prints around such a path.
+func Words(line string) []string {
+	const protectedSpace = "\x00" // no argument can contain it
+	for _, root := range []string{os.Getenv("GOTMPDIR"), os.TempDir()} {
+		root = filepath.Clean(root)
+		line = strings.ReplaceAll(line, root, strings.ReplaceAll(root, " ", protectedSpace))
+	}
+
+	words := strings.Fields(line)
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(strings.Trim(word, "'"), protectedSpace, " ")
+	}
+	return words
 }
 
 // Unhurried adds a long --timeout to the arguments of a command that waits for the cluster and would give up after 30 s,

@@ -6,10 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/children"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // backup is the process of connect backup --follow.
@@ -40,7 +40,7 @@ func (r *run) resumeBackup() {
 	log, err := os.OpenFile(r.backup.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	must(r.t, err)
 	defer log.Close()
-	command := exec.Command(r.operator.Binary, strings.Fields("backup --follow "+r.backup.dir+" "+r.connectFlags())...)
+	command := exec.Command(r.operator.Binary, proctest.Words("backup --follow "+r.backup.dir+" "+r.connectFlags())...)
 	command.Stdout, command.Stderr = log, log
 	must(r.t, r.backup.starter.Start(command))
 	exited := make(chan struct{})

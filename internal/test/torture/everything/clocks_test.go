@@ -43,7 +43,7 @@ func buildWithShiftedClock(t *testing.T, pkg string) string {
 			}()`},
 	}).Overlay(t)
 	binary := filepath.Join(t.TempDir(), "upgraded")
-	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", binary, pkg).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-overlay", overlay, "-o", binary, pkg).CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", pkg, err, out)
 	}
 	return binary

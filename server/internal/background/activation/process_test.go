@@ -23,7 +23,8 @@ func TestServiceUpgradeUnderLoad(t *testing.T) {
 	proctest.Long(t)
 	build := func(version string) string {
 		path := filepath.Join(t.TempDir(), "board")
-		out, err := exec.Command("go", "build", "-o", path, "-ldflags=-X main.version="+version, "./testdata/board/serve").CombinedOutput()
+		out, err := exec.Command("go", "build", "-buildvcs=false", "-o", path, "-ldflags=-X main.version="+version,
+			"./testdata/board/serve").CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

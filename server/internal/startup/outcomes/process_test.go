@@ -17,7 +17,8 @@ func TestFirstUpgradedNodeStopsWithItsDataIntact(t *testing.T) {
 	proctest.Long(t)
 	build := func(args ...string) string {
 		path := filepath.Join(t.TempDir(), "binary")
-		if out, err := exec.Command("go", append([]string{"build", "-o", path}, args...)...).CombinedOutput(); err != nil {
+		args = append([]string{"build", "-buildvcs=false", "-o", path}, args...)
+		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		return path
