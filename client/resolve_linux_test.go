@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // respondToDNS responds to one query with 127.0.0.N for each N of hosts.
@@ -62,6 +63,7 @@ func serveStatus(t *testing.T, address string, status wire.Status) int {
 // The client must find the healthy node among the addresses of one DNS name. The node at 127.0.0.2 is partitioned, .3 is down, and .4
 // is healthy.
 func TestFailoverAcrossDNSRecords(t *testing.T) {
+	fulltest.Only(t)
 	port := serveStatus(t, "127.0.0.2:0", wire.NoLeader)
 	serveStatus(t, fmt.Sprint("127.0.0.4:", port), wire.OK)
 	for name, records := range map[string]struct{ first, later []byte }{
@@ -90,6 +92,7 @@ func TestFailoverAcrossDNSRecords(t *testing.T) {
 
 // The client must still dial a node if each DNS lookup takes twice the dial timeout, and the request has no time to try all nodes.
 func TestSlowLookups(t *testing.T) {
+	fulltest.Only(t)
 	_, _ = (&net.Resolver{PreferGo: true}).LookupHost(t.Context(), "localhost") // package net must create its channels outside the bubble
 	synctest.Test(t, func(t *testing.T) {
 		var isDialed atomic.Bool

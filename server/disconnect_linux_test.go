@@ -2,11 +2,14 @@ package server_test
 
 import (
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // A client sends a write to a node without a leader, and disconnects. The test uses a real socket, because the server queries the kernel
 // for the connection's state.
 func TestWriteOfDisconnectedClientIsWithdrawn(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	configs := threeConfigs(t)
 	cfg := configs[0]

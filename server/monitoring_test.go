@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
@@ -180,9 +181,10 @@ func TestReadyMetricIsZeroWithoutTheWAL(t *testing.T) {
 
 // Prometheus accepts the rules and the expressions of the dashboard, and each alert fires when it should.
 func TestPrometheusAcceptsRulesAndPanels(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("there is no promtool, which comes with Prometheus")
+		t.Skip("not installed: promtool, which comes with Prometheus")
 	}
 	var dashboard struct {
 		Panels []struct {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -53,6 +54,7 @@ func fill(t *testing.T, w *os.File) {
 
 // TestNobodyReadsTheOutput has pipes that are full before the process starts.
 func TestNobodyReadsTheOutput(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	r, stderr := fullPipe(t)
 	_, stdout := fullPipe(t)

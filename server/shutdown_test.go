@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -30,6 +31,7 @@ func (c *signalingCounter) Apply(m statemachine.Meta, command server.Command) (a
 
 // The server stops while a client has pending responses, reads slowly, and has sent further requests.
 func TestStopLosesNoAnswer(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	started, release := make(chan struct{}), make(chan struct{})
 	unblock := sync.OnceFunc(func() { close(release) })

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -21,6 +22,8 @@ func TestFullDisk(t *testing.T) {
 		fillDisk(t, dir)
 		return
 	}
+
+	proctest.Long(t)
 	child := exec.Command(os.Args[0], "-test.run=^TestFullDisk$", "-test.v")
 	child.Env = append(os.Environ(), fullDisk+"="+t.TempDir())
 	child.SysProcAttr = &syscall.SysProcAttr{
@@ -31,7 +34,7 @@ func TestFullDisk(t *testing.T) {
 	out, err := child.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) ||
 		errors.Is(err, syscall.ENOSPC) || bytes.Contains(out, []byte("cannot mount")) {
-		t.Skipf("this system does not let a user mount a small disk: %v", err)
+		t.Skipf("requires root or user namespaces, to mount a small disk: %v", err)
 	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

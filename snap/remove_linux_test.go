@@ -7,11 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/connectraft/connect/internal/test/fsynctest"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // A crash must not bring back a snapshot that was partly truncated.
 func TestLargeSnapshotIsTruncatedAfterItsRemovalIsDurable(t *testing.T) {
+	fulltest.Only(t)
 	var system unix.Statfs_t
 	probe := t.TempDir()
 	space, _ := vfs.SpaceOf(probe)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 func TestAdminFlagAcceptsUnusualAddressForms(t *testing.T) {
@@ -14,14 +16,19 @@ func TestAdminFlagAcceptsUnusualAddressForms(t *testing.T) {
 	f := newFake(t, 1, 1)
 	_, port, _ := net.SplitHostPort(f.address(1))
 	expect(t, 0, "member", "list", "--admin", "[127.0.0.1]:0"+port)
+}
 
+func TestAdminFlagAcceptsAnIPv6Zone(t *testing.T) {
+	fulltest.Only(t)
+	t.Parallel()
+	f := newFake(t, 1, 1)
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
-		t.Skipf("no IPv6: %v", err)
+		t.Skipf("requires IPv6 on loopback: %v", err)
 	}
 	defer l.Close()
 	go http.Serve(l, f.nodes[1])
-	_, port, _ = net.SplitHostPort(l.Addr().String())
+	_, port, _ := net.SplitHostPort(l.Addr().String())
 	expect(t, 0, "member", "list", "--admin", "[::1%1]:"+port)
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -90,6 +91,7 @@ func TestBackupFollowsALink(t *testing.T) {
 // TestBackupToFullDisk simulates a full disk with a file size limit. The command must not retry on other members, because each of
 // them would take a useless snapshot.
 func TestBackupToFullDisk(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	content, requests := smallBackup(t), 0
@@ -100,7 +102,7 @@ func TestBackupToFullDisk(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	output, err := exec.Command("sh", "-c", `ulimit -f 0 && exec "$0" "$@"`, proctest.Self(t), "backup", "--output",
+	output, err := exec.Command("bash", "-c", `ulimit -f 0 && exec "$0" "$@"`, proctest.Self(t), "backup", "--output",
 		filepath.Join(dir, "all.backup"), "--admin", f.address(1)).CombinedOutput()
 	left, _ := os.ReadDir(dir)
 	if code := proctest.ExitCode(err); code != 1 || !strings.Contains(string(output), "file too large") ||

@@ -2,12 +2,12 @@ package main_test
 
 import (
 	"bufio"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -25,8 +25,8 @@ func TestErrorsAreEscaped(t *testing.T) {
 
 // connect replay escapes control characters in a service binary's output, because binaries built with earlier releases do not.
 func TestReplayIsEscaped(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "program") // not in parallel: a concurrent fork would keep the file open for writing
-	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$2\"; echo \"$2\" >&2\n"), 0o755); err != nil {
+	program := filepath.Join(t.TempDir(), "program")
+	if err := proctest.WriteScript(program, `echo "$2"; echo "$2" >&2`); err != nil {
 		t.Fatal(err)
 	}
 	if r := expect(t, 0, "replay", program, controlText); r.stdout != escapedText+"\n" || r.stderr != escapedText+"\n" {
@@ -35,14 +35,18 @@ func TestReplayIsEscaped(t *testing.T) {
 	if r := expect(t, 0, "replay", program, controlText, "get"); r.stdout != controlText+"\n" {
 		t.Errorf("read response on a pipe = %q, want it unescaped", r.stdout)
 	}
-	tty, screen := terminal(t)
-	defer tty.Close()
-	command := exec.Command(proctest.Self(t), "replay", program, controlText, "get")
-	command.Stdout = tty
-	if err := command.Run(); err != nil {
-		t.Fatal(err)
-	}
-	if line, err := bufio.NewReader(screen).ReadString('\n'); strings.TrimSpace(line) != escapedText {
-		t.Errorf("read response on a terminal = %q, %v; want it escaped", line, err)
-	}
+
+	t.Run("terminal", func(t *testing.T) {
+		fulltest.Only(t)
+		tty, screen := terminal(t)
+		defer tty.Close()
+		command := exec.Command(proctest.Self(t), "replay", program, controlText, "get")
+		command.Stdout = tty
+		if err := command.Run(); err != nil {
+			t.Fatal(err)
+		}
+		if line, err := bufio.NewReader(screen).ReadString('\n'); strings.TrimSpace(line) != escapedText {
+			t.Errorf("read response on a terminal = %q, %v; want it escaped", line, err)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -27,6 +28,7 @@ func connectInto(t *testing.T, device string, args ...string) (code int, stderr 
 
 // A command whose output cannot be written may still have taken effect, so it exits with code 3, not with a usage error.
 func TestUnwritableOutput(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	for _, args := range [][]string{{"drain", "1"}, {"status"}, {"member", "list", "--json"}, {"events"}} {

@@ -7,20 +7,24 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestOfflineCommandsKeepTheOwner runs commands as root on the data directory of a node that runs as another user.
 func TestOfflineCommandsKeepTheOwner(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
-	owner := os.Geteuid()
 	if err := os.Mkdir(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if os.Chown(data, 65532, 65532) == nil { // requires root
-		owner = 65532
+	const owner = 65532
+	if err := os.Chown(data, owner, owner); err != nil || os.Geteuid() != 0 {
+		t.Skip("requires root, with the right to change the owner of a file:", err)
 	}
+
 	f := newFake(t, 1)
 	f.nodes[1].server.Close()
 	restorable(t, file)

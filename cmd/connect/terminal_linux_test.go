@@ -38,6 +38,7 @@ func terminal(t *testing.T) (program, person *os.File) {
 
 // On a terminal a removal that leaves few voters is asked about.
 func TestRemovalThatLeavesFewVotersIsAskedAbout(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for answer, want := range map[string]struct {
 		code   int

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -69,6 +70,7 @@ func TestStoppedFollower(t *testing.T) {
 // TestClientLeavesAStoppedNode sends a command to a paused node, and closes the connection before the node resumes. Such a client
 // retries the command elsewhere, so it must not be applied. A client that has half-closed still gets the response to a read.
 func TestClientLeavesAStoppedNode(t *testing.T) {
+	fulltest.Only(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only on Linux does a node detect that a connection with unread input was closed")
 	}

@@ -8,11 +8,14 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // TestAddressSpaceLimit opens many states with 8 GiB of free address space, and checks that enough remains for the heap. The limit
 // applies to the whole process, so the test runs in a child process.
 func TestAddressSpaceLimit(t *testing.T) {
+	fulltest.Only(t)
 	const child = "BOLT_TEST_LIMIT"
 	if os.Getenv(child) == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")

@@ -24,7 +24,7 @@ const mistakeVariable = "SMTEST_MISTAKE"
 func TestMistake(t *testing.T) {
 	mistake := os.Getenv(mistakeVariable)
 	if mistake == "" {
-		t.Skip("runs only as a subprocess of TestSimulate")
+		return // it runs only as a subprocess of TestSimulate
 	}
 	if mistake == "clock in a read" {
 		read := overdue(time.Hour)

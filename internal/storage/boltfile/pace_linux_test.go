@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // The disk fails the writes of one window, and then recovers. Even if the error that vfs.WriteBack has consumed were dropped, bbolt's
 // fsync would report it, because bbolt has its own descriptor.
 func TestCommitFailsAfterWritebackHasConsumedADiskError(t *testing.T) {
+	proctest.Long(t)
 	dir, filler := mountThinDisk(t)
 	db := openUnpaced(t, dir)
 	file, err := os.Open(db.Path())
@@ -44,9 +46,13 @@ const thinDiskBytes = 32 << 20
 
 // mountThinDisk mounts ext4 on a sparse image. Writes to new blocks fail while a file at the path filler uses up the image's storage.
 func mountThinDisk(t *testing.T) (dir, filler string) {
+	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
+		t.Skip("not installed: mkfs.ext4")
+	}
+
 	storage, dir := t.TempDir(), t.TempDir()
 	if err := syscall.Mount("thin", storage, "tmpfs", 0, "size=32m"); err != nil {
-		t.Skip("cannot mount a file system:", err)
+		t.Skip("requires root, to mount a file system:", err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(storage, syscall.MNT_DETACH) })
 
@@ -56,7 +62,7 @@ func mountThinDisk(t *testing.T) (dir, filler string) {
 		{"mount", "-o", "loop", image, dir},
 	} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("cannot create a loop device: %s: %v: %s", command[0], err, out)
+			t.Skipf("requires root, to create a loop device: %s: %v: %s", command[0], err, out)
 		}
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })

@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 func TestReadAheadLastsUntilTheLastScanEnds(t *testing.T) {
+	fulltest.Only(t)
 	db, err := boltfile.Open(t.TempDir(), boltfile.MapsFile, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	sm "github.com/connectraft/connect/statemachine"
 )
 
 // openForDirectIO returns a state whose last commit is in meta page 1.
 func openForDirectIO(t *testing.T) hosted {
+	fulltest.Only(t)
 	m := openHosted(t, t.TempDir(), 200, 900)
 	check(t, m.write(func(s *texts) {
 		s.A.Set(0, "first entry")

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/connectraft/connect/internal/system/children"
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // role has the test binary be the parent that is killed.
@@ -39,6 +40,7 @@ func parent() {
 
 // TestChildrenEndWithTheirParent kills a process with SIGKILL: what it has started ends too.
 func TestChildrenEndWithTheirParent(t *testing.T) {
+	fulltest.Only(t)
 	command := exec.Command(os.Args[0])
 	command.Env = append(os.Environ(), role+"=1")
 	out, err := command.StdoutPipe()

@@ -7,11 +7,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // The port of a held address, without a listener, with one, and after.
 func TestKernelGivesAHeldPortToNobody(t *testing.T) {
+	fulltest.Only(t)
 	port := int(netip.MustParseAddrPort(porttest.Address(t)).Port())
 	refused := func(when string) {
 		t.Helper()

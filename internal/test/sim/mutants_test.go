@@ -16,10 +16,12 @@ const quickMutants = 5
 func TestMutantsAreCaught(t *testing.T) {
 	fulltest.Only(t)
 	for m := noMutant + 1; m < mutants; m++ {
+		if m > noMutant+quickMutants && !*flags.mutants {
+			t.Log("the other mutants run with -sim.mutants")
+			return
+		}
+
 		t.Run(m.String(), func(t *testing.T) {
-			if m > noMutant+quickMutants && !*flags.mutants {
-				t.Skip("runs with -sim.mutants")
-			}
 			for seed := uint64(1); seed <= catchSeeds; seed++ {
 				p := m.runs().draw(seed)
 				r := simulate(t, seed, p, m, nil)

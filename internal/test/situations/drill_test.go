@@ -84,7 +84,7 @@ func (d *drill) must(err error) {
 
 // try runs a shell command, and returns its exit code.
 func (d *drill) try(line string) int {
-	shell := exec.CommandContext(d.t.Context(), "/bin/sh", "-c", line)
+	shell := exec.CommandContext(d.t.Context(), "bash", "--posix", "-c", line)
 	shell.Dir, shell.Env = d.file("bin"), []string{"PATH=" + d.file("bin"), "GOMAXPROCS=1"}
 	out, err := shell.CombinedOutput()
 	d.shown = string(out)

@@ -15,8 +15,10 @@ func fullDiskRows() []row {
 	const config = "[log]\nsegment = \"1MiB\"\n[limits]\nentry = \"64KiB\"\ncommand = \"64KiB\"\n"
 	freeSpace := func(d *drill) { d.must(os.RemoveAll(fillerOf(d.Nodes[2]))) }
 	return []row{
-		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), advice: "free up space", manualFix: freeSpace},
-		{situation: overview.NoInodes, config: config, cause: fillDisk(0), advice: "delete unrelated files", manualFix: freeSpace},
+		{situation: overview.DiskFull, config: config, mounts: true, cause: fillDisk(1 << 20),
+			advice: "free up space", manualFix: freeSpace},
+		{situation: overview.NoInodes, config: config, mounts: true, cause: fillDisk(0),
+			advice: "delete unrelated files", manualFix: freeSpace},
 	}
 }
 
@@ -48,7 +50,7 @@ func fillDisk(size int) func(*drill) {
 func (d *drill) moveToSmallDisk(options string) *proctest.Node {
 	n, disk := d.Nodes[2], d.t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", options, "connect-test", disk).CombinedOutput(); err != nil {
-		d.t.Skipf("a small file system needs root on Linux to mount it: %v: %s", err, out)
+		d.t.Skipf("requires root on Linux, to mount a small file system: %v: %s", err, out)
 	}
 	d.t.Cleanup(func() {
 		d.Kill(n) // otherwise it could write under the mount point during the cleanup

@@ -7,7 +7,7 @@ import (
 )
 
 func lowDiskRows() []row {
-	return []row{{situation: overview.DiskLow,
+	return []row{{situation: overview.DiskLow, mounts: true,
 		config: "[log]\nsegment = \"512KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n",
 		cause:  outgrowDisk, advice: "another member is the leader", command: "connect snapshot 3 ",
 		manualFix: func(d *drill) {

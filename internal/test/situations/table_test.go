@@ -21,6 +21,7 @@ type row struct {
 	config       string // appended to the cluster file, starting inside the [raft] table
 	secure       bool   // enables TLS and users; proctest's admin requests then do not work
 	hasTable     bool   // the nodes run tableService
+	mounts       bool   // cause mounts a file system, so the row runs only with -processes
 
 	cause     func(*drill)
 	advice    string       // a substring of the expected advice
@@ -54,10 +55,10 @@ func table() []row {
 }
 
 // TestAdviceResolvesSituation causes each situation, follows the advice of connect status, and checks that the cluster becomes
-// healthy. It runs only the first row of each situation.
+// healthy. It runs only the first row of each situation, and none that mounts a file system.
 func TestAdviceResolvesSituation(t *testing.T) {
 	first, _ := splitTable()
-	runRows(t, first[:fulltest.Count(3, len(first))])
+	runRows(t, first[:fulltest.Count(2, len(first))])
 }
 
 func TestAdviceResolvesSituationVariants(t *testing.T) {
@@ -66,11 +67,11 @@ func TestAdviceResolvesSituationVariants(t *testing.T) {
 	runRows(t, others)
 }
 
-// splitTable returns the first row of each situation, and the other rows.
+// splitTable returns the rows of TestAdviceResolvesSituation, and the other rows.
 func splitTable() (first, others []row) {
 	seen := map[overview.Situation]bool{}
 	for _, r := range table() {
-		if seen[r.situation] {
+		if seen[r.situation] || r.mounts {
 			others = append(others, r)
 		} else {
 			first = append(first, r)

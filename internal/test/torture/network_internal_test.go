@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 )
 
@@ -198,6 +199,7 @@ func TestDamageIsOneByteOfAConnection(t *testing.T) {
 }
 
 func TestABypassIsNoticed(t *testing.T) {
+	fulltest.Only(t)
 	if _, err := establishedSockets(); err != nil {
 		t.Skipf("this system does not list its sockets: %v", err)
 	}

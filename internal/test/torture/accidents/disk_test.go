@@ -4,10 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // TestPowerCut writes two files, and syncs one of them: only that one has its content afterwards.
 func TestPowerCut(t *testing.T) {
+	proctest.Long(t)
 	s, err := newStore(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -18,7 +21,7 @@ func TestPowerCut(t *testing.T) {
 		}
 	})
 	if s.why != "" {
-		t.Skip("disks cannot be mounted here:", s.why)
+		t.Skip("requires root on Linux and mkfs.ext4, to mount disks:", s.why)
 	}
 	d, err := s.newDisk(filepath.Join(s.dir, "A"))
 	if err != nil {

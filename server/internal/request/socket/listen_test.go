@@ -9,12 +9,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // TestNoKeyIsNamedThatIsNotThere listens at an address of another machine. The error must not suggest a key that does not
 // exist, such as listen_http.
 func TestNoKeyIsNamedThatIsNotThere(t *testing.T) {
+	fulltest.Only(t)
 	logger := slog.New(slog.DiscardHandler)
 	for name, want := range map[string]string{"client": `listen_client in [[member]]`, "http": `"0.0.0.0:7301" for all`} {
 		if _, err := Listen(t.Context(), name, "192.0.2.1:7301", "", logger); err == nil || !strings.Contains(err.Error(), want) {
@@ -25,6 +27,7 @@ func TestNoKeyIsNamedThatIsNotThere(t *testing.T) {
 
 // A listener moves to the new address of its name, unless it cannot bind that address.
 func TestAListenerFollowsItsName(t *testing.T) {
+	fulltest.Only(t)
 	second, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Skipf("needs a second loopback address, which macOS lacks by default: %v", err)
