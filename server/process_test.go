@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
@@ -263,6 +264,7 @@ func TestWrongUsersAreAWrongConfiguration(t *testing.T) {
 
 // TestAnAddressOfAnotherMachine serves where the address that others use belongs to a gateway.
 func TestAnAddressOfAnotherMachine(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	path := writeConfig(t, dir, "")
