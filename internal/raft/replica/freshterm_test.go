@@ -76,6 +76,22 @@ func TestRolledBackQuorumDoesNotReuseATerm(t *testing.T) {
 	}
 }
 
+// A leader of an earlier term does not show that the replica's own term is the latest one.
+func TestMessageOfAStaleLeaderDoesNotPreventTheTermSkip(t *testing.T) {
+	for _, kind := range []pb.MessageType{pb.MsgHeartbeat, pb.MsgApp, pb.MsgTimeoutNow} {
+		t.Run(kind.String(), func(t *testing.T) {
+			c := newClusterIn2027(t)
+			c.restartAll()
+			stale := &pb.Message{Type: kind.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(uint64(1))}
+			must(t, c.cores[1].Step(3, stale))
+			c.settle()
+
+			c.campaignWhenAllowed(1)
+			c.wantTerm(1, termIn2027+1)
+		})
+	}
+}
+
 func TestFailoverAfterARollingRestartKeepsTerms(t *testing.T) {
 	c := newClusterIn2027(t)
 	for _, id := range []uint64{2, 3} {
