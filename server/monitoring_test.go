@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 )
@@ -126,6 +127,7 @@ func TestRecoveringNodeExportsMetrics(t *testing.T) {
 		t.Fatalf("snapshot: %d %s", code, text)
 	}
 	closeServer(t, s)
+	porttest.AwaitClosed(t, cfg.Self().Peer, cfg.Self().Client, cfg.Self().Admin)
 
 	proceed := make(chan struct{})
 	var opening sync.WaitGroup

@@ -22,6 +22,7 @@ import (
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/server"
@@ -438,8 +439,8 @@ func TestConnectionLimit(t *testing.T) {
 	})
 }
 
+// This test is not parallel, because a child that another test has just forked would keep the listener open.
 func TestCloseEndsIdleConnections(t *testing.T) {
-	t.Parallel()
 	s, cfg := open(t, counterService, "")
 	c := dial(t, cfg)
 	c.expect("incr\r\n", ":1")
@@ -490,6 +491,7 @@ func TestServiceIsForOneServer(t *testing.T) {
 	service := counterService()
 	s, cfg := open(t, func() server.Service { return service }, "")
 	closeServer(t, s)
+	porttest.AwaitClosed(t, cfg.Self().Peer, cfg.Self().Client, cfg.Self().Admin)
 	again, err := server.Open(cfg, service, nil)
 	if err == nil {
 		closeServer(t, again)

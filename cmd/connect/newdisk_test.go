@@ -102,6 +102,9 @@ func (s *site) admin(id uint64) string { return s.config(id).Self().Admin }
 func (s *site) start(ids ...uint64) {
 	s.t.Helper()
 	for _, id := range ids {
+		self := s.config(id).Self()
+		porttest.AwaitClosed(s.t, self.Peer, self.Client, self.Admin)
+
 		logger := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
 		opened, err := server.Open(s.config(id), server.Typed(seats.New, seats.Reserve, seats.Holder), logger)
 		s.must(err)

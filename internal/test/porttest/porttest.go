@@ -1,7 +1,12 @@
 // Package porttest reserves loopback addresses for tests that listen on them later, or repeatedly.
 package porttest
 
-import "testing"
+import (
+	"net"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/waittest"
+)
 
 // Address reserves a loopback address for the test. While the test runs, the kernel does not give the
 // port to processes that ask for any free port, as the tests of other packages do at the same time. The
@@ -31,4 +36,22 @@ func Addresses(t testing.TB, count int) []string {
 		addresses[i] = Address(t)
 	}
 	return addresses
+}
+
+// AwaitClosed waits until nothing listens on addresses that [Address] has reserved. A listener outlives its Close in the child that a
+// parallel test has just forked, until that child calls exec. Meanwhile its port accepts connections, and cannot be bound again.
+func AwaitClosed(t testing.TB, addresses ...string) {
+	t.Helper()
+	for _, address := range addresses {
+		isClosed := func() bool {
+			conn, err := net.Dial("tcp", address)
+			if err == nil {
+				_ = conn.Close()
+			}
+			return err != nil
+		}
+		if err := waittest.Until(func() string { return address + " accepts connections" }, isClosed); err != nil {
+			t.Fatalf("porttest: %v", err)
+		}
+	}
 }
