@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -70,6 +71,14 @@ func start(t *testing.T, service server.Service, nodes, count int, configure ...
 	}}, configure...)
 	c.configure = append(c.configure, func(cfg *config.Config) { c.storage = cfg.State.Storage })
 	c.Cluster = servertest.Start(t, service, nodes, c.configure...)
+
+	// A node is ready before the first election of its shards. If that takes two election timeouts, a watch yields ErrUnconfirmed.
+	for _, s := range c.Servers {
+		for i := range uint64(count) {
+			g := private.Of(s.Node()).ClientGroup(shard.FirstGroup + i)
+			c.await("the first leader of each shard", func() bool { return g.Leader() != 0 })
+		}
+	}
 	return c
 }
 
