@@ -109,7 +109,7 @@ func TestManyGoroutinesShareOneClient(t *testing.T) {
 	})
 }
 
-// silentServer takes connections and requests and never answers.
+// silentServer takes connections and requests and never answers. It reports a connection at its first request that is not a probe.
 func silentServer(t *testing.T) (address string, gotRequest <-chan net.Conn) {
 	t.Helper()
 	l := nettest.Listen(t)
@@ -121,9 +121,11 @@ func silentServer(t *testing.T) (address string, gotRequest <-chan net.Conn) {
 			if err != nil {
 				return
 			}
-			if wire.ReadPreamble(conn) == nil {
-				if _, err := wire.ReadFrame(conn, 1<<20); err == nil {
+			for err := wire.ReadPreamble(conn); err == nil; {
+				var f wire.Frame
+				if f, err = wire.ReadFrame(conn, 1<<20); err == nil && f.Group != wire.ProbeGroup {
 					got <- conn
+					break
 				}
 			}
 		}
