@@ -3,6 +3,7 @@ package main_test
 import (
 	"errors"
 	"io"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -99,6 +100,26 @@ func TestFollowTakesAFullBackupIfTheLogIsUnreadable(t *testing.T) {
 			log := backup.Group{ID: 1, After: backup.Position{Index: 10, Term: 2}, Position: backup.Position{Index: 20, Term: 2}}
 			_ = errors.Join(b.Begin(log), b.Fail(errors.New("wal: corruption"))) // the command may have exited
 		}
+	})
+
+	startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", f.address(1)))
+	awaitFile(t, dir, backup.FileName(2, true))
+}
+
+// A current member without new entries sends no group, but it has compared its log with the backup too.
+func TestFollowTakesAFullBackupOfAnIdleCluster(t *testing.T) {
+	t.Parallel()
+	f, dir, content := newFake(t, 1, 1), t.TempDir(), restorableContent(t)
+	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
+	f.nodes[1].intercept(t, func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != "/v1/backup/log" {
+			return false
+		}
+		if b, err := backup.NewWriter(w, backup.Header{Cluster: "test", Member: 1, Taken: time.Now()}); err == nil {
+			_ = b.Close() // the command may have exited
+		}
+		return true
 	})
 
 	startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", f.address(1)))
