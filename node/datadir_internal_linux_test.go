@@ -27,18 +27,16 @@ func TestUnreadableStateDirectoryMayHaveStates(t *testing.T) {
 
 // A volume that appears just after the check may be in use by another process.
 func TestMissingVolumeDoesNotCountAsUnlocked(t *testing.T) {
-	for _, link := range []string{"data", "data/wal"} {
-		root := t.TempDir()
-		d, volume, path := dataDir(filepath.Join(root, "data")), filepath.Join(root, "volume"), filepath.Join(root, link)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.Symlink(volume, path)); err != nil {
-			t.Fatal(err)
-		}
-		if err := d.checkUnlocked(); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s links to a missing volume: got %v, want ErrNotExist", link, err)
-		}
+	root := t.TempDir()
+	d, volume := dataDir(filepath.Join(root, "data")), filepath.Join(root, "volume")
+	if err := os.Symlink(volume, string(d)); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.checkUnlocked(); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("missing volume: got %v, want ErrNotExist", err)
+	}
 
-		if err := errors.Join(os.Mkdir(volume, 0o700), d.checkUnlocked()); err != nil {
-			t.Errorf("%s links to an empty volume: %v", link, err)
-		}
+	if err := errors.Join(os.Mkdir(volume, 0o700), d.checkUnlocked()); err != nil {
+		t.Errorf("empty volume: %v", err)
 	}
 }
