@@ -4,25 +4,29 @@
 #   scripts/host.sh container go test ./...
 #
 #   container  as root with Docker's default capabilities, on overlayfs, without .git, with GOMAXPROCS=16 and 1,024 open files
-#   user       as an unprivileged user on tmpfs, in a Git clone that belongs to root. TMPDIR is a symbolic link with a space and an
-#              accent, and the environment has settings for Connect and OpenTelemetry.
+#   user       as an unprivileged user on tmpfs, with Git, in a clone that belongs to root. TMPDIR is a symbolic link with a space
+#              and an accent, and the environment has settings for Connect and OpenTelemetry.
 #
-# Both have only the programs that the README names, and so no cgo; Go's default settings; only loopback; 64 MiB in /dev/shm; and a
+# Both have no other programs than those that the README names, and so no cgo; Go's default settings; only loopback; 64 MiB in /dev/shm; and a
 # space in the path of the checkout.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 fail() { echo "host.sh: $*" >&2 && exit 2; }
 
+# The script runs itself again in new namespaces, with this first argument and the scratch directory.
+scratch=
+if [[ ${1:-} == --unshared ]]; then scratch=$2 && shift 2; fi
+
 [[ $# -ge 2 && $1 =~ ^(container|user)$ ]] || fail "usage: scripts/host.sh container|user COMMAND..."
 ((EUID == 0)) || fail "mounts require root"
 
 # The first process creates the scratch directory, and removes it once the namespaces and their mounts are gone.
-if [[ -z ${HOST_SCRATCH:-} ]]; then
+if [[ -z $scratch ]]; then
 	go mod download
-	HOST_SCRATCH=$(mktemp -d)
-	trap 'rm -rf "$HOST_SCRATCH"' EXIT
-	HOST_SCRATCH=$HOST_SCRATCH unshare --mount --net bash scripts/host.sh "$@"
+	scratch=$(mktemp -d)
+	trap 'rm -rf "$scratch"' EXIT
+	unshare --mount --net bash scripts/host.sh --unshared "$scratch" "$@"
 	exit
 fi
 
@@ -30,7 +34,7 @@ kind=$1
 shift
 
 # root becomes /mnt. That path is the same in every run, which the build cache requires.
-root=$HOST_SCRATCH/root
+root=$scratch/root
 checkout="the checkout"
 variables=(HOME=/mnt/home PATH=/mnt/bin:/mnt/go/bin GOCACHE=/mnt/cache GOMODCACHE=/mnt/modules)
 nobody=65534
@@ -38,8 +42,8 @@ nobody=65534
 mount_root() {
 	mkdir "$root"
 	if [[ $kind == container ]]; then
-		mkdir "$HOST_SCRATCH"/{lower,upper,work}
-		mount -t overlay -o "lowerdir=$HOST_SCRATCH/lower,upperdir=$HOST_SCRATCH/upper,workdir=$HOST_SCRATCH/work" overlay "$root"
+		mkdir "$scratch"/{lower,upper,work}
+		mount -t overlay -o "lowerdir=$scratch/lower,upperdir=$scratch/upper,workdir=$scratch/work" overlay "$root"
 	else
 		mount -t tmpfs -o mode=755 tmpfs "$root"
 	fi
@@ -47,7 +51,10 @@ mount_root() {
 	mkdir -m 1777 "$root/tmp"
 }
 
-copy_checkout() { git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C "$root/$checkout"; }
+# copy_checkout includes uncommitted changes, so a tracked file may be missing.
+copy_checkout() {
+	git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$root/$checkout"
+}
 
 # install_programs links the programs that the README names, and mounts Go with its caches. Builds without cgo share little with the
 # user's build cache, so they have their own.

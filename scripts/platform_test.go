@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 func TestClusterRejectsGitBash(t *testing.T) {
@@ -22,6 +24,7 @@ func TestClusterRejectsGitBash(t *testing.T) {
 }
 
 func TestCheckoutKeepsLineEndings(t *testing.T) {
+	fulltest.Only(t)
 	for _, program := range []string{"bash", "git"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
