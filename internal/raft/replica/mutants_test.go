@@ -82,7 +82,7 @@ func TestMutantsAreCaught(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			source := mutanttest.Of(t, ".", m.edits) // fails if the text to replace has changed
 			if !*buildMutants {
-				t.Skip("runs with -replica.mutants")
+				return // the rest runs with -replica.mutants
 			}
 			dir, test := path.Split(m.caughtBy)
 			original := os.Args[0]
