@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/heaptest"
 	sm "github.com/connectraft/connect/statemachine"
 )
 
@@ -69,4 +70,18 @@ func TestBackgroundCommitFindsCorruption(t *testing.T) {
 	if isDurable, err := m.FinishCommit(); isDurable || !errors.Is(err, sm.ErrCorrupt) || !errors.Is(readErr, sm.ErrCorrupt) {
 		t.Errorf("FinishCommit() = %v, %v, read error = %v; want false and ErrCorrupt from both", isDurable, err, readErr)
 	}
+}
+
+func TestCommittedChangesAreGarbage(t *testing.T) {
+	const count, size = 2000, 2000
+	m := openHosted(t, t.TempDir(), 10, 900)
+	heaptest.AtMost(t, count*size/4, func() any {
+		check(t, m.write(func(s *texts) { fill(&s.B, count, size) }))
+		must(m.StartCommit(nil))
+		check(t, m.write(func(s *texts) { fill(&s.B, count, 1) }))
+		if !must(m.FinishCommit()) {
+			t.Error("the background commit is not durable")
+		}
+		return m
+	})
 }
