@@ -1,13 +1,13 @@
 package main
 
-import "github.com/tidwall/btree"
+import "github.com/connectraft/connect/example/kv/internal/sorted"
 
 const databaseCount = 16
 
 // database is a set of keys with their values. Its trees are copy-on-write, so snapshots can be written while commands are applied.
 type database struct {
-	values      btree.Map[string, stringValue]      // contains every key; the value is empty for a collection
-	collections btree.Map[string, storedCollection] // non-string values
+	values      sorted.Map[string, stringValue]      // contains every key; the value is empty for a collection
+	collections sorted.Map[string, storedCollection] // non-string values
 	expires     deadlines
 	removed     removals
 }

@@ -4,12 +4,14 @@ import (
 	"cmp"
 
 	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // deadlines indexes key expiry times, in Unix milliseconds of replicated time. A key expires at the end of its millisecond, never
 // early.
 type deadlines struct {
-	byKey  btree.Map[string, int64]
+	byKey  sorted.Map[string, int64]
 	byTime *btree.BTreeG[deadline] // allocated on first use
 }
 

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 	"github.com/connectraft/connect/server"
 )
 
@@ -37,8 +36,8 @@ const libraryBytesMax = 16 << 20
 
 // libraries holds the libraries loaded by FUNCTION LOAD.
 type libraries struct {
-	byName     btree.Map[string, *library]
-	byFunction btree.Map[string, function] // keyed by lowercase name
+	byName     sorted.Map[string, *library]
+	byFunction sorted.Map[string, function] // keyed by lowercase name
 	bytes      int
 }
 

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/tidwall/btree"
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // hash is a Redis hash, ordered by field name.
 type hash struct {
 	collectionMeta
-	fields btree.Map[string, string]
+	fields sorted.Map[string, string]
 }
 
 func (*hash) kind() kind        { return hashKind }

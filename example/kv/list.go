@@ -1,13 +1,13 @@
 package main
 
 import (
-	"github.com/tidwall/btree"
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // list keeps its elements in a tree, sorted by position. Positions may have gaps; an element is found by its rank.
 type list struct {
 	collectionMeta
-	items btree.Map[int64, string]
+	items sorted.Map[int64, string]
 }
 
 func (*list) kind() kind        { return listKind }

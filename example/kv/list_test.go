@@ -25,7 +25,12 @@ func TestInsert(t *testing.T) {
 			l.insert(i, strconv.Itoa(n))
 			want = slices.Insert(want, i, strconv.Itoa(n))
 		}
-		if got := l.items.Values(); !slices.Equal(got, want) {
+		var got []string
+		l.items.Scan(func(_ int64, text string) bool {
+			got = append(got, text)
+			return true
+		})
+		if !slices.Equal(got, want) {
 			t.Fatalf("seed %d: the list is %v, want %v", seed, got, want)
 		}
 	}

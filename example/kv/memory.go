@@ -56,7 +56,7 @@ func usageOf(c collection) int64 {
 		})
 	case *stream:
 		return extrapolate(c.blockCount(), func(i int) int {
-			b, _ := c.blocks.GetAt(i)
+			_, b, _ := c.blocks.GetAt(i)
 			return (b.bytes/b.added + elementOverhead) * len(b.entries)
 		})
 	}

@@ -1,9 +1,8 @@
 package main
 
 import (
-	"github.com/tidwall/btree"
-
 	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // Script cache limits. They determine whether a logged EVALSHA finds its script, so they must be equal on all replicas.
@@ -14,9 +13,9 @@ const (
 
 // scripts is the replicated LRU cache of scripts for EVALSHA.
 type scripts struct {
-	byDigest btree.Map[string, loadedScript]
-	byUse    btree.Map[uint64, string] // digests in LRU order
-	uses     uint64                    // use counter; its value may differ between replicas, but the LRU order does not
+	byDigest sorted.Map[string, loadedScript]
+	byUse    sorted.Map[uint64, string] // digests in LRU order
+	uses     uint64                     // use counter; its value may differ between replicas, but the LRU order does not
 	bytes    int
 }
 

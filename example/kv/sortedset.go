@@ -10,12 +10,13 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/example/kv/internal/script"
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // sortedSet is a Redis sorted set, ordered by score and then by member.
 type sortedSet struct {
 	collectionMeta
-	scores btree.Map[string, float64]
+	scores sorted.Map[string, float64]
 	order  *btree.BTreeG[scored] // allocated on first use
 }
 

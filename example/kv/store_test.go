@@ -167,7 +167,7 @@ func TestLposIsBounded(t *testing.T) {
 	t.Parallel()
 	s, l := newStore(), new(list)
 	for i := range int64(responseItemsMax + 1) {
-		l.items.Load(i, "x")
+		l.items.Set(i, "x")
 	}
 	(&request{store: s}).withDatabase(0).add("l", l)
 	if got := run(s, "lpos l x count 0"); got != "error: "+errResponseTooLarge.Error() {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/example/kv/internal/sorted"
 )
 
 // stream is a Redis stream: entries ordered by ID, and their consumer groups. Unlike other collections, it can exist while empty.
@@ -12,7 +14,7 @@ import (
 type stream struct {
 	collectionMeta
 	exists bool
-	blocks *btree.BTreeG[block] // allocated on first use
+	blocks sorted.Map[string, block] // by the sortKey of their first ID
 	length int
 
 	lastID      streamID // new entries must have a higher ID
@@ -63,40 +65,27 @@ func (s *stream) size() int { return boolToInt(s.exists) }
 
 func (s *stream) copy() collection {
 	c := *s
-	c.groups = *s.groups.Copy()
-	if s.blocks != nil {
-		c.blocks = s.blocks.Copy()
-		if last, ok := c.blocks.Max(); ok {
-			last.entries = slices.Clip(last.entries)
-			c.blocks.Set(last)
-		}
+	c.groups, c.blocks = *s.groups.Copy(), *s.blocks.Copy()
+	if _, last, ok := c.blocks.Max(); ok {
+		last.entries = slices.Clip(last.entries)
+		c.setBlock(last)
 	}
 	return &c
 }
 
-func (s *stream) setBlock(b block) {
-	if s.blocks == nil {
-		s.blocks = newTree(func(a, b block) bool { return a.ids.first.isBefore(b.ids.first) })
-	}
-	s.blocks.Set(b)
-}
+func (s *stream) setBlock(b block) { s.blocks.Set(b.ids.first.sortKey(), b) }
 
 func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
 	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
-func (s *stream) blockCount() int {
-	if s.blocks == nil {
-		return 0
-	}
-	return s.blocks.Len()
-}
+func (s *stream) blockCount() int { return s.blocks.Len() }
 
 // add appends an entry, whose ID is higher than lastID.
 func (s *stream) add(e entry) {
 	b, bytes := block{ids: idRange{first: e.id}}, e.bytes()-idBytesMax
 	if s.length > 0 {
-		if last, _ := s.blocks.Max(); last.added < blockEntriesMax && last.bytes+bytes < blockBytesMax {
+		if _, last, _ := s.blocks.Max(); last.added < blockEntriesMax && last.bytes+bytes < blockBytesMax {
 			b = last
 		} else { // clip the full block: it becomes the tail again if later blocks are removed
 			last.entries = slices.Clip(last.entries)
@@ -112,12 +101,10 @@ func (s *stream) add(e entry) {
 
 // blockOf returns the last block that starts at or before id, or the zero block.
 func (s *stream) blockOf(id streamID) (found block) {
-	if s.length > 0 {
-		s.blocks.Descend(block{ids: idRange{first: id}}, func(b block) bool {
-			found = b
-			return false
-		})
-	}
+	s.blocks.Descend(id.sortKey(), func(_ string, b block) bool {
+		found = b
+		return false
+	})
 	return found
 }
 
@@ -143,9 +130,9 @@ func (s *stream) shrink(b block, left []entry) {
 	s.length -= len(b.entries) - len(left)
 	s.changes++
 	if b.entries = left; len(left) == 0 {
-		s.blocks.Delete(b)
+		s.blocks.Delete(b.ids.first.sortKey())
 	} else {
-		s.blocks.Set(b)
+		s.setBlock(b)
 	}
 }
 
@@ -154,8 +141,8 @@ func (s *stream) ends() (first, last entry) {
 	if s.length == 0 {
 		return first, last
 	}
-	oldest, _ := s.blocks.Min()
-	newest, _ := s.blocks.Max()
+	_, oldest, _ := s.blocks.Min()
+	_, newest, _ := s.blocks.Max()
 	return oldest.entries[0], newest.entries[len(newest.entries)-1]
 }
 
@@ -173,7 +160,7 @@ func (s *stream) each(ids idRange, isReversed bool, f func(entry) bool) {
 	if isReversed {
 		from, walk, order = ids.last, s.blocks.Descend, slices.Backward[[]entry]
 	}
-	walk(s.blockOf(from), func(b block) bool {
+	walk(s.blockOf(from).ids.first.sortKey(), func(_ string, b block) bool {
 		for _, e := range order(b.entries) {
 			isEarly, isLate := e.id.isBefore(ids.first), ids.last.isBefore(e.id)
 			if isReversed {
@@ -192,12 +179,10 @@ func (s *stream) write(out *writer) {
 	out.id(s.lastDeleted)
 	out.uvarint(uint64(s.added))
 	out.uvarint(uint64(s.blockCount()))
-	if s.blocks != nil {
-		s.blocks.Scan(func(b block) bool {
-			b.write(out)
-			return out.err == nil
-		})
-	}
+	s.blocks.Scan(func(_ string, b block) bool {
+		b.write(out)
+		return out.err == nil
+	})
 	out.uvarint(uint64(s.groups.Len()))
 	s.groups.Scan(func(name string, g *consumerGroup) bool {
 		out.text(name)

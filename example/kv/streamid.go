@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"math"
 	"strconv"
@@ -27,6 +28,14 @@ func (id streamID) compare(other streamID) int {
 }
 
 func (id streamID) isBefore(other streamID) bool { return id.compare(other) < 0 }
+
+// sortKey returns a string that has the order of the ID.
+func (id streamID) sortKey() string {
+	var key [16]byte
+	binary.BigEndian.PutUint64(key[:8], id.millis)
+	binary.BigEndian.PutUint64(key[8:], id.sequence)
+	return string(key[:])
+}
 
 // next returns the following ID, wrapping around after highestID.
 func (id streamID) next() streamID {

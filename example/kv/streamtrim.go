@@ -84,7 +84,7 @@ func (s *stream) trim(t trimOptions) (removed int) {
 		t.limit = approximateTrimMax
 	}
 	for t.by != "" && s.length > 0 {
-		b, _ := s.blocks.Min()
+		_, b, _ := s.blocks.Min()
 		n, _ := b.search(t.minID)
 		isEntireBlock := b.ids.last.isBefore(t.minID)
 		if t.by == "maxlen" {
