@@ -61,3 +61,13 @@ func TestSnapshotUnderWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestFrozenCommitIsWrittenOnce(t *testing.T) {
+	write := filled(t, 1, "element").Freeze()
+	written(t, write)
+
+	var second bytes.Buffer
+	if err := write(&second); err == nil || !strings.Contains(err.Error(), "only once") || second.Len() > 0 {
+		t.Errorf("second write: %d bytes, error %v; want only an error", second.Len(), err)
+	}
+}
