@@ -13,11 +13,13 @@ import (
 
 // BenchmarkWriteMap measures the time and the memory for a state that is a Go map.
 func BenchmarkWriteMap(b *testing.B) {
-	benchmarkMap(b, "strings", 500_000, func(i int) string { return fmt.Sprint("key-", i) })
-	benchmarkMap(b, "numbers", 500_000, func(i int) int { return i })
+	benchmarkMap(b, "strings", 1_000_000, func(i int) string { return fmt.Sprint("key-", i) })
+	benchmarkMap(b, "paths", 1_000_000, func(i int) string { return fmt.Sprintf("/registry/pods/default/%016x", uint64(i)*0x9e3779b97f4a7c15) })
+	benchmarkMap(b, "numbers", 1_000_000, func(i int) int { return i })
 	benchmarkMap(b, "addresses", 500_000, func(i int) netip.Addr {
 		return netip.AddrFrom4([4]byte{127, byte(i >> 16), byte(i >> 8), byte(i)})
 	})
+	benchmarkMap(b, "medium", 100, func(i int) string { return fmt.Sprint("key-", i) })
 	benchmarkMap(b, "small", 3, func(i int) string { return fmt.Sprint("key-", i) })
 }
 

@@ -8,7 +8,11 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
 // Write sorts a map range by range, and Append sorts it in one pass. Their output must be identical.
@@ -22,7 +26,7 @@ func TestLargeMapsAreWrittenInOrder(t *testing.T) {
 		ports[port(i)] = i
 	}
 	states := []any{texts, pairs, ports}
-	for count := 3; count < 12; count++ { // few entries make uneven ranges
+	for count := 2; count < 12; count++ { // few entries make uneven ranges
 		wide := map[int][1][1 << 15]int64{}
 		for i := range count {
 			wide[-i] = [1][1 << 15]int64{{int64(i)}}
@@ -36,6 +40,86 @@ func TestLargeMapsAreWrittenInOrder(t *testing.T) {
 			t.Errorf("Write and Append differ for a %T with %d entries; error %v", state, v.Len(), err)
 		}
 		checkRoundTrip(t, state)
+	}
+}
+
+// Both encoders order the entries of a map like a plain sort of their encodings.
+func TestMapOrderMatchesReference(t *testing.T) {
+	type pair struct {
+		Name string
+		N    int8
+	}
+	for seed := range uint64(fulltest.Count(1, 20)) {
+		random := rand.New(rand.NewPCG(seed, 5))
+		number := func() int64 { return int64(random.Uint64()) >> random.IntN(64) }
+		text := func(alphabet string, length int) string {
+			b := make([]byte, length)
+			for i := range b {
+				b[i] = alphabet[random.IntN(len(alphabet))]
+			}
+			return string(b)
+		}
+		longPrefix := strings.Repeat("p", 200+random.IntN(100))
+
+		for _, draws := range []int{1, 1 + random.IntN(64), 64 + random.IntN(500), 6000 + random.IntN(2000)} {
+			t.Run(fmt.Sprintf("seed %d, %d draws", seed, draws), func(t *testing.T) {
+				checkMapOrder(t, "signed", draws, number)
+				checkMapOrder(t, "unsigned", draws, func() uint64 { return uint64(number()) })
+				checkMapOrder(t, "one byte", draws, func() int8 { return int8(random.Int()) })
+				checkMapOrder(t, "text and bytes", draws, func() string { return text("\x00ab\xff", random.IntN(30)) })
+				checkMapOrder(t, "long prefix", draws, func() string { return longPrefix + text("abc", 12) })
+				checkMapOrder(t, "skewed digits", draws, func() string { return text("aaaaaaaaaaaaaaab", 80) })
+				checkMapOrder(t, "array", draws, func() [2]int64 { return [2]int64{random.Int64N(3), number()} })
+				checkMapOrder(t, "struct", draws, func() pair { return pair{text("ab", random.IntN(12)), int8(random.IntN(50))} })
+				checkMapOrder(t, "marshaler", draws, func() port { return port(random.IntN(1 << 16)) })
+			})
+		}
+	}
+}
+
+// checkMapOrder compares the encodings of a map of drawn keys with its separately encoded and sorted entries.
+func checkMapOrder[K comparable](t *testing.T, name string, draws int, draw func() K) {
+	t.Helper()
+	state := map[K]int{}
+	for i := range draws {
+		state[draw()] = i
+	}
+
+	var entries [][]byte
+	of := typeOf(t, state)
+	for key, elem := range state {
+		single, err := of.Append(nil, variableOf(map[K]int{key: elem}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries = append(entries, single[1:]) // without the map's head
+	}
+	slices.SortFunc(entries, bytes.Compare)
+	want := write(t, len(state))
+	want[0] |= 5 << 5 // turns the number into the head of a map
+	want = append(want, bytes.Join(entries, nil)...)
+
+	if !bytes.Equal(write(t, state), want) {
+		t.Errorf("%s: Write differs from the reference for %d keys", name, len(state))
+	}
+	if got, err := of.Append(nil, variableOf(state)); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%s: Append differs from the reference for %d keys; error %v", name, len(state), err)
+	}
+}
+
+// parity has two encodings for all its values.
+type parity int
+
+func (p parity) MarshalText() ([]byte, error) { return []byte{'0' + byte(p%2)}, nil }
+func (p *parity) UnmarshalText([]byte) error  { return nil }
+
+func TestManyKeysWithOneEncodingAreRejected(t *testing.T) {
+	state := map[parity]bool{}
+	for key := range parity(1000) {
+		state[key] = true
+	}
+	if _, err := typeOf(t, state).Append(nil, variableOf(state)); err == nil || !strings.Contains(err.Error(), "one encoding") {
+		t.Errorf("got error %v, want one about equal encodings", err)
 	}
 }
 
