@@ -3,24 +3,33 @@ package server
 import (
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
 
+// warnOfSlowSnapshot logs a blocking snapshot that began at start and has just ended, if it was slow and a field is responsible.
+func (m *hookedMachine) warnOfSlowSnapshot(start time.Time) {
+	if log, took := m.slowSnapshotLog.Load(), time.Since(start); log != nil && took > time.Second {
+		log.Warn("a blocking snapshot paused apply for over a second", "took", took)
+	}
+}
+
 // logSnapshotCosts logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
-// snapshots.
-func (s *Server) logSnapshotCosts(group uint64, machine statemachine.Machine) {
-	m, ok := machine.(typed.Machine)
+// snapshots or takes a slow one.
+func (s *Server) logSnapshotCosts(group uint64, hooked *hookedMachine) {
+	m, ok := hooked.Machine.(typed.Machine)
 	if !ok || m.Freezer() == nil {
 		return
 	}
 	log := s.backend.Logger
 	s.logReferencesOnce.Do(func() { logReferences(log, m.Freezer()) })
 	m.Freezer().OnDisable = func(field, reason, remedy string) {
-		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time",
-			"group", group, "field", field, "reason", reason, "remedy", remedy)
+		log := log.With("group", group, "field", field, "reason", reason, "remedy", remedy)
+		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time")
+		hooked.slowSnapshotLog.Store(log)
 	}
 }
 
