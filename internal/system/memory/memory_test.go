@@ -2,6 +2,7 @@ package memory
 
 import (
 	"log/slog"
+	"math"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -40,6 +41,61 @@ func TestConfiguredLimitOverridesRuntimeLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(5 << 30))
 	if configured, other := Limit(7<<30), Limit(0); configured != 7<<30 || other != 5<<30 {
 		t.Errorf("the limits are %d and %d, want 7 and 5 GiB", configured, other)
+	}
+}
+
+func TestOwnLimitRequiresAnExplicitLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	const gib, none = 1 << 30, math.MaxInt64
+	for name, test := range map[string]struct {
+		configured, ofRuntime int64
+		cgroup                string
+		want                  int64
+	}{
+		"no limit":             {0, none, "max", 0},
+		"only the cgroup":      {0, none, "4294967296", 0},
+		"limits.memory":        {3 * gib, none, "max", 3 * gib},
+		"GOMEMLIMIT":           {0, 2 * gib, "4294967296", 2 * gib},
+		"more than the cgroup": {8 * gib, none, "4294967296", 4 * gib},
+	} {
+		debug.SetMemoryLimit(test.ofRuntime)
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": {Data: []byte(test.cgroup)}}
+		if got := ownLimit(test.configured, root); got != test.want {
+			t.Errorf("%s: %d, want %d", name, got, test.want)
+		}
+	}
+}
+
+// Enforcing the limit of a hidden parent would stop the writes of a state that fills 75 % of it, and works.
+func TestLimitOfHiddenParentOnlyWarns(t *testing.T) {
+	const none = "9223372036854771712"
+	for name, test := range map[string]struct {
+		limit        int64
+		hierarchical string
+		warns        bool
+	}{
+		"hidden limit":     {0, "1073741824", true},
+		"a limit in force": {2 << 30, "1073741824", false},
+		"unlimited parent": {0, none, false},
+		"malformed":        {0, "", false},
+	} {
+		stat := "cache 4096\nhierarchical_memory_limit " + test.hierarchical + "\nhierarchical_memsw_limit 2147483648\n"
+		root := fstest.MapFS{
+			"proc/self/cgroup":                           {Data: []byte("4:memory:/task/container\n")},
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte(none + "\n")},
+			"sys/fs/cgroup/memory/memory.stat":           {Data: []byte(stat)},
+		}
+		if got := cgroupLimit(root); got != 0 {
+			t.Errorf("%s: a limit of %d bytes is enforced", name, got)
+		}
+
+		var log strings.Builder
+		WarnOfHiddenLimit(test.limit, root, slog.New(slog.NewTextHandler(&log, nil)))
+		text := log.String()
+		namesValue := strings.Contains(text, "limits.memory") && strings.Contains(text, "value=1024MiB")
+		if namesValue != test.warns || (text != "") != test.warns {
+			t.Errorf("%s: unexpected log %q", name, text)
+		}
 	}
 }
 
