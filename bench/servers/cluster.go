@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/connectraft/connect/bench/trial"
@@ -78,6 +80,25 @@ func findLeader(ctx context.Context, nodes []Node) error {
 // AdminClient returns a client for the node's admin port. It reuses connections, so that polling costs the node little.
 func (n Node) AdminClient() harness.AdminClient {
 	return harness.AdminClient{Address: n.Admin, Transport: http.DefaultTransport}
+}
+
+// Post sends a request to the admin port, and fails unless the response contains success.
+func (n Node) Post(ctx context.Context, path, content, success string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.Admin+path, strings.NewReader(content))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && !strings.Contains(string(body), success) {
+		err = fmt.Errorf("POST %s %s: %q", path, content, body)
+	}
+	return err
 }
 
 // Profile is the node's [trial.Profiler].

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/internal/test/harness"
 )
 
@@ -18,8 +19,13 @@ func Await(ctx context.Context, message string, ready func(ctx context.Context) 
 	return nil
 }
 
-// settle waits until a new system has finished its background writes, such as the preallocation of log files. They would
-// otherwise slow down the first row. written returns the number of bytes written so far.
+// Settle waits until the processes of a new system have finished their background writes, such as the preallocation of log files.
+// They would otherwise slow down the first row.
+func Settle(ctx context.Context, processes []int) error {
+	return settle(ctx, func() int64 { return machine.Written(processes) })
+}
+
+// settle implements Settle. written returns the number of bytes written so far.
 func settle(ctx context.Context, written func() int64) error {
 	const (
 		window    = 300 * time.Millisecond

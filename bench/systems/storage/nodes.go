@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -119,24 +116,5 @@ func (b *benchmark) join(ctx context.Context, binary string, hooks joinHooks) (c
 }
 
 func (b *benchmark) changeMembers(ctx context.Context, change string) error {
-	return b.post(ctx, "/v1/members", change, `{"membership":`)
-}
-
-// post sends a request to the admin port, and fails unless the response contains success.
-func (b *benchmark) post(ctx context.Context, path, content, success string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+b.node.Admin+path, strings.NewReader(content))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && !strings.Contains(string(body), success) {
-		err = fmt.Errorf("POST %s %s: %q", path, content, body)
-	}
-	return err
+	return b.node.Post(ctx, "/v1/members", change, `{"membership":`)
 }

@@ -23,7 +23,7 @@ func (b *benchmark) writeAcrossSnapshots(ctx context.Context, _ string) error {
 		return err
 	}
 	b.outcome.Metrics = nil
-	if err := b.post(ctx, "/v1/snapshots", `{"group":1}`, `{"index":`); err != nil {
+	if err := b.node.Post(ctx, "/v1/snapshots", `{"group":1}`, `{"index":`); err != nil {
 		return err
 	}
 
