@@ -92,7 +92,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": "",
-		"snapshots": ""}
+		"snapshots": "", "growth": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

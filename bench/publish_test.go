@@ -19,7 +19,7 @@ func TestPublishSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := filepath.Join(directory, "benchmarks.md")
-	o := &options{all: true, studies: allStudies(systems(), 10, ""), out: directory, from: directory, pages: []string{page}}
+	o := &options{all: true, studies: allStudies(systems(), 10, "", growthKeys()), out: directory, from: directory, pages: []string{page}}
 	processor := "Abacus"
 	save := func(s *study, commit string) {
 		r := s.report(time.Second)

@@ -26,9 +26,9 @@ type study struct {
 }
 
 // allStudies lists the most important studies first, in case the run is interrupted.
-func allStudies(chosen []system, gigabytes float64, baseline string) []*study {
+func allStudies(chosen []system, gigabytes float64, baseline string, keys []int) []*study {
 	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
-		snapshots(gigabytes / 10), storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
+		growth(chosen, keys), snapshots(gigabytes / 10), storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
 }
 
 // job is a list of workloads that run on one system, starting from an empty data directory.

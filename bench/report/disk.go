@@ -24,7 +24,7 @@ func (r *Report) Disk(writes string) string {
 			line := run.Row + ": " + metric.Name
 			cell := [2]string{line, run.System}
 			samples[cell] = append(samples[cell], metric.Value)
-			set(line, run.System, medianAndRange(samples[cell]))
+			set(line, run.System, medianAndRange(samples[cell], digits))
 		}
 	}
 
@@ -50,10 +50,10 @@ func (r *Report) Disk(writes string) string {
 }
 
 // medianAndRange omits the range if it disappears in rounding.
-func medianAndRange(values []float64) string {
-	lowest, highest := digits(slices.Min(values)), digits(slices.Max(values))
+func medianAndRange(values []float64, format func(float64) string) string {
+	lowest, highest := format(slices.Min(values)), format(slices.Max(values))
 	if lowest == highest {
 		return lowest
 	}
-	return fmt.Sprintf("%s (%s–%s)", digits(median(values)), lowest, highest)
+	return fmt.Sprintf("%s (%s–%s)", format(median(values)), lowest, highest)
 }

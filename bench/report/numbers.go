@@ -26,6 +26,14 @@ func Bytes(size int64) string {
 	return strconv.FormatFloat(value, 'f', decimals, 64) + " " + units[0]
 }
 
+// figure formats a metric of any magnitude.
+func figure(value float64) string {
+	if value < 100 {
+		return digits(value)
+	}
+	return thousands(value)
+}
+
 // thousands formats a number with three significant digits and commas.
 func thousands(value float64) string {
 	if value >= 1000 {

@@ -28,14 +28,11 @@ func (r *Report) metricTable(caption string) string {
 	for i, metric := range r.Runs[0].Metrics {
 		fmt.Fprintf(b, "| %s |", metric.Name)
 		for _, row := range r.Rows {
-			switch values := r.values(Connect, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); {
-			case len(values) == 0:
-				b.WriteString(" – |")
-			case median(values) < 100:
-				fmt.Fprintf(b, " %s |", digits(median(values)))
-			default:
-				fmt.Fprintf(b, " %s |", thousands(median(values)))
+			cell := "–"
+			if values := r.values(Connect, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); len(values) > 0 {
+				cell = figure(median(values))
 			}
+			fmt.Fprintf(b, " %s |", cell)
 		}
 		b.WriteString("\n")
 	}

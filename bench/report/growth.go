@@ -1,0 +1,35 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Growth returns a table for each size, with a line for each metric and a column for each system.
+func (r *Report) Growth() string {
+	b := new(strings.Builder)
+	caption := r.medianOf("run")
+	if r.Repetitions > 1 {
+		caption += ", and the range in parentheses"
+	}
+	fmt.Fprintf(b, "%s. The steady load lasts %v s.\n%s", caption, r.Seconds, r.excludedRuns())
+	if len(r.Runs) == 0 {
+		return b.String()
+	}
+
+	for _, row := range r.Rows {
+		fmt.Fprintf(b, "\n| %s | %s |\n|---|%s\n", row.Name, strings.Join(titles(r.Systems), " | "), strings.Repeat("---|", len(r.Systems)))
+		for i, metric := range r.Runs[0].Metrics {
+			fmt.Fprintf(b, "| %s |", metric.Name)
+			for _, system := range r.Systems {
+				cell := "–"
+				if values := r.values(system.Name, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); len(values) > 0 {
+					cell = medianAndRange(values, figure)
+				}
+				fmt.Fprintf(b, " %s |", cell)
+			}
+			b.WriteString("\n")
+		}
+	}
+	return b.String()
+}
