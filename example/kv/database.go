@@ -10,6 +10,8 @@ type database struct {
 	collections sorted.Map[string, storedCollection] // non-string values
 	expires     deadlines
 	removed     removals
+
+	isWrittenOnce bool // set in the copy for a snapshot, which then releases what it has written
 }
 
 // isUsed reports whether the database differs from a new one.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -58,6 +59,57 @@ func TestRemovedPayloadsAreGarbage(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// stallingWriter signals reached after it has received the given number of bytes, and then waits until resume is closed.
+type stallingWriter struct {
+	remaining       int
+	reached, resume chan struct{}
+}
+
+func (w *stallingWriter) Write(p []byte) (int, error) {
+	wasBefore := w.remaining > 0
+	w.remaining -= len(p)
+	if wasBefore && w.remaining <= 0 {
+		close(w.reached)
+		<-w.resume
+	}
+	return len(p), nil
+}
+
+func TestSnapshotReleasesReplacedValues(t *testing.T) {
+	const count, payloadBytes = 4000, 1024
+	for _, command := range []string{"set", "rpush"} {
+		t.Run(command, func(t *testing.T) {
+			w := &stallingWriter{count * payloadBytes * 95 / 100, make(chan struct{}), make(chan struct{})}
+			written := make(chan error, 1)
+			var write func(io.Writer) error
+
+			heaptest.AtMost(t, count*payloadBytes/3, func() any {
+				s := newStore()
+				for i := range count {
+					run(s, fmt.Sprint(command, " ", i, " ", strings.Repeat("p", payloadBytes)))
+				}
+				write = s.Freeze()
+				for i := range count {
+					run(s, fmt.Sprint("set ", i, " x"))
+				}
+
+				go func() { written <- write(w) }()
+				<-w.reached
+				return s
+			})
+
+			close(w.resume)
+			if err := <-written; err != nil {
+				t.Fatal(err)
+			}
+			var second bytes.Buffer
+			if err := write(&second); err == nil || second.Len() > 0 {
+				t.Errorf("a second write returned %v after %d bytes, want an error and none", err, second.Len())
+			}
+		})
 	}
 }
 

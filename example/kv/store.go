@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -120,8 +121,17 @@ func (s *store) Freeze() func(io.Writer) error {
 	frozen := *s
 	for i := range s.highest + 1 {
 		frozen.databases[i] = s.databases[i].frozen()
+		frozen.databases[i].isWrittenOnce = true
 	}
 	frozen.scripts, frozen.libraries = s.scripts.frozen(), s.libraries.frozen()
 	s.freezes++
-	return frozen.Snapshot
+
+	isWritten := false
+	return func(w io.Writer) error {
+		if isWritten {
+			return errors.New("kv: a frozen state can be written only once")
+		}
+		isWritten = true
+		return frozen.Snapshot(w)
+	}
 }

@@ -6,6 +6,7 @@ package sorted
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 )
 
@@ -86,6 +87,30 @@ func (m *Map[K, V]) Reverse(visit func(K, V) bool) { m.root.descend(nil, visit) 
 
 // Descend is like Reverse, but skips the keys above first.
 func (m *Map[K, V]) Descend(first K, visit func(K, V) bool) { m.root.descend(&first, visit) }
+
+// Drain is like Scan, but empties the map, and drops its reference to each node that it has visited.
+func (m *Map[K, V]) Drain(visit func(K, V) bool) {
+	if m.root == nil {
+		return
+	}
+
+	stack := []*node[K, V]{m.root}
+	m.root = nil
+	for len(stack) > 0 {
+		last := len(stack) - 1
+		n := stack[last]
+		stack = slices.Delete(stack, last, last+1)
+
+		for _, child := range slices.Backward(n.children) {
+			stack = append(stack, child.value)
+		}
+		for _, e := range n.entries {
+			if !visit(e.key, e.value) {
+				return
+			}
+		}
+	}
+}
 
 // Set stores a value. It returns the previous one, and reports whether key was present.
 func (m *Map[K, V]) Set(key K, value V) (previous V, ok bool) {

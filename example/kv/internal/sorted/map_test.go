@@ -38,6 +38,7 @@ func TestAgainstGoMap(t *testing.T) {
 			}
 
 			for m, want := range copies {
+				checkDrain(t, m.Copy(), want) // the following checks show that m is intact
 				checkShape(t, m.root, 1)
 				checkReads(t, m, want)
 				checkPops(t, m, want)
@@ -137,5 +138,16 @@ func checkPops(t *testing.T, m *Map[int, int], want map[int]int) {
 	_, _, hasMax := m.PopMax()
 	if hasMin || hasMax {
 		t.Fatal("popped an entry from an empty map")
+	}
+}
+
+func checkDrain(t *testing.T, m *Map[int, int], want map[int]int) {
+	var keys []int
+	m.Drain(func(key, value int) bool {
+		keys = append(keys, key)
+		return value == want[key]
+	})
+	if !slices.Equal(keys, slices.Sorted(maps.Keys(want))) || m.Len() != 0 {
+		t.Errorf("Drain visited %d keys and left %d, want the %d entries in order and none left", len(keys), m.Len(), len(want))
 	}
 }
