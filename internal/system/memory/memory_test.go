@@ -75,7 +75,8 @@ func TestLimitOfHiddenParentOnlyWarns(t *testing.T) {
 		warns        bool
 	}{
 		"hidden limit":     {0, "1073741824", true},
-		"a limit in force": {2 << 30, "1073741824", false},
+		"the same limit":   {1 << 30, "1073741824", false},
+		"a higher limit":   {2 << 30, "1073741824", true},
 		"unlimited parent": {0, none, false},
 		"malformed":        {0, "", false},
 	} {
@@ -87,6 +88,10 @@ func TestLimitOfHiddenParentOnlyWarns(t *testing.T) {
 		}
 		if got := cgroupLimit(root); got != 0 {
 			t.Errorf("%s: a limit of %d bytes is enforced", name, got)
+		}
+
+		if got := ownLimit(2<<30, root); test.warns && got != 1<<30 {
+			t.Errorf("%s: garbage may use %d bytes, want the parent's limit", name, got)
 		}
 
 		var log strings.Builder
