@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -66,17 +67,17 @@ func TestRollBackUndoesAllCommands(t *testing.T) {
 	}
 }
 
-// writeFrozen freezes the store and writes its snapshot in the background. await writes the snapshot again, and checks that both
-// copies match the state at the time of the freeze.
+// writeFrozen freezes the store twice, and writes one snapshot in the background. await writes the other, and checks that both
+// match the state at the time of the freeze.
 func writeFrozen(t *testing.T, s *store) (await func()) {
-	want, write, isSame := snapshot(t, s), s.Freeze(), make(chan bool, 1)
-	check := func() bool {
+	want, early, late, isSame := snapshot(t, s), s.Freeze(), s.Freeze(), make(chan bool, 1)
+	check := func(write func(io.Writer) error) bool {
 		var got bytes.Buffer
 		return write(&got) == nil && bytes.Equal(got.Bytes(), want)
 	}
-	go func() { isSame <- check() }()
+	go func() { isSame <- check(early) }()
 	return func() {
-		if !<-isSame || !check() {
+		if !<-isSame || !check(late) {
 			t.Error("a frozen state has changed")
 		}
 	}
