@@ -155,7 +155,7 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 	}
 	r := expect(t, 0, "recover", "--backup", path, "--admin="+f.address(1), dir)
 	if !strings.Contains(r.stderr, "the backup contains group 2, which cannot be recovered from any survivor") ||
-		!strings.Contains(r.stderr, "connect restore '"+path+"' --id 1 --data ") {
+		!strings.Contains(r.stderr, "connect restore "+overview.ShellQuote(path)+" --id 1 --data ") {
 		t.Errorf("recover printed %q", r.stderr)
 	}
 }

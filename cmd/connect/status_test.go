@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -111,7 +112,7 @@ func TestAdviceShowsTheSameToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := expect(t, 1, "status", "--token-file", token, "--admin", f.address(2))
-	want := "connect status --wait --timeout 10m --admin " + f.address(1) + " --token-file '" + token + "'\n"
+	want := "connect status --wait --timeout 10m --admin " + f.address(1) + " --token-file " + overview.ShellQuote(token) + "\n"
 	if !strings.HasSuffix(r.stderr, want) {
 		t.Errorf("status says %q, want %q at the end", r.stderr, want)
 	}

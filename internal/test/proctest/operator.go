@@ -39,9 +39,12 @@ func (o *Operator) Try(args ...string) (code int, said string) {
 // connect prints around such a path.
 func Words(line string) []string {
 	const protectedSpace = "\x00" // no argument can contain it
+	line = strings.ReplaceAll(line, `'\''`, "'")
 	for _, root := range []string{os.Getenv("GOTMPDIR"), os.TempDir()} {
-		root = filepath.Clean(root)
-		line = strings.ReplaceAll(line, root, strings.ReplaceAll(root, " ", protectedSpace))
+		target, _ := filepath.EvalSymlinks(root) // the path of the test binary has no links
+		for _, path := range []string{filepath.Clean(root), filepath.Clean(target)} {
+			line = strings.ReplaceAll(line, path, strings.ReplaceAll(path, " ", protectedSpace))
+		}
 	}
 
 	words := strings.Fields(line)

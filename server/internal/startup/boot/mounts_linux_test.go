@@ -47,8 +47,9 @@ func TestCheckMounted(t *testing.T) {
 		file := func(text string) *fstest.MapFile {
 			return &fstest.MapFile{Data: []byte(strings.ReplaceAll(text, "TOP", strings.ReplaceAll(top, " ", `\040`)))}
 		}
+		unit := &fstest.MapFile{Data: []byte(strings.ReplaceAll(c.unit, "TOP", top))} // a unit does not escape spaces
 		machine := fstest.MapFS{"etc/fstab": file(c.fstab), "proc/self/mounts": file(c.mounted),
-			"etc/systemd/system/local-fs.target.wants/disk.mount": file(c.unit)}
+			"etc/systemd/system/local-fs.target.wants/disk.mount": unit}
 		err := (&Waiter{Limit: 1}).CheckMounted(machine, strings.ReplaceAll(c.data, "TOP", top))
 		if (err != nil) != c.waits || isTemporary(err) != c.waits {
 			t.Errorf("%s: %v", c.name, err)
