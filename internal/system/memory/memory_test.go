@@ -104,6 +104,21 @@ func TestLimitOfHiddenParentOnlyWarns(t *testing.T) {
 	}
 }
 
+// The kernel rounds a limit down to whole pages, so the same setting of limits.memory is slightly higher.
+func TestVisibleLimitIsNotReportedAsHidden(t *testing.T) {
+	root := fstest.MapFS{
+		"proc/self/cgroup":                           {Data: []byte("4:memory:/\n")},
+		"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte("999997440\n")},
+		"sys/fs/cgroup/memory/memory.stat":           {Data: []byte("hierarchical_memory_limit 999997440\n")},
+	}
+
+	var log strings.Builder
+	WarnOfHiddenLimit(1e9, root, slog.New(slog.NewTextHandler(&log, nil)))
+	if log.Len() > 0 {
+		t.Errorf("got %q, want no warning", &log)
+	}
+}
+
 func TestMonitorFullAndGCThresholds(t *testing.T) {
 	const percent = 100 << 20
 	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
