@@ -12,7 +12,8 @@ import (
 
 // warnOfSlowSnapshot logs a blocking snapshot that began at start and has just ended, if it was slow and a field is responsible.
 func (m *hookedMachine) warnOfSlowSnapshot(start time.Time) {
-	if log, took := m.slowSnapshotLog.Load(), time.Since(start); log != nil && took > time.Second {
+	log, hasField := m.slowSnapshotLog.Load().(*slog.Logger)
+	if took := time.Since(start); hasField && took > time.Second {
 		log.Warn("a blocking snapshot paused apply for over a second", "took", took)
 	}
 }
