@@ -16,7 +16,8 @@ func newVet() *cobra.Command {
 a clock, a random source, a file or anything else outside their state, state changes that are lost or partially applied, and
 incorrect client calls. To suppress a finding, add the comment //connect:allow REASON at the end of the line.
 
-Advice is printed as a warning. Set CONNECT_ADVICE=fail to treat it as an error.
+Advice is printed as a warning. Set CONNECT_ADVICE=fail to treat it as an error. A possible dependence on the
+order of a Go map is always a warning.
 
 Exit codes: 0 no findings, or only warnings; 1 errors reported; 2 usage error, or the packages do not build.`,
 		RunE: func(c *cobra.Command, patterns []string) error {

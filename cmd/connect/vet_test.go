@@ -38,3 +38,13 @@ func TestVetAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestVetAcceptsMapOrderEvenIfAdviceFails(t *testing.T) {
+	fulltest.Only(t)
+	t.Setenv("CONNECT_ADVICE", "fail")
+	var out strings.Builder
+	code := run(t.Context(), []string{"vet", "--strict", "../../internal/vet/testdata/orderfree"}, &out, &out)
+	if code != cli.ExitOK || !strings.HasPrefix(out.String(), "warning: ") {
+		t.Errorf("got exit code %d and %q, want only warnings", code, &out)
+	}
+}

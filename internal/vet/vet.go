@@ -29,13 +29,15 @@ type Finding struct {
 	Chain []string
 	// IsAdvice is set if an earlier release accepted the line. Such a finding is a warning, so that existing builds keep passing.
 	IsAdvice bool
+	// IsUncertain marks advice that correct code can also get. It stays a warning if the user treats other advice as errors.
+	IsUncertain bool
 }
 
 // AdviceFails reports whether the user has chosen to treat the advice of this package and of smtest as errors.
 func AdviceFails() bool { return os.Getenv("CONNECT_ADVICE") == "fail" }
 
 // IsWarning reports whether a build passes despite the finding.
-func (f Finding) IsWarning() bool { return f.IsAdvice && !AdviceFails() }
+func (f Finding) IsWarning() bool { return f.IsAdvice && (f.IsUncertain || !AdviceFails()) }
 
 func (f Finding) String() string {
 	text := fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.Problem)
@@ -125,18 +127,22 @@ func (p *program) noteAllowed(file *ast.File) {
 }
 
 func (p *program) report(n ast.Node, chain []string, problem, remedy string) {
-	at := p.lineOf(n.Pos())
-	if earlier, has := p.findings[at]; (!has || earlier.IsAdvice) && !p.allowed[at] {
-		p.findings[at] = Finding{File: at.file, Line: at.number, Problem: problem, Remedy: remedy, Chain: chain}
-	}
+	p.add(n, Finding{Problem: problem, Remedy: remedy, Chain: chain})
 }
 
-// advise is like report, but adds a warning, which any error on the same line replaces. Every new rule that can match an existing
-// program must use it.
+// advise is like report, but adds a warning. Every new rule that can match an existing program must use it, or set IsUncertain.
 func (p *program) advise(n ast.Node, problem, remedy string) {
+	p.add(n, Finding{Problem: problem, Remedy: remedy, IsAdvice: true})
+}
+
+// add records a finding for the line of a node. An error replaces advice on the same line, and any finding replaces an uncertain one.
+func (p *program) add(n ast.Node, f Finding) {
 	at := p.lineOf(n.Pos())
-	if _, has := p.findings[at]; !has && !p.allowed[at] {
-		p.findings[at] = Finding{File: at.file, Line: at.number, Problem: problem, Remedy: remedy, IsAdvice: true}
+	f.File, f.Line = at.file, at.number
+	earlier, has := p.findings[at]
+	replacesAdvice := earlier.IsAdvice && !f.IsAdvice
+	if (!has || earlier.IsUncertain || replacesAdvice) && !p.allowed[at] {
+		p.findings[at] = f
 	}
 }
 

@@ -34,7 +34,7 @@ func Thorough(t testing.TB) { configure(t, func(o *options) { o.isThorough = tru
 // Pedantic enables [Strict] and [Thorough] in this test and its subtests. It also makes [Check] fail, instead of warn, if a zero, large
 // or unusual value stops a state that has its own Snapshot method, or does not survive Restore. The same applies to misused
 // tables, to IDs taken from Meta, to the probes with shared indexes, short reads and uncommitted changes, and to the advice of [Vet].
-// Later releases may add findings.
+// The warnings of Vet about map order remain warnings. Later releases may add findings.
 func Pedantic(t testing.TB) {
 	configure(t, func(o *options) { o.isStrict, o.isThorough, o.isPedantic = true, true, true })
 }

@@ -113,3 +113,31 @@ func TestStrictVet(t *testing.T) {
 		t.Errorf("got %q, want findings for ErrEmpty and Prefix", r.failures)
 	}
 }
+
+func TestVetOnlyWarnsOfMapOrder(t *testing.T) {
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{ // a stand-in for Connect, so that little has to be compiled
+		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.26\n")},
+		"statemachine/write.go": {Data: []byte(`package statemachine
+			func Write[S, A, R any](string, func(S, int, A) (R, error)) any { return nil }`)},
+		"example/app/app.go": {Data: []byte(`package app
+			import "github.com/connectraft/connect/statemachine"
+			var Pick = statemachine.Write("pick", func(jobs map[int]int, _, _ int) (int, error) {
+				for id := range jobs { return id, nil }
+				return 0, nil
+			})`)},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir + "/example/app")
+	t.Setenv("CONNECT_ADVICE", "fail")
+	smtest.Pedantic(t)
+
+	r := &recorder{TB: t}
+	smtest.Vet(r)
+	wantFailure(t, r)
+	if !strings.Contains(r.log, "warning: app.go:4: the loop stops at the first match") {
+		t.Errorf("got the log %q, want a warning of the loop", r.log)
+	}
+}

@@ -20,6 +20,7 @@ import (
 // test for each finding: a command that uses a clock, a random source, a file or other input outside its state; a lost
 // or partial update; an unsafe use of bbolt; or an incorrect call in client code. To suppress a finding, end its line
 // with the comment //connect:allow REASON. Advice is only a warning, except with [Pedantic] or CONNECT_ADVICE=fail.
+// A possible dependence on the order of a Go map is always a warning.
 //
 // It skips the test if there is no go command or no source. After [Strict] it analyzes the whole module, as the
 // command connect vet --strict does.
@@ -40,7 +41,7 @@ func Vet(t testing.TB) {
 		t.Fatalf("smtest.Vet: %v", err)
 	}
 	for _, f := range findings {
-		if f.IsWarning() && !optionsOf(t).isPedantic {
+		if f.IsWarning() && (f.IsUncertain || !optionsOf(t).isPedantic) {
 			logWarning(t, "warning: "+f.String())
 		} else {
 			t.Errorf("\n%s", f)
