@@ -43,7 +43,8 @@ func (f fields) difference(other fields) string {
 	var parts []string
 	for _, path := range slices.Sorted(maps.Keys(both)) {
 		if f[path] != other[path] && len(parts) < 3 {
-			parts = append(parts, fmt.Sprintf("%s is %.100s vs. %.100s", path, cmp.Or(f[path], "missing"), cmp.Or(other[path], "missing")))
+			a, b := cmp.Or(f[path], "missing"), cmp.Or(other[path], "missing")
+			parts = append(parts, fmt.Sprintf("%s is %s vs. %s", path, excerpt(a, b, 100), excerpt(b, a, 100)))
 		}
 	}
 	return strings.Join(parts, "; ")

@@ -18,7 +18,7 @@ type panicError struct {
 }
 
 func (e *panicError) Error() string {
-	return fmt.Sprintf("panic: %.300v\n\tat %s\n%s", fmt.Sprint(e.value), strings.Join(e.lines, "\n\tcalled by "), e.advice)
+	return fmt.Sprintf("panic: %s\n\tat %s\n%s", excerpt(fmt.Sprint(e.value), "", 300), strings.Join(e.lines, "\n\tcalled by "), e.advice)
 }
 
 // catchPanic must be deferred. It turns the panic of a command into an error.

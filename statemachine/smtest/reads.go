@@ -203,9 +203,9 @@ func (q question) checkState() error {
 	if err != nil || change == "" {
 		return cmp.Or(err, q.explain(replies))
 	}
-	answers := q.show(replies[0])
+	answers := q.show(replies[0], reply{})
 	if a, b, found := firstChange(replies); found {
-		answers = q.show(a) + " and then " + q.show(b)
+		answers = q.show(a, b) + " and then " + q.show(b, a)
 	}
 	return stateChange{fmt.Errorf("the read %s changes the state: it returned %s, and afterwards %s.\n"+
 		"A read runs on only one node, so the replicas would diverge. Make the change in a write",
@@ -218,11 +218,11 @@ func (q question) explain(replies []reply) error {
 	if !found {
 		return nil
 	}
-	answers := q.show(a) + " and then " + q.show(b)
+	answers := q.show(a, b) + " and then " + q.show(b, a)
 	cause := otherCause
 	if early, late, ok := q.blameClock(); ok {
-		answers = fmt.Sprintf("%s at clock time %s, and %s at clock time %s (Meta.Time is %s)", q.show(early),
-			showTime(early.clock), q.show(late), showTime(late.clock), showTime(q.times[q.applied]))
+		answers = fmt.Sprintf("%s at clock time %s, and %s at clock time %s (Meta.Time is %s)", q.show(early, late),
+			showTime(early.clock), q.show(late, early), showTime(late.clock), showTime(q.times[q.applied]))
 		cause = clockCause
 	} else if isPermutation(a.answer, b.answer) {
 		cause = orderCause
@@ -298,6 +298,7 @@ func (r *replica) changeSince(before []byte) string {
 	return "the snapshot is different"
 }
 
-func (q question) show(a reply) string { return describeAnswer(q.request, a.answer) }
+// show describes the reply a, with the part in which it differs from b.
+func (q question) show(a, b reply) string { return describeAnswer(q.request, a.answer, b.answer) }
 
 func showTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -60,7 +60,7 @@ func (r reasons) String() string {
 	var parts []string
 	others := r.total
 	for _, one := range r.list {
-		parts, others = append(parts, fmt.Sprintf("%d %.150q", one.times, one.example)), others-one.times
+		parts, others = append(parts, fmt.Sprintf("%d %q", one.times, excerpt(one.example, "", 150))), others-one.times
 	}
 	if others > 0 {
 		parts = append(parts, fmt.Sprintf("%d others", others))

@@ -95,7 +95,7 @@ func (c *check) recordHere(v variation, until int, isDetailed bool) (*trace, err
 		if !bytes.Equal(answer, r.answers[i]) {
 			return nil, fmt.Errorf("the response to %s was %s, but later commands changed it to %s.\n"+
 				"A node may send a response after later commands have run. Return a copy, not a reference to the state or to a reused buffer",
-				c.command(i), describeAnswer(c.requests[i], answer), describeAnswer(c.requests[i], r.answers[i]))
+				c.command(i), describeAnswer(c.requests[i], answer, r.answers[i]), describeAnswer(c.requests[i], r.answers[i], answer))
 		}
 	}
 	if v.keepsPace && c.seed == c.seeds[0] {
