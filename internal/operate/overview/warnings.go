@@ -3,6 +3,9 @@ package overview
 import (
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 // Warning is a warning about the state, with the members that report it. It does not affect their health.
@@ -24,4 +27,10 @@ func Warnings(rows []Row) (list []Warning) {
 		list = append(list, Warning{Text: Line(text), Members: members[text]})
 	}
 	return list
+}
+
+// hasChangedReplay reports whether the row is that of a member which warns that a replay has changed a result.
+func (r Row) hasChangedReplay() bool {
+	isChangedReplay := func(text string) bool { return strings.HasPrefix(text, warnings.ChangedReplay) }
+	return r.member && slices.ContainsFunc(r.Warnings, isChangedReplay)
 }

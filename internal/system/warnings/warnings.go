@@ -8,6 +8,10 @@ import (
 	"sync"
 )
 
+// ChangedReplay starts the warning that a replay has changed a result. The status identifies that warning by this text, which
+// members of earlier releases also send, so it must not change.
+const ChangedReplay = "a replay has changed the result"
+
 // countMax limits the warnings of one node. Further ones are dropped.
 const countMax = 32
 
