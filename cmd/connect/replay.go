@@ -21,8 +21,10 @@ func newReplay() *cobra.Command {
 	command := &cobra.Command{Use: "replay [flags] PROGRAM DIR [READ...]", Short: "Replay a node's log offline and inspect the resulting state",
 		Args: cobra.MinimumNArgs(2),
 		Long: `Replay the log in a node's data directory through PROGRAM's state machine, up to an index. Print the size and hash of the
-resulting state, which are the same on all members, or the result of the read command READ, such as "holder 1A". The node must be
-stopped; the directory is not modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
+resulting state, or the result of the read command READ, such as "holder 1A". The node must be stopped; the directory is not
+modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
+
+The hash covers a snapshot, so equal states can have different hashes if your own Snapshot method varies, as gob does for maps.
 
 Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage error.`}
 	command.Flags().Uint64Var(&to, "to", 0, "last `index` to apply (default the commit index stored in the log)")
