@@ -93,6 +93,53 @@ func TestCreateGroupRejectsTheIDOfAPeersGroup(t *testing.T) {
 	})
 }
 
+// Node 1 is down while the others create a group with the ID of its own. The new leader then sends it entries, or a snapshot.
+func TestReturningReplicaOfAReusedGroupIDStopsWithItsData(t *testing.T) {
+	t.Parallel()
+	for _, isCompacted := range []bool{false, true} {
+		t.Run(fmt.Sprint("compacted=", isCompacted), virtually(func(t *testing.T) {
+			time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // virtual time; terms derive from it only after 2025
+			c, ctx := newTestCluster(t, 1, withMachines), background(t)
+			c.startSum(1, 2)
+			c.addTo(1, 2, 1000)
+			c.options.SnapshotEntries = 20
+			c.change(1, node.Change{Add: []node.Member{c.join(2), c.join(3)}})
+			old := c.nodes[1].Group(2).Status()
+			c.stop(1)
+
+			c.within("a new leader", func() bool { return c.groups[2].IsLeader() || c.groups[3].IsLeader() })
+			if err := c.nodes[2].CreateGroup(ctx, 2); err != nil {
+				t.Fatal(err)
+			}
+			c.everywhere(2, true)
+			for range 3 {
+				c.addTo(2, 2, 1)
+			}
+			if isCompacted {
+				c.within("the new log is compacted", func() bool {
+					c.addTo(2, 2, 1)
+					return min(c.nodes[2].Group(2).Status().FirstIndex, c.nodes[3].Group(2).Status().FirstIndex) > old.LastIndex+10
+				})
+			}
+
+			g, err := c.open(1).StartGroup(2, new(sum))
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.serve(1)
+			c.within("the old replica stops", func() bool { return strings.Contains(g.Status().Failed, "the leader lacks entries") })
+
+			c.stopAllBut(1)
+			c.stop(1)
+			c.open(1)
+			c.startSum(1, 2)
+			if got := c.addTo(1, 2, 0); got != 1000 {
+				t.Errorf("the sum of the old group is %d, want 1000", got)
+			}
+		}))
+	}
+}
+
 // blockedSum blocks in Apply until release is closed.
 type blockedSum struct {
 	sum

@@ -92,6 +92,24 @@ func TestMessageOfAStaleLeaderDoesNotPreventTheTermSkip(t *testing.T) {
 	}
 }
 
+func TestFirstElectionSkipsTermsOnlyIfTheGroupIDMayBeReused(t *testing.T) {
+	for mayReuse, want := range map[bool]uint64{false: 2, true: termIn2027 + 1} {
+		c := newCluster(t)
+		c.wall = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
+		c.configure = func(config *replica.Config) { config.MayReuseGroupID = mayReuse }
+		for id := range c.cores {
+			c.begin(id, 1, 2, 3)
+		}
+		c.elect(1)
+		c.wantTerm(3, want)
+
+		c.wall += int64(time.Hour)
+		c.cut[1] = true
+		c.campaignWhenAllowed(2)
+		c.wantTerm(3, want+1)
+	}
+}
+
 func TestFailoverAfterARollingRestartKeepsTerms(t *testing.T) {
 	c := newClusterIn2027(t)
 	for _, id := range []uint64{2, 3} {
