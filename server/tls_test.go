@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/resptest"
@@ -149,6 +151,26 @@ func TestTLSModes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStatusWarnsBeforeTheCertificateExpires(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		cfg := anyPort(t)
+		cfg.TLS, _ = writeCertificates(t)
+		cfg.TLS.Clients, cfg.TLS.Operators = "off", "off"
+		time.Sleep((5*365 - 10) * 24 * time.Hour) // virtual time, until 10 days before the expiry
+		openWith(t, cfg, seatsService(), server.Options{})
+
+		var view overview.Cluster
+		_, body := get(t, cfg, "/v1/cluster")
+		if err := json.Unmarshal([]byte(body), &view); err != nil {
+			t.Fatal(err)
+		}
+		if view.Verdict != "" || len(view.Warnings) != 1 || !strings.Contains(view.Warnings[0].Text, "certificate expires on 2004-12-30") {
+			t.Errorf("got the verdict %q and the warnings %v, want a healthy cluster and the date of the expiry", view.Verdict, view.Warnings)
+		}
+	})
 }
 
 // A server with a public listener and without TLS logs one warning.

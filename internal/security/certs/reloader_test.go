@@ -5,6 +5,7 @@ import (
 	"crypto/x509/pkix"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -179,5 +180,34 @@ func TestCAExpiryDoesNotHideNodeExpiry(t *testing.T) {
 		if logged := log.String(); !strings.Contains(logged, "CA certificate expires soon") || !strings.Contains(logged, "node certificate expires soon") {
 			t.Errorf("log = %q, want both warnings", logged)
 		}
+	})
+}
+
+func TestExpiryWarningsOfTheStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCertDir(t)
+		k, _ := newTestReloader(t, s)
+		check := func(now time.Time, want ...string) {
+			t.Helper()
+			if got := k.Set().ExpiryWarnings(now); !slices.EqualFunc(got, want, strings.HasPrefix) {
+				t.Errorf("ExpiryWarnings(%v) = %q, want %q", now, got, want)
+			}
+		}
+		renew := func(validity time.Duration) {
+			s.ca.validity = validity
+			s.issue(t, NodeName("main", 1))
+			k.poll()
+			k.poll()
+		}
+
+		start := k.Set().Expires().Add(-expirySoon)
+		check(start.Add(-time.Second))
+		check(start, "the node certificate expires on 2004-12-30;")
+
+		time.Sleep(authorityValidity - expirySoon) // virtual time
+		renew(48 * time.Hour)
+		check(time.Now(), "the CA expires on 2009-12-29;", "the node certificate expires on 2009-12-01;")
+		renew(holderValidity)
+		check(time.Now(), "the CA expires on 2009-12-29;")
 	})
 }

@@ -67,6 +67,26 @@ func (s *Set) Expires() time.Time { return s.own.Leaf.NotAfter }
 // expires. Other CAs in the file do not count: one that is being replaced may expire without harm.
 func (s *Set) CAExpires() time.Time { return s.caEnds }
 
+// ExpiryWarnings returns a node's status warnings for a certificate or CA that expires soon.
+func (s *Set) ExpiryWarnings(now time.Time) (texts []string) {
+	if s.needsNewCA(now) {
+		texts = append(texts, "the CA expires on "+s.CAExpires().Format(time.DateOnly)+`; see "Replace the CA" in docs/security.md`)
+	}
+	if s.needsRenewal(now) {
+		texts = append(texts, "the node certificate expires on "+s.Expires().Format(time.DateOnly)+
+			`; see "Rotate certificates" in docs/security.md`)
+	}
+	return texts
+}
+
+// needsNewCA reports whether the CA expires soon.
+func (s *Set) needsNewCA(now time.Time) bool { return s.CAExpires().Sub(now) <= expirySoon }
+
+// needsRenewal reports whether the process's own certificate expires soon, and before its CA. Otherwise a renewal would not help.
+func (s *Set) needsRenewal(now time.Time) bool {
+	return s.Expires().Sub(now) <= expirySoon && s.Expires().Before(s.CAExpires())
+}
+
 // Lacks reports whether the process's own certificate is from a CA of [NewAuthority] and is not valid for a host. Another CA
 // may have left the host out on purpose, because clients dial other names.
 func (s *Set) Lacks(host string) bool {
