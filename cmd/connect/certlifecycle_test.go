@@ -79,7 +79,7 @@ func TestCertKeepsEarlierHosts(t *testing.T) {
 	h.must(err)
 	h.must(os.WriteFile("cluster.toml", []byte(strings.ReplaceAll(string(file), "db-1", "moved")), 0o600))
 	appendTo(t, "cluster.toml", "[[member]]\nid = 3\npeer = \"c:1\"\nclient = \"c:2\"\nadmin = \"c:3\"\njoin = true\n")
-	h.run("cert")
+	h.expectText(h.run("cert"), "host name verification; to replace all certificates except the CA's, add --renew")
 	h.expectHosts("node-3", "c lb.example.com")
 	h.expectText(h.run("cert --renew"), "node-1.crt keeps db-1.example.com, lb.example.com, which")
 

@@ -282,10 +282,7 @@ func TestCertOfARenamedHost(t *testing.T) {
 	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt was not replaced, but the certificate is not valid for new.example") {
 		t.Errorf("stderr = %q", stderr)
 	}
-	if err := os.Remove(remote.CertFile("certs", "node-1")); err != nil {
-		t.Fatal(err)
-	}
-	runIn(t, dir, "cert", "--config", renamed)
+	runIn(t, dir, "cert", "--config", renamed, "--renew")
 	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); stderr != "all certificates already exist in certs\n" {
 		t.Errorf("after following the advice: stderr = %q", stderr)
 	}
