@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/spans"
 )
 
@@ -98,7 +99,7 @@ func installErrorHandler() {
 func logError(err error) {
 	logger := cmp.Or(spans.Logger.Load(), slog.Default())
 	if logger == initialLogger { // Start runs before server.Main reads output.format, and plain text would break a JSON log
-		logger = slog.New(slog.NewJSONHandler(os.Stderr, nil))
+		logger = slog.New(slog.NewJSONHandler(escape.Writer{Raw: os.Stderr}, nil))
 	}
 	logger.Warn("OpenTelemetry error", "error", err)
 }
