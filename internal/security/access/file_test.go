@@ -18,6 +18,8 @@ func TestParseErrors(t *testing.T) {
 		{"invalid TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: syntax error; want valid TOML"}},
 		{"duplicate key", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
 			"u:4: syntax error (duplicate key); want valid TOML"}},
+		{"deep nesting", "[[user]]\nroles = " + strings.Repeat("[", 100) + `"hunter2"` + strings.Repeat("]", 100), []string{
+			"u:2: syntax error (nested too deeply); want valid TOML"}},
 		{"not an array", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
 		{"unknown keys", "hunter = \"hunter2\"\n[[user]]\nname = \"a\"\nrole = \"read\"\npasword = \"hunter2\"\n" +
 			"token = \"" + token + "\"", []string{"u:1: hunter: unknown key; want [[user]]",
