@@ -84,6 +84,10 @@ func TestGroupCreateKeepsImportedGroups(t *testing.T) {
 			t.Parallel()
 			s := newImportedSite(t, size, storage)
 			s.checkUnlisted("2 3")
+			early := s.try("backup", "--output", filepath.Join(s.dir, "early.backup"))
+			if early.code != 0 || !strings.Contains(early.stderr, "nor backed up: 2 3") {
+				t.Errorf("want a backup that warns of groups 2 and 3: %+v", early)
+			}
 			s.run("group", "create", "2", "3")
 			for id := range size {
 				proctest.Within(t, waittest.Max, "every member runs group 3", func() bool { return s.servers[id+1].Node().Group(3) != nil })
