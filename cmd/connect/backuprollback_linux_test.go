@@ -4,10 +4,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,6 +51,24 @@ func TestFollowKeepsItsFilesAfterARollback(t *testing.T) {
 	// After a compaction, the member reports only a gap.
 	follow(reportingFake(t, "test", backup.Group{ID: 1}), "continue in a new directory")
 	expect(t, 0, "backup", "verify", dir)
+}
+
+func TestFollowRemovesAMarkerWithoutBackups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	must(os.WriteFile(filepath.Join(dir, "rolled-back"), nil, 0o600))
+
+	var printed strings.Builder
+	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", servingFake(t, restorableContent(t)))
+	follower.Stderr = &printed
+	startCommand(t, follower)
+	awaitFile(t, dir, backup.FileName(1, true))
+	if code := signalAndWait(follower, syscall.SIGTERM); code != 0 || !strings.Contains(printed.String(), "warning: removing") {
+		t.Errorf("exit code %d, want 0 and a warning: %s", code, &printed)
+	}
+	if marks := namesMatching(dir, "rolled-back"); len(marks) > 0 {
+		t.Error("the marker remains, so the new backup cannot resume")
+	}
 }
 
 // A rolled-back cluster may elect its leader just after a log backup has failed, or has reached a member without one.
