@@ -2,7 +2,10 @@
 package main
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/gob"
+	"fmt"
 	"io"
 
 	"github.com/connectraft/connect/example/tally/ballot"
@@ -34,6 +37,15 @@ func (t *Tally) Snapshot(w io.Writer) error { return gob.NewEncoder(w).Encode(t.
 func (t *Tally) Restore(r io.Reader) error {
 	*t = Tally{} // gob skips zero fields and merges maps
 	return gob.NewDecoder(r).Decode(&t.votes)
+}
+
+// Hash lets the nodes compare their states, which they otherwise cannot for a machine with its own Snapshot. It is optional.
+func (t *Tally) Hash() (sum uint64) {
+	for name, votes := range t.votes { // the sum does not depend on the order
+		hash := sha256.Sum256(fmt.Append(nil, name, " ", votes))
+		sum += binary.BigEndian.Uint64(hash[:])
+	}
+	return sum + 1 // 0 would skip the comparison
 }
 
 func main() { server.Main(server.New(newTally)) }

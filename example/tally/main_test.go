@@ -40,6 +40,17 @@ func TestRestoreReplacesInitialValues(t *testing.T) {
 	}
 }
 
+func TestHashCoversNamesAndVotes(t *testing.T) {
+	seen := map[uint64]bool{0: true}
+	for _, votes := range []map[string]int{{}, {"ann": 1}, {"bob": 1}, {"ann": 1, "bob": 2}, {"ann": 2, "bob": 1}} {
+		hash := (&Tally{votes}).Hash()
+		if seen[hash] {
+			t.Errorf("the hash of %v is %d, which is 0 or that of another state", votes, hash)
+		}
+		seen[hash] = true
+	}
+}
+
 // vote casts a vote, and checks the count that the write and a following read return.
 func vote(t *testing.T, c *client.Client, want int) {
 	t.Helper()
