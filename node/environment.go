@@ -21,6 +21,7 @@ func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
 func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 
 func (s groupEnvironment) OnCaughtUp() {
+	s.divergence.OnCaughtUp()
 	signal(s.node.divergence.Wake)
 	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {

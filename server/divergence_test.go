@@ -56,10 +56,15 @@ type mixedCluster struct {
 }
 
 func newMixedCluster(t *testing.T, services ...func() server.Service) *mixedCluster {
+	return newConfiguredCluster(t, func(*config.Config) {}, services...)
+}
+
+func newConfiguredCluster(t *testing.T, configure func(*config.Config), services ...func() server.Service) *mixedCluster {
 	c := &mixedCluster{T: t, configs: threeConfigs(t)}
 	for i, cfg := range c.configs {
 		cfg.Raft.ReplaceAfter = 2 * time.Second
-		c.servers = append(c.servers, serve(t, cfg, services[min(i, len(services)-1)]))
+		configure(cfg)
+		c.servers = append(c.servers, c.serve(i, services[min(i, len(services)-1)]))
 	}
 	for _, s := range c.servers {
 		awaitReady(t, s)
@@ -67,9 +72,17 @@ func newMixedCluster(t *testing.T, services ...func() server.Service) *mixedClus
 	return c
 }
 
+func (c *mixedCluster) serve(i int, service func() server.Service) *server.Server {
+	var options server.Options
+	if n := nettest.Network(c.T); n != nil && n.PeerLatency > 0 {
+		options.Dialer = n.Host(c.configs[i].Node.ID, c.configs[i].Self().Peer)
+	}
+	return serveWith(c.T, c.configs[i], service(), options)
+}
+
 func (c *mixedCluster) restart(i int, service func() server.Service) {
 	closeServer(c.T, c.servers[i])
-	c.servers[i] = serve(c.T, c.configs[i], service)
+	c.servers[i] = c.serve(i, service)
 	awaitReady(c.T, c.servers[i])
 }
 

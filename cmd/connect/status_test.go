@@ -168,6 +168,39 @@ func TestStatusOfMembersThatMayDiffer(t *testing.T) {
 	expect(t, 1, "status", "--may-differ", one)
 }
 
+// A rolling restart must not continue before the restarted member has been compared.
+func TestStatusWaitsForTheFirstComparison(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	f.set(func() { f.nodes[3].comparing = true })
+	one := "--admin=" + f.address(1)
+	for _, args := range [][]string{{"status", one}, {"status", "--wait", "--may-differ", one}} {
+		if r := expect(t, 0, args...); strings.Contains(r.stderr, "waiting") {
+			t.Errorf("%q: %s", args, r.stderr)
+		}
+	}
+
+	f.set(func() {
+		surveys := 0
+		f.nodes[3].told = func() {
+			if surveys++; surveys == 2 {
+				f.nodes[3].comparing, f.nodes[3].differ = false, []admin.Difference{{Member: 1, What: "the state"}}
+			}
+		}
+	})
+	if r := expect(t, 1, "status", "--wait", one); !strings.Contains(r.stderr, "has not been compared") {
+		t.Errorf("status did not wait: %s", r.stderr)
+	}
+}
+
+func TestStatusPassesIfTheTimeoutEndsTheFirstComparison(t *testing.T) {
+	fulltest.Only(t)
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	f.set(func() { f.nodes[3].comparing = true })
+	expect(t, 0, "status", "--wait", "--timeout=5s", "--admin="+f.address(1))
+}
+
 // If every leader becomes slow, the remedy is a rolling restart onto stronger machines. So the slow leader must not stop one.
 func TestStatusDoesNotWaitForASlowLeader(t *testing.T) {
 	t.Parallel()

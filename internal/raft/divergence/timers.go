@@ -17,8 +17,8 @@ func (m *Machine) pendingTimers() map[string]bool {
 	return nil
 }
 
-// compareTimers compares two replicas of which one declares more timers. Their state types differ, so their checksums cannot be
-// compared. But a timer that is pending on one replica and undeclared on the other will fire on only one of them.
+// compareTimers compares two replicas of which one declares more timers. A timer that is pending on one replica and undeclared
+// on the other will fire on only one of them.
 func (c *comparison) compareTimers(own, other *Checksums) {
 	more, fewer := own, other
 	if len(more.Timers) < len(fewer.Timers) {

@@ -69,6 +69,8 @@ type Machine interface {
 	State() any
 	// Sample returns the result of value.Type.Sample, or no sums if the state has a Hash method.
 	Sample() value.Digest
+	// Rows is like Sample, for value.Type.Rows.
+	Rows(seed uint64) value.Digest
 }
 
 // Scope is shared by all backed Maps of a state. It tracks the elements that the current command may modify, and the first failure.
