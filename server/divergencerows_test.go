@@ -74,6 +74,7 @@ func (c *mixedCluster) awaitDiverged(limit time.Duration, parts ...string) {
 
 // largeServices returns a correct service, and one that gets 1 % of the rows wrong. The command with the seat "1" adds the rows.
 func largeServices[T any](set func(rows *T, i, elem int)) [2]func() server.Service {
+	const count = 100_000
 	type state struct {
 		Writes int
 		Rows   T
@@ -81,10 +82,10 @@ func largeServices[T any](set func(rows *T, i, elem int)) [2]func() server.Servi
 	service := func(offset int) func() server.Service {
 		return booking(func(s *state, seat string) {
 			s.Writes++
-			for i := 0; seat == "1" && i < 100_000; i++ {
+			for i, wrong := 0, 0; seat == "1" && i < count; i++ {
 				elem := i
-				if i%100 == 37 {
-					elem += offset
+				if i == wrong*count/1024 && wrong < count/100 { // the fixed sample has the row before this one
+					elem, wrong = elem+offset, wrong+1
 				}
 				set(&s.Rows, i, elem)
 			}

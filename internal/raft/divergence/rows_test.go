@@ -1,0 +1,64 @@
+package divergence
+
+import (
+	"bytes"
+	"testing"
+	"time"
+)
+
+// rowsOf returns the checksums of a row exchange in a replica whose last command has the given index.
+func rowsOf(applied uint64, sample rowSample) *Checksums {
+	return &Checksums{RowSeed: 1, Applied: applied, Since: applied, Rows: sample}
+}
+
+func oneRow(index uint64, sum byte) rowSample {
+	row := append(bytes.Repeat([]byte{7}, 11), sum)
+	return rowSample{Index: index, Sums: [][]byte{row}, fields: []string{"orders"}}
+}
+
+func TestRowsAreComparedOnlyForTheSameState(t *testing.T) {
+	for name, test := range map[string]struct {
+		other  *Checksums
+		rowsAt uint64
+		want   string
+	}{
+		"equal":                  {rowsOf(9, oneRow(9, 1)), 9, ""},
+		"current state":          {rowsOf(9, oneRow(9, 2)), 9, "the state (orders) at index 9"},
+		"equal at the window":    {rowsOf(12, oneRow(5, 2)), 5, ""},
+		"different at a window":  {rowsOf(12, oneRow(5, 1)), 5, "the state (orders) at index 5"},
+		"another window":         {rowsOf(12, oneRow(11, 3)), 0, ""},
+		"no window in the other": {rowsOf(12, rowSample{}), 0, ""},
+	} {
+		own := rowsOf(9, oneRow(9, 1))
+		own.windowRows = oneRow(5, 2)
+		var c comparison
+		if c.update(own, test.other, time.Now()); c.rowsAt != test.rowsAt || c.report(2).What != test.want {
+			t.Errorf("%s: compared at %d with the result %q, want %d and %q", name, c.rowsAt, c.report(2).What, test.rowsAt, test.want)
+		}
+	}
+}
+
+// Releases up to 0.11 respond to a request for rows with their ordinary checksums.
+func TestRowsAreRequestedOnceFromAnEarlierRelease(t *testing.T) {
+	own, other := sumsOf(1, 1, 7), sumsOf(2, 1, 8)
+	other.Program = 2
+	var c comparison
+	if c.update(own, other, time.Now()); !c.needsRows {
+		t.Fatal("different programs do not compare rows")
+	}
+	c.update(rowsOf(5, oneRow(5, 1)), other, time.Now())
+	if c.update(own, other, time.Now()); c.needsRows || c.awaitsState || c.diverged() {
+		t.Errorf("the comparison is %+v, want nothing left to do", c)
+	}
+}
+
+func TestEnumsAreComparedOnlyWithinOneBinary(t *testing.T) {
+	for build, want := range map[uint64]bool{1: true, 2: false} {
+		own := sumsOf(1, 1, 7)
+		own.States[0].hasEnum = true
+		var c comparison
+		if c.update(own, sumsOf(build, 1, 8), time.Now()); c.diverged() != want || c.needsRows == want {
+			t.Errorf("with build %d: diverged = %t, needsRows = %t", build, c.diverged(), c.needsRows)
+		}
+	}
+}
