@@ -173,6 +173,34 @@ func TestStatusWarnsBeforeTheCertificateExpires(t *testing.T) {
 	})
 }
 
+// A client that pools its connections must be served as soon as it has replaced a certificate that the node rejects.
+func TestRejectedCertificateEndsItsHTTPConnection(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		files, known := writeCertificates(t)
+		cfg := anyPort(t)
+		cfg.TLS = files
+		cfg.TLS.Clients, cfg.TLS.Operators = "mutual", "mutual"
+		s := openWith(t, cfg, seatsService(), server.Options{})
+
+		for _, target := range []string{s.HTTPAddr().String() + "/openapi.json", s.AdminAddr().String() + "/status"} {
+			var identity string
+			tlsConfig := known["TLS"].Clone()
+			tlsConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				return &known[identity].Certificates[0], nil
+			}
+			pool := &http.Transport{DialContext: nettest.Dialer(t).DialContext, TLSClientConfig: tlsConfig, MaxConnsPerHost: 1}
+			web := webUser{t: t, client: &http.Client{Transport: pool}, url: "https://" + target}
+
+			identity = "client of another cluster"
+			web.start("GET", "", "")().expect(http.StatusForbidden, "certificate")
+			identity = "operator"
+			web.start("GET", "", "")().expect(http.StatusOK, "")
+			pool.CloseIdleConnections()
+		}
+	})
+}
+
 // A server with a public listener and without TLS logs one warning.
 func TestPublicListenerWithoutTLSWarnsOnce(t *testing.T) {
 	t.Parallel()
