@@ -201,6 +201,52 @@ func TestRejectedCertificateEndsItsHTTPConnection(t *testing.T) {
 	})
 }
 
+// truncationConn reports the end of a connection as an error. Above it, TLS returns io.EOF only after the closing alert.
+type truncationConn struct{ net.Conn }
+
+func (c truncationConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err == io.EOF {
+		err = errors.New("the connection ended without the closing alert")
+	}
+	return n, err
+}
+
+func TestHTTPSConnectionsEndWithTheClosingAlert(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"optional", "tls"} {
+		nettest.Virtual(t, func(t *testing.T) {
+			files, known := writeCertificates(t)
+			cfg := anyPort(t)
+			cfg.TLS = files
+			cfg.TLS.Clients, cfg.TLS.Operators = mode, mode
+			s := openWith(t, cfg, seatsService(), server.Options{})
+
+			tlsConfig := known["TLS"].Clone()
+			tlsConfig.ServerName = "127.0.0.1"
+			send := func(address net.Addr, request string) net.Conn {
+				conn := tls.Client(truncationConn{dialAt(t, address.String()).conn}, tlsConfig)
+				if _, err := io.WriteString(conn, request); err != nil {
+					t.Fatal(err)
+				}
+				return conn
+			}
+			expectAlert := func(name string, conn net.Conn) {
+				if text, err := io.ReadAll(conn); err != nil || len(text) == 0 {
+					t.Errorf("mode %s, %s: got %.20q, %v, want a response and the alert", mode, name, text, err)
+				}
+			}
+
+			for _, address := range []net.Addr{s.HTTPAddr(), s.AdminAddr()} {
+				idle := send(address, "GET /none HTTP/1.1\r\nHost: node\r\n\r\n")
+				defer expectAlert("idle until the node stops", idle)
+				expectAlert("HTTP/1.0", send(address, "GET /none HTTP/1.0\r\n\r\n"))
+			}
+			closeServer(t, s)
+		})
+	}
+}
+
 // A server with a public listener and without TLS logs one warning.
 func TestPublicListenerWithoutTLSWarnsOnce(t *testing.T) {
 	t.Parallel()
