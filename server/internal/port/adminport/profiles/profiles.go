@@ -76,6 +76,9 @@ func (p recording) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	extendDeadline(w, duration)
 	w.Header().Set("Content-Type", "application/octet-stream")
+	if r.Method == http.MethodHead {
+		return
+	}
 	if err := p.start(w); err != nil {
 		fail(w, http.StatusInternalServerError, err.Error())
 		return
@@ -108,6 +111,9 @@ func named(w http.ResponseWriter, r *http.Request) {
 	duration, ok := parseSeconds(r)
 	if !ok || debug != 0 {
 		fail(w, http.StatusBadRequest, "seconds must be a positive number, and cannot be combined with debug")
+		return
+	}
+	if r.Method == http.MethodHead {
 		return
 	}
 	extendDeadline(w, duration)
