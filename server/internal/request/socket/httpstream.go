@@ -60,7 +60,14 @@ func withStreamConn(ctx context.Context, conn net.Conn) context.Context {
 
 // Stream lifts the write timeout for r until the handler calls end. Instead, a write fails if the client reads nothing for one to
 // two periods. Drain closes a stream after [DrainTimeout]. The listener must come from [ForStreams].
+//
+// The connection ends with the stream, so that a client does not reopen the stream on a node that is stopping. The handler must
+// therefore call Stream before it writes the header.
 func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.Duration) (end func()) {
+	if r.Method != http.MethodHead {
+		w.Header().Set("Connection", "close")
+	}
+
 	conn := r.Context().Value(streamConnKey{}).(*streamConn)
 	conn.period.Store(int64(period))
 	stop := context.AfterFunc(h.streams, func() { _ = conn.Close() })
