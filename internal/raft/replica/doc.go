@@ -12,14 +12,21 @@
 //
 // Start with replica.go (input) and ready.go (proposals and output). Each other file adds one feature to raft:
 //
-//	commands     entry.go, batches.go                the entry format, and the proposals in each entry
+//	commands     entry.go, batches.go, envelope.go,  the entry format, and the proposals in each entry
+//	             idempotency.go, rewrite.go
 //	durability   durable.go                          additional fsync requirements
 //	reads        reads.go, lease.go                  ReadIndex batching and leader leases
 //	membership   members.go, poll.go, hint.go,       configuration changes that preserve a live quorum
 //	             confstate.go
-//	leadership   transfer.go, quiesce.go             leadership transfer, and quiescing idle groups
-//	data loss    validate.go, empty.go, compare.go,  message validation, and detection of lost entries
-//	             history.go, heartbeat.go
-//	throughput   pace.go, deferred.go, busy.go,      batching of entries, messages and wakeups
-//	             responders.go, acks.go, watched.go
+//	leadership   transfer.go, backlog.go,            leadership transfer and the choice of its target, early
+//	             suspicion.go, quiesce.go            elections, and quiescing idle groups
+//	data loss    validate.go, empty.go, compare.go,  message validation, detection of lost entries, and
+//	             history.go, heartbeat.go,           skipping the terms that a rollback could reuse
+//	             freshterm.go
+//	throughput   pace.go, deferred.go, busy.go,      batching of entries, messages and wakeups, and omitting
+//	             responders.go, acks.go, watched.go, messages that are not needed
+//	             redundant.go
+//
+// Several of these files give fields of raft's messages an additional meaning. "Additional uses of raft's fields" in
+// docs/internals/peer-protocol.md lists them.
 package replica
