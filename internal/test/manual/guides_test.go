@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// TestModulesOfTheGuides compiles and tests the programs of state-machine.md and services.md. They are modules of their own, so that a
-// reader can copy them with their import paths.
+// TestModulesOfTheGuides compiles and tests the programs from which state-machine.md, services.md, tables.md and feeds.md quote.
+// They are modules of their own, like a reader's, so they can use only the public API.
 func TestModulesOfTheGuides(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
