@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/node"
 )
 
 // viewOf fetches the cluster overview from a node, as the status page does.
@@ -59,6 +60,28 @@ func TestClusterView(t *testing.T) {
 			m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.TimeSeries != nil || c.FailureTolerance != 0 || len(c.Advice) != 1 ||
 			c.Advice[0].Member != 3 {
 			t.Errorf("node 1: unexpected overview with node 3 down: %+v", c)
+		}
+	})
+}
+
+// Every node reports the members of a group and its effect on the failure tolerance, also a node that is not in the group.
+func TestClusterViewOfASmallerGroup(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		servers, configs := openThree(t, groupsService)
+		createGroup(t, servers[0], openClient(t, configs[0].Self().Client), 10)
+		if _, err := servers[0].Node().Group(10).ChangeMembership(t.Context(), node.Change{Remove: []uint64{3}}, nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second) // on the virtual clock, for a possible election
+
+		for i, cfg := range configs {
+			c := viewOf(t, cfg)
+			members := slices.Sorted(slices.Values(c.Groups.Shown[1].Members))
+			if c.Verdict != "" || c.FailureTolerance != 0 || c.Groups.Unhealthy != 0 || !slices.Equal(members, []uint64{1, 2}) {
+				t.Errorf("node %d: verdict %q, tolerance %d, groups %+v; want no verdict, 0, and a healthy group 10 on 1 and 2",
+					i+1, c.Verdict, c.FailureTolerance, c.Groups)
+			}
 		}
 	})
 }

@@ -63,6 +63,19 @@ func TestDrainWarnsIfTheQuorumNeedsTheMember(t *testing.T) {
 	}
 }
 
+func TestDrainWarnsIfAnotherGroupNeedsTheMember(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1, 20)
+	f.set(func() { f.groups[20].Voters = f.groups[20].Voters[1:] })
+
+	for id, want := range map[string]bool{"1": false, "3": true} {
+		r := expect(t, 0, "drain", id, "--admin", f.address(1))
+		if strings.Contains(r.stderr, "do not stop member "+id) != want {
+			t.Errorf("drain %s printed %q, want a warning: %v", id, r.stderr, want)
+		}
+	}
+}
+
 // The leader of the first group knows which groups exist: a member that lags still runs one that was removed, and one that
 // no member could start is on no list.
 func TestGroupListFollowsTheCatalog(t *testing.T) {

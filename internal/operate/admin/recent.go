@@ -58,4 +58,5 @@ type GroupBrief struct {
 	Applied   uint64             `json:"applied,omitempty"`
 	Problem   string             `json:"trouble,omitempty"`   // why the replica is not ready, or another problem
 	Transfers []SnapshotTransfer `json:"transfers,omitempty"` // as in Group
+	Voters    []uint64           `json:"voters,omitempty"`    // member IDs; releases up to 0.11 omit it
 }

@@ -84,7 +84,7 @@ type Group struct {
 	Term    uint64   `json:"term"`
 	Commit  uint64   `json:"commit"`
 	Lag     uint64   `json:"lag"`     // maximum over all members
-	Members []uint64 `json:"members"` // responding members that have a replica
+	Members []uint64 `json:"members"` // responding members of the group
 	Problem string   `json:"trouble,omitempty"`
 }
 
@@ -145,19 +145,19 @@ func (m *MemberStatus) add(s *admin.Status, groups map[uint64]*Group) {
 	}
 	m.TimeSeries, m.Stages = &s.Recent.TimeSeries, s.Recent.Stages
 	for _, g := range s.Recent.Groups {
-		if lag := groups[g.Group].lagOf(&g); lag > m.MaxLag {
+		if lag := groups[g.Group].lagOf(m.ID, &g); lag > m.MaxLag {
 			m.MaxLag, m.LagGroup = lag, g.Group
 		}
 	}
 }
 
 // lagOf returns how many entries are committed anywhere and not applied on one member. It returns 0 for a member that
-// has no replica of the group.
-func (g *Group) lagOf(member *admin.GroupBrief) uint64 {
-	if member.Term == 0 {
+// has no replica of the group, or has left it.
+func (g *Group) lagOf(member uint64, replica *admin.GroupBrief) uint64 {
+	if replica.Term == 0 || !slices.Contains(g.Members, member) {
 		return 0
 	}
-	return g.Commit - min(member.Applied, g.Commit)
+	return g.Commit - min(replica.Applied, g.Commit)
 }
 
 // groupsOf merges the members' group summaries.
@@ -174,7 +174,11 @@ func groupsOf(responses []Response) map[uint64]*Group {
 				if groups[g.Group] == nil {
 					groups[g.Group] = &Group{Group: g.Group, Members: []uint64{}}
 				}
-				visit(s.Self.ID, g, groups[g.Group])
+				// A node also reports the groups that it has left, and those that it is waiting to join.
+				isWaiting := s.State == admin.StateWaiting && !s.NewDisk
+				if _, isUnjoined := slices.BinarySearch(s.Unjoined, g.Group); !isUnjoined && !isWaiting {
+					visit(s.Self.ID, g, groups[g.Group])
+				}
 			}
 		}
 	}
@@ -187,7 +191,7 @@ func groupsOf(responses []Response) map[uint64]*Group {
 		all.Term = max(all.Term, g.Term)
 	})
 	each(func(member uint64, g *admin.GroupBrief, all *Group) {
-		lag := all.lagOf(g)
+		lag := all.lagOf(member, g)
 		all.Lag = max(all.Lag, lag)
 		switch {
 		case all.Problem != "":
@@ -259,6 +263,9 @@ func eventsOf(responses []Response) []Event {
 	for i := range all {
 		e := &all[i]
 		text := EventText(&e.Event)
+		if e.Kind == "leader_changed" && e.Peer == 0 {
+			text = "leader lost"
+		}
 		same := slices.IndexFunc(events, func(k Event) bool {
 			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < eventMergeWindow
 		})

@@ -55,6 +55,30 @@ func TestUnhealthyGroupsAreListedFirst(t *testing.T) {
 	}
 }
 
+func TestGroupRunsOnlyOnItsMembers(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		change   func(s *admin.Status)
+		isMember bool
+	}{
+		"outside the group":   {func(s *admin.Status) { s.Unjoined = []uint64{2} }, false},
+		"waiting to be added": {func(s *admin.Status) { s.State = admin.StateWaiting }, false},
+		"rejoining":           {func(s *admin.Status) { s.State, s.NewDisk = admin.StateWaiting, true }, true},
+	} {
+		responses := three()
+		replica := &addRecent(responses, 2).Groups[1]
+		replica.Problem, replica.Applied = "not ready", 1
+		test.change(responses[2].Status)
+
+		c := overview.Of(responses, nil, "2")
+		g := c.Groups.Shown[0]
+		got := []bool{slices.Contains(g.Members, 3), g.Problem != "", c.Members[2].MaxLag > 0}
+		if slices.Contains(got, !test.isMember) {
+			t.Errorf("node 3 is %s: is listed, has a problem, lags = %v, want all %v", name, got, test.isMember)
+		}
+	}
+}
+
 func TestFailureTolerance(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -111,6 +135,15 @@ func TestEventsOfSeveralNodes(t *testing.T) {
 	if e := events[3]; !slices.Equal(e.Nodes, []uint64{1, 2, 3}) || e.Text != "leader_changed peer 1 term 2" ||
 		e.More != 2 || e.Bad {
 		t.Errorf("oldest event = %+v, want leader_changed merged from nodes 1, 2 and 3", e)
+	}
+}
+
+func TestEventOfALostLeader(t *testing.T) {
+	t.Parallel()
+	responses := three()
+	addRecent(responses, 1).Events = []admin.RecentEvent{{Event: admin.Event{Node: 3, Kind: "leader_changed", Group: 1, Term: 2}}}
+	if e := overview.Of(responses, nil, "").Events[0]; e.Text != "leader lost" || !e.Bad {
+		t.Errorf("event = %+v, want a lost leader", e)
 	}
 }
 
