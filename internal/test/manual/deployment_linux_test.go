@@ -127,7 +127,7 @@ func (d *deployment) shell(script string) *exec.Cmd {
 	}
 	command.Env = append(command.Env, "PATH="+d.dir+"/bin:"+os.Getenv("PATH"), "no_proxy=*", "NO_PROXY=*")
 	command.Dir = d.workstation
-	command.Stdin = strings.NewReader("the password of the user web\n")
+	command.Stdin = strings.NewReader("the password of every user\n")
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	command.WaitDelay = waittest.Timeout
 	return command

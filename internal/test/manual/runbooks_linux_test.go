@@ -157,7 +157,9 @@ func (o *operator) retire(id int) {
 
 func (o *operator) deploy() {
 	o.exports = o.steps("deploy.md", "Where commands run", 1)[0]
-	o.run(strings.Replace(o.steps("deploy.md", "Create the files", 1)[0], "connect cert ", "connect cert --host "+balancer+" ", 1))
+	steps := o.steps("deploy.md", "Create the files", 2)
+	o.run(strings.Replace(steps[0], "connect cert ", "connect cert --host "+balancer+" ", 1))
+	o.run(steps[1])
 	unit := strings.ReplaceAll(o.read(repository+"/example/deploy/kv.service"), "kv", "queue")
 	o.must(os.WriteFile(o.workstation+"/kv.service", []byte(unit), 0o600))
 	for id := 1; id <= 3; id++ {
