@@ -73,19 +73,6 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 // redialTimeout limits the setup of another connection to the same address, which may reach the same silent node.
 func (c *connection) redialTimeout() time.Duration { return 2*silenceStep + 4*c.setupTime }
 
-// dialContext returns the context of a dial. It limits the first dials after a node behind a load balancer has fallen silent.
-func (p *peer) dialContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	old := p.mu.conn
-	wasSilent := old != nil && errors.Is(old.reason(), errSilent)
-	if !wasSilent || old.view().Address == p.address || p.mu.shortDials >= maxMisses {
-		return context.WithCancel(ctx)
-	}
-	p.mu.shortDials++
-	return context.WithTimeout(ctx, old.redialTimeout())
-}
-
 // mayReachAnotherNode reports whether a new connection is worth trying: the address is not the node's own, so it may belong to a load
 // balancer, and was not dialed within switchPeriod.
 func (p *peer) mayReachAnotherNode(conn *connection) bool {
