@@ -45,11 +45,14 @@ const (
 	FollowLimit Status = 15
 	// Sharded marks a ShardNotice, and is never the status of a request.
 	Sharded Status = 16
+	// RejectionNotice: the write is not applied, and its reply is sent in addition, possibly much later.
+	// Only a client that asks for this status gets it; see CanWatch.
+	RejectionNotice Status = 17
 )
 
 var statusNames = [...]string{"ok", "unknown", "not leader", "no leader", "overloaded", "too large",
 	"disk full", "closed", "failed", "refused", "no group", "session expired", "sequence too old",
-	"session full", "behind", "follow limit", "sharded"}
+	"session full", "behind", "follow limit", "sharded", "rejection notice"}
 
 func (s Status) String() string {
 	if int(s) < len(statusNames) {
