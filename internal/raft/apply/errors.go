@@ -39,6 +39,9 @@ var ErrMalformed = errors.New("apply: malformed")
 // ErrOtherVersion is an ErrMalformed caused by an unsupported format or service version rather than by corruption.
 var ErrOtherVersion = fmt.Errorf("%w", ErrMalformed)
 
+// ErrPreamble marks an error of State.Restore that occurred before the state machine's Restore was called.
+var ErrPreamble = errors.New("apply: restore snapshot")
+
 // otherFormat returns the error for data in a format that this version does not read.
 func otherFormat(what string, found, read byte) error {
 	return fmt.Errorf("%w: %s of format %d, this version reads format %d: written by a different version of Connect", ErrOtherVersion,

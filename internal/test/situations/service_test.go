@@ -48,9 +48,10 @@ const (
 	lags           = ".lags" // each write takes 50 ms
 	miscounts      = ".miscounts"
 	failsSnapshots = ".fails-snapshots"
-	stopsEarly     = ".stops-early" // Restore does not read the padding that bloats adds
-	bloats         = ".bloats"      // snapshots have 3.5 MiB of padding
-	hoards         = ".hoards"      // the next write leaves 750 MiB of live heap, which is never touched
+	stopsEarly     = ".stops-early"   // Restore does not read the padding that bloats adds
+	rejectsState   = ".rejects-state" // Restore rejects a count above 10
+	bloats         = ".bloats"        // snapshots have 3.5 MiB of padding
+	hoards         = ".hoards"        // the next write leaves 750 MiB of live heap, which is never touched
 )
 
 func isEnabled(bug string) bool {
@@ -89,6 +90,9 @@ func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
 
 func (c *counter) Restore(r io.Reader) error {
 	err := binary.Read(r, binary.BigEndian, &c.n)
+	if c.n > 10 && isEnabled(rejectsState) {
+		return errors.New("the count is too high")
+	}
 	if err == nil && !isEnabled(stopsEarly) {
 		_, err = io.Copy(io.Discard, r)
 	}

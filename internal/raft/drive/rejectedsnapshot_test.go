@@ -1,0 +1,61 @@
+package drive
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"testing"
+	"testing/iotest"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/snap"
+)
+
+// streamStore is a store whose only snapshot is read from a stream.
+type streamStore struct {
+	noSnapshots
+	io.Reader
+	meta snap.Meta
+}
+
+func (s streamStore) Load(uint64) (SnapshotReader, error) { return s, nil }
+func (s streamStore) Meta() snap.Meta                     { return s.meta }
+func (s streamStore) Close() error                        { return nil }
+
+// rejectingMachine rejects every snapshot without reading it.
+type rejectingMachine struct{ noopMachine }
+
+func (rejectingMachine) Restore(io.Reader) error { return errors.New("rejected") }
+
+func TestOnlyErrorsOfTheUserRestoreAreRecorded(t *testing.T) {
+	members := &pb.ConfState{Voters: []uint64{1}}
+	source := apply.New(noopMachine{})
+	source.Init(apply.Position{Index: 7, Term: 1, Members: members}, nil)
+	var buffer bytes.Buffer
+	if err := source.Snapshot(&buffer); err != nil {
+		t.Fatal(err)
+	}
+	intact := buffer.Bytes()
+
+	for name, test := range map[string]struct {
+		stream               io.Reader
+		hasUserRestore, want bool
+	}{
+		"an intact snapshot":   {bytes.NewReader(intact), true, true},
+		"Connect's decoder":    {bytes.NewReader(intact), false, false},
+		"a later format":       {bytes.NewReader([]byte{200}), true, false},
+		"a truncated preamble": {bytes.NewReader(intact[:len(intact)-1]), true, false},
+		"a read error":         {io.MultiReader(bytes.NewReader(intact), iotest.ErrReader(errors.New("bad sector"))), true, false},
+	} {
+		_, d := newFake(t, 1)
+		d.Applier.state, d.HasUserRestore = apply.New(rejectingMachine{}), test.hasUserRestore
+		d.Snapshots.Store = streamStore{Reader: test.stream, meta: snap.Meta{Group: 1, Index: 7, Term: 1, ConfState: members}}
+
+		err := d.Applier.loadSnapshot(7)
+		if text := d.Snapshots.Rejection.Load(); err == nil || (text == "rejected") != test.want || (text == nil) == test.want {
+			t.Errorf("%s: loadSnapshot = %v, Rejection = %v; want an error, recorded = %t", name, err, text, test.want)
+		}
+	}
+}
