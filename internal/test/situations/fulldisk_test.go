@@ -46,9 +46,22 @@ func fillDisk(size int) func(*drill) {
 	}
 }
 
-// moveToSmallDisk kills the third node, and moves its directory to a tmpfs. It skips the test where none can be mounted.
+// moveToSmallDisk is moveToDisk for the third node.
 func (d *drill) moveToSmallDisk(options string) *proctest.Node {
-	n, disk := d.Nodes[2], d.t.TempDir()
+	d.moveToDisk(d.Nodes[2], options)
+	return d.Nodes[2]
+}
+
+// moveToDisk kills a node, and moves its directory to a tmpfs.
+func (d *drill) moveToDisk(n *proctest.Node, options string) {
+	disk := d.mountFor(n, options)
+	d.must(os.CopyFS(filepath.Join(disk, "data"), os.DirFS(n.Dir)))
+	n.Dir = filepath.Join(disk, "data")
+}
+
+// mountFor kills a node, and returns the path of a new tmpfs for it. It skips the test where none can be mounted.
+func (d *drill) mountFor(n *proctest.Node, options string) string {
+	disk := d.t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", options, "connect-test", disk).CombinedOutput(); err != nil {
 		d.t.Skipf("requires root on Linux, to mount a small file system: %v: %s", err, out)
 	}
@@ -57,7 +70,5 @@ func (d *drill) moveToSmallDisk(options string) *proctest.Node {
 		d.must(exec.Command("umount", "-l", disk).Run())
 	})
 	d.Kill(n)
-	d.must(os.CopyFS(filepath.Join(disk, "data"), os.DirFS(n.Dir)))
-	n.Dir = filepath.Join(disk, "data")
-	return n
+	return disk
 }
