@@ -17,6 +17,17 @@ func SimulateDiskSize(o *Options, size func(dataDir string) int64) {
 	}
 }
 
+// SimulateWALVolume simulates a volume of size() bytes for the WAL, and a large disk for the other files. Writes beyond that size
+// do not fail.
+func SimulateWALVolume(o *Options, size func() int64) {
+	o.spaceOf = func(dir string) (vfs.Space, bool) {
+		if filepath.Base(dir) != "wal" {
+			return vfs.Space{Free: 1 << 40, Total: 1 << 40}, true
+		}
+		return vfs.Space{Free: max(0, size()-diskspace.DirSize(dir)), Total: size(), Device: 1}, true
+	}
+}
+
 // FilesSize returns the size of the files under dir.
 func FilesSize(dir string) int64 { return diskspace.DirSize(dir) }
 

@@ -21,8 +21,8 @@ const (
 	commandCost = 3
 )
 
-// usage is one measurement of the file system that holds the snapshots, in bytes. The fields for the log and the states are
-// 0 if those are on another file system.
+// usage is one measurement of a file system, in bytes. The fields for the snapshots, the log and the states are 0 if those are on
+// another file system.
 type usage struct {
 	free, total int64
 	// files is the size of the segments and of all snapshot files, including unfinished ones. The node can reuse this space.

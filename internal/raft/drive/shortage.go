@@ -108,7 +108,7 @@ func (a *Applier) reclaimSpace(index uint64) {
 
 // reclaimLog compacts the log of an on-disk state machine, at most up to its last commit. A follower that needs compacted
 // entries would require a snapshot, which does not fit on this disk. So a group with followers compacts replicated entries
-// only at OnlySmall, and entries that a follower still needs only at NoCommands, if that is likely to help.
+// only at OnlySmall or on a tight WAL volume, and entries that a follower still needs only at NoCommands, if that is likely to help.
 func (a *Applier) reclaimLog() {
 	c, disk := &a.stateCommits, &a.group.Node.Disk
 	index := c.index.Load()
@@ -117,7 +117,7 @@ func (a *Applier) reclaimLog() {
 	case a.group.RaftLog().Bytes() < disk.SmallLogBytes.Load() && !a.group.StateLacksSpace(): // also on a follower, which may become the leader
 		return
 	case level == NoCommands:
-	case level == OnlySmall:
+	case level == OnlySmall, disk.WALVolumeTight.Load():
 		index = min(index, c.minMatch)
 	default:
 		return
