@@ -287,3 +287,23 @@ func BenchmarkRows(b *testing.B) {
 		rowsOf(b, &state, rand.Uint64())
 	}
 }
+
+// route is an array of enums. Its own marshaler stores their names, so another binary may number them differently.
+type (
+	stop  uint8
+	route [2]stop
+)
+
+func (route) MarshalText() ([]byte, error) { return []byte("north, south"), nil }
+func (*route) UnmarshalText([]byte) error  { return nil }
+
+func TestArrayOfEnumsIsNotComparedBetweenBinaries(t *testing.T) {
+	a, b := &route{1, 2}, &route{1, 3}
+	if fields := differingRows(t, a, b, 1); fields != nil {
+		t.Error("the rows depend on the numbers of the enums")
+	}
+	of, _ := value.Of(reflect.TypeFor[route]())
+	if !of.Digest(reflect.ValueOf(a).Elem()).HasEnum {
+		t.Error("the digest covers the numbers of the enums, but does not set HasEnum")
+	}
+}
