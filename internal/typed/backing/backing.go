@@ -67,10 +67,8 @@ type Machine interface {
 	// SnapshotHeader returns the bytes that precede the encoded state in a snapshot.
 	SnapshotHeader() []byte
 	State() any
-	// Sample returns the result of value.Type.Sample, or no sums if the state has a Hash method.
-	Sample() value.Digest
-	// Rows is like Sample, for value.Type.Rows.
-	Rows(seed uint64) value.Digest
+	// Sample returns the result of sum for the state, or no sums if the state has a Hash method.
+	Sample(sum value.DigestFunc) value.Digest
 }
 
 // Scope is shared by all backed Maps of a state. It tracks the elements that the current command may modify, and the first failure.
