@@ -234,6 +234,20 @@ func ExampleReadLevel() {
 	// Output: 2 <nil>
 }
 
+// A Lease read is linearizable without a round trip to a quorum.
+func ExampleGroup_At() {
+	c, stop := startExampleCluster(server.Typed(seats.New, seats.Reserve, seats.Holder))
+	defer stop()
+	ctx := context.Background()
+
+	if _, err := seats.Reserve.Call(ctx, c, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Hour}); err != nil {
+		log.Fatal(err)
+	}
+	hold, err := seats.Holder.Call(ctx, c.Group(1).At(client.Lease), "1A")
+	fmt.Println(hold.Who, err)
+	// Output: ann <nil>
+}
+
 // A Client manages sessions for typed commands itself, but you can also use your own.
 func ExampleSession_typed() {
 	c, stop := startExampleCluster(server.New(newSum))
