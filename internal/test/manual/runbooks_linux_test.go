@@ -160,6 +160,7 @@ func (o *operator) deploy() {
 	steps := o.steps("deploy.md", "Create the files", 2)
 	o.run(strings.Replace(steps[0], "connect cert ", "connect cert --host "+balancer+" ", 1))
 	o.run(steps[1])
+	o.run(o.steps("deploy.md", "Set the memory limit", 1)[0])
 	unit := strings.ReplaceAll(o.read(repository+"/example/deploy/kv.service"), "kv", "queue")
 	o.must(os.WriteFile(o.workstation+"/kv.service", []byte(unit), 0o600))
 	for id := 1; id <= 3; id++ {
@@ -172,6 +173,9 @@ func (o *operator) deploy() {
 	o.must(err)
 	if _, err := os.Stat(o.localize(1, cfg.Node.Data) + "/wal"); err != nil {
 		o.Errorf("the node does not use the cluster file's data directory: %v", err)
+	}
+	if cfg.Limits.Memory == 0 {
+		o.Error("the cluster file has no memory limit")
 	}
 }
 
