@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -59,10 +60,29 @@ func TestArchitectureListsEveryPackage(t *testing.T) {
 		}
 	}
 	for _, file := range goPaths(t) {
-		if dir := path.Dir(file); !slices.Contains(listed, dir) {
+		isExample := strings.HasPrefix(file, "example/") // example/README.md lists those
+		if dir := path.Dir(file); !isExample && !slices.Contains(listed, dir) {
 			t.Errorf("architecture.md does not list the package %s", dir)
 			listed = append(listed, dir) // report it only once
 		}
+	}
+}
+
+func TestReadmeCountsTheDepartures(t *testing.T) {
+	architecture, err := readPage("internals/architecture.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	readme, err := readPage("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, section, _ := strings.Cut(string(architecture), "\n## Departures from etcd's raft\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	rows := strings.Count(section, "\n| ") - 1 // without the header
+	if want := fmt.Sprintf("departs from plain Raft in %d places", rows); !strings.Contains(string(readme), want) {
+		t.Errorf("README.md does not say that Connect %s", want)
 	}
 }
 
