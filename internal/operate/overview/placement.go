@@ -12,7 +12,8 @@ import (
 type Placement struct {
 	// Replicas is the number of voters of each shard.
 	Replicas int `json:"replicas"`
-	// Settled is set if all nodes respond, all shards are ShardOK, no move is running or due, and there are no strays.
+	// Settled is set if all nodes respond, all shards are ShardOK or ShardDiverged, no move is running or due, and there are
+	// no strays.
 	Settled bool `json:"settled"`
 	// Unavailable counts the shards without a quorum or a leader, Degraded those in ShardDegraded, and Moving those with a move.
 	Unavailable int `json:"unavailable"`
@@ -59,6 +60,7 @@ type PlacedShard struct {
 // The values of PlacedShard.State.
 const (
 	ShardOK       = "ok"
+	ShardDiverged = "diverged" // like ShardOK, but a member reports a divergence
 	ShardDegraded = "degraded" // available, but a voter is missing or not ready
 	ShardNoLeader = "no leader"
 	ShardNoQuorum = "no quorum"
@@ -150,6 +152,9 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses [
 	switch isAvailable := len(s.ready) > 0; {
 	case isAvailable && len(s.Missing) == 0 && len(s.ready)+mayBeRunning == len(s.Voters):
 		s.State = ShardOK
+		if slices.ContainsFunc(responses, func(a Response) bool { return a.Status != nil && slices.Contains(a.Status.Differing, s.Group) }) {
+			s.State = ShardDiverged
+		}
 	case isAvailable:
 		s.State = ShardDegraded
 	case 2*len(s.Missing) >= len(s.Voters): // also if no replica is running, so that the voters are unknown
@@ -205,7 +210,7 @@ func (p *Placement) addShard(s PlacedShard) {
 	if s.Move != "" {
 		p.Moving++
 	}
-	p.Settled = p.Settled && s.State == ShardOK && s.Move == ""
+	p.Settled = p.Settled && (s.State == ShardOK || s.State == ShardDiverged) && s.Move == ""
 	p.Shards = append(p.Shards, s)
 }
 

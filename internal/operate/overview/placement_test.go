@@ -39,6 +39,8 @@ func TestShardStates(t *testing.T) {
 		{"healthy", func(*Response) {}, ShardOK, "<nil>", true},
 		{"rebalance pending", func(a *Response) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
 		{"stray replicas", func(a *Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
+		{"diverged", func(a *Response) { a.Status.Differing = []uint64{2} },
+			ShardDiverged, "the cluster is available, but members 1 2 3 4 5 have diverged", true},
 		{"lost replica", func(a *Response) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
 			ShardDegraded, "the cluster is available, but 1 of 5 members are not healthy", false},
 		{"no leader", func(a *Response) { a.Status.Sharding.Stored = nil }, ShardNoLeader, "1 of 1 shards are unavailable", false},

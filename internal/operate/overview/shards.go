@@ -13,7 +13,7 @@ func (p *Placement) summary() string {
 	if p.Settled {
 		return text + "all available, placement is settled"
 	}
-	text += fmt.Sprintf("%d available", len(p.groupsIn(ShardOK))+p.Degraded)
+	text += fmt.Sprintf("%d available", len(p.groupsIn(ShardOK))+len(p.groupsIn(ShardDiverged))+p.Degraded)
 	if p.Degraded > 0 {
 		text += fmt.Sprintf(" (%d degraded)", p.Degraded)
 	}
