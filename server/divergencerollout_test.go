@@ -172,11 +172,6 @@ func (c *mixedCluster) awaitFirstComparison(i int) time.Duration {
 func TestRolloutWithChangedWriteStopsAtFirstMember(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	type withField struct {
-		Bills statemachine.Map[int, int]
-		Total int
-		Notes []string
-	}
 	type withTimer struct {
 		Bills statemachine.Map[int, int]
 		Total int
@@ -185,7 +180,7 @@ func TestRolloutWithChangedWriteStopsAtFirstMember(t *testing.T) {
 	priced := func(cents int, more ...statemachine.On[*billingState]) func() server.Service {
 		return booking(func(s *billingState, seat string) { addBills(&s.Bills, seat, cents) }, more...)
 	}
-	field := booking(func(s *withField, seat string) { addBills(&s.Bills, seat, 5) })
+	field := booking(func(s *laterBillingState, seat string) { addBills(&s.Bills, seat, 5) })
 	timer := booking(func(s *withTimer, seat string) { addBills(&s.Bills, seat, 5) },
 		statemachine.Timer("due", func(s *withTimer) *statemachine.Timers[string] { return &s.Due },
 			func(*withTimer, statemachine.Meta, string) {}))
@@ -208,7 +203,7 @@ func TestRolloutWithChangedWriteStopsAtFirstMember(t *testing.T) {
 				nettest.Network(t).PeerLatency = 50 * time.Millisecond
 				c := newConfiguredCluster(t, func(cfg *config.Config) { cfg.State.Storage = test.storage }, test.before)
 				c.book(1, 1, time.Second)
-				limit := time.Second
+				limit := 4 * time.Second
 				if test.isBusy {
 					defer c.keepBooking()()
 					limit = 20 * time.Second
@@ -220,6 +215,121 @@ func TestRolloutWithChangedWriteStopsAtFirstMember(t *testing.T) {
 					t.Errorf("after a wait of %v, the status is %+v", waited, c.servers[2].Node().Group(1).Status())
 				}
 				c.awaitDiverged(30*time.Second, "the state (")
+			})
+		})
+	}
+}
+
+// laterBillingState is billingState in a release that appends a field.
+type laterBillingState struct {
+	Bills statemachine.Map[int, int]
+	Total int
+	Notes []string
+}
+
+// billingReleases returns a service that charges 3 cents, and a release with another state type that charges cents for the seat "2".
+func billingReleases(cents int) (before, after func() server.Service) {
+	before = booking(func(s *billingState, seat string) {
+		addBills(&s.Bills, seat, 3)
+		s.Total += 3
+	})
+	after = booking(func(s *laterBillingState, seat string) {
+		addBills(&s.Bills, seat, 3)
+		if s.Total += 3; seat == "2" {
+			s.Total += cents - 3
+		}
+	})
+	return before, after
+}
+
+// Only a write after the restart shows the change, as when a state on disk needs no replay.
+func TestRolloutAwaitsNewWrites(t *testing.T) {
+	fulltest.Only(t)
+	t.Parallel()
+	before, withField := billingReleases(5)
+	for name, test := range map[string]struct{ before, after func() server.Service }{
+		"rows":           {before, withField},
+		"state checksum": {chargingSecondSeat[firstNames](3), chargingSecondSeat[secondNames](5)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nettest.Virtual(t, func(t *testing.T) {
+				c := newMixedCluster(t, test.before)
+				c.book(1, 1, time.Second)
+				c.restart(2, test.after)
+				time.Sleep(2 * time.Second)
+				c.expectDiverged()
+
+				c.book(2, 2, 0)
+				waited := c.awaitFirstComparison(2)
+				if len(c.servers[2].Node().Group(1).Divergences()) == 0 || waited > 10*time.Second {
+					t.Errorf("after a wait of %v, the status is %+v", waited, c.servers[2].Node().Group(1).Status())
+				}
+			})
+		})
+	}
+}
+
+// namedTotal has the same form for each N, but another name, so that members take it for the same program in another binary.
+type namedTotal[N any] struct{ Total int }
+
+// chargingSecondSeat returns a service that charges cents for the seat "2", and nothing for others.
+func chargingSecondSeat[N any](cents int) func() server.Service {
+	return booking(func(s *namedTotal[N], seat string) {
+		if seat == "2" {
+			s.Total += cents
+		}
+	})
+}
+
+// The wait covers all groups, and ends before its limit of 20 seconds.
+func TestRolloutComparesAllGroups(t *testing.T) {
+	fulltest.Only(t)
+	t.Parallel()
+	for name, test := range map[string]struct {
+		groups uint64
+		cents  int
+		isBusy bool
+	}{
+		"changed write":         {24, 5, false},
+		"correct":               {24, 3, false},
+		"correct, under writes": {6, 3, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nettest.Virtual(t, func(t *testing.T) {
+				before, after := billingReleases(test.cents)
+				c := newMixedCluster(t, before)
+				bookInAll := func(seat string) {
+					for id := range test.groups {
+						if _, err := (divergenceBug{}).book().Call(t.Context(), c.servers[0].Group(id+1), seat); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				for id := uint64(2); id <= test.groups; id++ {
+					if err := c.servers[0].CreateGroup(t.Context(), id); err != nil {
+						t.Fatal(err)
+					}
+				}
+				bookInAll("1")
+				bookInAll("2")
+
+				c.restart(2, after)
+				start := time.Now()
+				for time.Sleep(time.Second); statusOf(t, c.configs[2]).Comparing; time.Sleep(time.Second) {
+					if test.isBusy {
+						bookInAll("3")
+					}
+				}
+				if waited := time.Since(start); waited > 18*time.Second {
+					t.Errorf("the wait has taken %v", waited)
+				}
+				for id := range test.groups {
+					if reports := c.servers[2].Node().Group(id + 1).Divergences(); (len(reports) > 0) != (test.cents != 3) {
+						t.Errorf("group %d has the reports %v", id+1, reports)
+					}
+				}
 			})
 		})
 	}

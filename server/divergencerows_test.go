@@ -2,7 +2,6 @@ package server_test
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -147,12 +146,22 @@ func TestRowChecksumsShareOneBudget(t *testing.T) {
 		}
 		s.Seats[0]++
 	})
-	for _, groups := range []uint64{1, 200} {
-		t.Run(fmt.Sprint(groups, " groups"), func(t *testing.T) {
+	type laterState struct{ Seats, Notes []int8 }
+	later := booking(func(s *laterState, _ string) {
+		if s.Seats == nil {
+			s.Seats = make([]int8, 50_000)
+		}
+		s.Seats[0]++
+	})
+	for name, test := range map[string]struct {
+		groups uint64
+		third  func() server.Service
+	}{"1 group": {1, service}, "200 groups": {200, service}, "200 groups in a rollout": {200, later}} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nettest.Virtual(t, func(t *testing.T) {
-				c := newMixedCluster(t, service)
-				for id := uint64(2); id <= groups; id++ {
+				c := newMixedCluster(t, service, service, test.third)
+				for id := uint64(2); id <= test.groups; id++ {
 					if err := c.servers[0].CreateGroup(t.Context(), id); err != nil {
 						t.Fatal(err)
 					}
@@ -171,7 +180,7 @@ func TestRowChecksumsShareOneBudget(t *testing.T) {
 				}
 				c.expectDiverged()
 
-				if groups == 1 {
+				if test.groups == 1 {
 					time.Sleep(30 * time.Second)
 					before = c.sentBytes()
 					time.Sleep(seconds * time.Second)

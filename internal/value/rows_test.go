@@ -26,7 +26,7 @@ func rowsOf(t testing.TB, v any, seed uint64) value.Digest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := of.Rows(state, seed, false)
+	d := of.Rows(state, seed, value.RowsWorkMax, false)
 	if len(d.Rows) == 0 {
 		t.Fatalf("a %T has no row checksums", v)
 	}
@@ -241,6 +241,30 @@ func TestRowsAreBounded(t *testing.T) {
 	rows := rowsOf(t, d, 1)
 	if size := len(slices.Concat(rows.Rows...)); rows.Work > 70_000 || size > rows.Work/value.WorkPerRowByte {
 		t.Errorf("%d bytes and a work of %d", size, rows.Work)
+	}
+}
+
+// The work may come from the network. The fields of the state are compared however small it is.
+func TestRowsFollowTheRequestedWork(t *testing.T) {
+	type state struct {
+		List   []int
+		Plain  map[int]int
+		Billed int
+	}
+	a := &state{make([]int, 10_000), mapWith(func(i int) int { return i }, 1), 1}
+	full := rowsOf(t, &state{a.List, a.Plain, 2}, 1)
+	of, _ := value.Of(reflect.TypeFor[state]())
+
+	for work, limit := range map[int]int{-1: 500, 0: 500, 3000: 3500, math.MaxInt: 70_000} {
+		d := of.Rows(reflect.ValueOf(a).Elem(), 1, work, false)
+		if d.Work > limit {
+			t.Errorf("a request for %d has caused a work of %d", work, d.Work)
+		}
+		for i, name := range d.Fields {
+			if differs := value.RowsDiffer(d.Rows[i], full.Rows[i]); differs != (name == "billed") {
+				t.Errorf("with a work of %d, the field %s differs: %t", work, name, differs)
+			}
+		}
 	}
 }
 

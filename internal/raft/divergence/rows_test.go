@@ -47,7 +47,7 @@ func TestRowsAreRequestedOnceFromAnEarlierRelease(t *testing.T) {
 		t.Fatal("different programs do not compare rows")
 	}
 	c.update(rowsOf(5, oneRow(5, 1)), other, time.Now())
-	if c.update(own, other, time.Now()); c.needsRows || c.awaitsState || c.diverged() {
+	if c.update(own, other, time.Now()); c.needsRows || !c.covers(5) || c.diverged() {
 		t.Errorf("the comparison is %+v, want nothing left to do", c)
 	}
 }
