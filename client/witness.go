@@ -37,7 +37,7 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := p.dial(ctx)
+	conn, err := p.dial(ctx, ctx)
 	if err != nil {
 		return wire.View{}, err
 	}
