@@ -1,11 +1,13 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -80,5 +82,28 @@ func TestUnknownOutcomeDoesNotSayNotSent(t *testing.T) {
 
 		_, err = session.Call(t.Context(), command("x"))
 		wantNoInvitation(t, err, syscall.ECONNREFUSED.Error())
+	})
+}
+
+// The first node announces a rejection. The write is also sent to the second, which applies it and does not reply.
+func TestUnknownOutcomeAttributesARejectionToAnotherAttempt(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		g := newTable(func(_ *table, request wire.Frame, reply *wire.Frame) {
+			if request.Kind == wire.Write {
+				reply.Status = noReply
+			}
+		})
+		overloaded := serve(t, func(number int, request wire.Frame) wire.Frame {
+			if request.Kind == wire.Write {
+				return wire.Frame{Status: wire.RejectionNotice}
+			}
+			return g.serve(number, request)
+		})
+		c := open(t, overloaded, serve(t, g.serve))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := c.Call(ctx, command("x"))
+		wantNoInvitation(t, err, "the node rejected another attempt on arrival")
 	})
 }
