@@ -75,6 +75,18 @@ func TestRejectedWriteReturnsTheCauseOfItsContext(t *testing.T) {
 	}
 }
 
+// randomSource is a seeded source of a test's inputs. Each goroutine needs its own, so that its inputs do not depend on scheduling.
+type randomSource struct{ *rand.Rand }
+
+func newRandomSource(seed uint64) randomSource { return randomSource{rand.New(rand.NewPCG(seed, 0))} }
+
+// split returns a source for another goroutine.
+func (r randomSource) split() randomSource { return newRandomSource(r.Uint64()) }
+
+func (r randomSource) duration(limit time.Duration) time.Duration {
+	return time.Duration(r.Int64N(int64(limit)))
+}
+
 // Slow local reads saturate the first node. Readers with a deadline must move to an idle one.
 func TestReadsFailOverFromAnOverloadedReplica(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
@@ -82,10 +94,11 @@ func TestReadsFailOverFromAnOverloadedReplica(t *testing.T) {
 		end := time.Now().Add(2 * time.Minute)
 
 		var running sync.WaitGroup
-		for range 30 {
+		for seed := range uint64(30) {
+			random := newRandomSource(seed)
 			report := connectTo(t, client.Options{}, cluster.Members[0]).Group(1).At(client.Stale(0))
 			running.Go(func() {
-				for ; time.Now().Before(end); time.Sleep(rand.N(100 * time.Millisecond)) {
+				for ; time.Now().Before(end); time.Sleep(random.duration(100 * time.Millisecond)) {
 					_, _ = listIDs.Call(t.Context(), report, operation{Cost: 100 * time.Millisecond})
 				}
 			})
@@ -122,14 +135,15 @@ func TestOverloadAndFaultsCauseNoFalseOutcome(t *testing.T) {
 		for _, limit := range []int{2, 8, 30} {
 			t.Run(fmt.Sprintf("%d shards, limit %d", shards, limit), func(t *testing.T) {
 				nettest.Virtual(t, func(t *testing.T) {
-					writeDuringFaults(t, func(c *config.Config) { c.Shards.Count, c.Limits.InflightCommands = shards, limit })
+					random := newRandomSource(uint64(100*shards + limit))
+					writeDuringFaults(t, random, func(c *config.Config) { c.Shards.Count, c.Limits.InflightCommands = shards, limit })
 				})
 			})
 		}
 	}
 }
 
-func writeDuringFaults(t *testing.T, configure func(*config.Config)) {
+func writeDuringFaults(t *testing.T, random randomSource, configure func(*config.Config)) {
 	const keys = 12
 	cluster := startHistory(t, 3, configure)
 	m := cluster.Members
@@ -143,17 +157,19 @@ func writeDuringFaults(t *testing.T, configure func(*config.Config)) {
 
 	results := make([]error, 1500)
 	var running sync.WaitGroup
+	arrivals := random.split()
 	running.Go(func() {
 		for id := range results {
-			time.Sleep(rand.N(80 * time.Millisecond))
+			time.Sleep(arrivals.duration(80 * time.Millisecond))
+			caller, inputs := callers[arrivals.IntN(len(callers))], arrivals.split()
 			running.Go(func() {
-				results[id] = writeRandomly(t, callers[rand.N(len(callers))], operation{Key: fmt.Sprint(id % keys), ID: id})
+				results[id] = writeRandomly(t, inputs, caller, operation{Key: fmt.Sprint(id % keys), ID: id})
 			})
 		}
 	})
 	for range 6 {
-		time.Sleep(rand.N(10 * time.Second))
-		injectRandomFault(t, cluster, configure)
+		time.Sleep(random.duration(10 * time.Second))
+		injectRandomFault(t, random, cluster, configure)
 	}
 	running.Wait()
 	time.Sleep(3 * time.Minute) // for the writes that are applied late
@@ -174,21 +190,21 @@ func writeDuringFaults(t *testing.T, configure func(*config.Config)) {
 }
 
 // writeRandomly chooses a write's cost, its deadline, the time of its cancellation, and either Call or Start.
-func writeRandomly(t *testing.T, caller statemachine.Starter, o operation) (err error) {
-	ctx, cancel := context.WithTimeout(t.Context(), rand.N(12*time.Second))
+func writeRandomly(t *testing.T, random randomSource, caller statemachine.Starter, o operation) (err error) {
+	ctx, cancel := context.WithTimeout(t.Context(), random.duration(12*time.Second))
 	defer cancel()
-	defer time.AfterFunc(rand.N(30*time.Second), cancel).Stop()
-	o.Cost = rand.N(200 * time.Millisecond)
-	if rand.N(40) == 0 {
+	defer time.AfterFunc(random.duration(30*time.Second), cancel).Stop()
+	o.Cost = random.duration(200 * time.Millisecond)
+	if random.IntN(40) == 0 {
 		o.Cost = 4 * time.Second
 	}
 
 	var got int
-	if rand.N(2) == 0 {
+	if random.IntN(2) == 0 {
 		got, err = appendID.Call(ctx, caller, o)
 	} else {
 		wait := appendID.Start(ctx, caller, o)
-		time.Sleep(rand.N(4 * time.Second))
+		time.Sleep(random.duration(4 * time.Second))
 		got, err = wait(ctx)
 	}
 	if err == nil && got != o.ID {
@@ -198,8 +214,8 @@ func writeRandomly(t *testing.T, caller statemachine.Starter, o operation) (err 
 }
 
 // injectRandomFault restarts one node, or drops some of its packets for a while.
-func injectRandomFault(t *testing.T, cluster *servertest.Cluster, configure func(*config.Config)) {
-	i := rand.N(len(cluster.Members))
+func injectRandomFault(t *testing.T, random randomSource, cluster *servertest.Cluster, configure func(*config.Config)) {
+	i := random.IntN(len(cluster.Members))
 	node := cluster.Members[i].ID
 	filters := []func(memnet.Packet) bool{
 		func(p memnet.Packet) bool { return p.Involves(node) },
@@ -208,13 +224,13 @@ func injectRandomFault(t *testing.T, cluster *servertest.Cluster, configure func
 		func(p memnet.Packet) bool { return p.To == node && !p.IsPeer() },
 	}
 
-	if fault := rand.N(len(filters) + 1); fault < len(filters) {
+	if fault := random.IntN(len(filters) + 1); fault < len(filters) {
 		nettest.Network(t).Drop(filters[fault])
 	} else {
 		cluster.Kill(i)
 		time.Sleep(10 * time.Second)
 		cluster.RestartWith(i, historyService(), configure)
 	}
-	time.Sleep(rand.N(5 * time.Second))
+	time.Sleep(random.duration(5 * time.Second))
 	nettest.Network(t).Drop(nil)
 }
