@@ -90,6 +90,27 @@ func TestStatusReportsTheWritesThatFullDisksReject(t *testing.T) {
 	}
 }
 
+func TestStatusReportsTheWritesThatAnotherGroupRejects(t *testing.T) {
+	for full, want := range map[int]bool{1: false, 2: true} {
+		responses := unshardedResponses(3)
+		for _, a := range responses[1:] {
+			a.Status.Summary.Groups = 2
+			a.Status.Recent = &admin.Recent{Groups: []admin.GroupBrief{{Group: 20, Voters: []uint64{2, 3}}}}
+		}
+		responses[full-1].Status.Disk.Shortage = admin.ShortageNoCommands
+
+		health, verdict, advice := describeStatus(responses, 1)
+		for _, text := range []string{health, verdict, advice} {
+			if strings.Contains(text, "reject") != want {
+				t.Errorf("member %d is full: want rejected writes = %t, got %q", full, want, text)
+			}
+		}
+		if strings.Contains(advice, "--group ID") != want {
+			t.Errorf("member %d is full: want advice that names --group = %t, got %q", full, want, advice)
+		}
+	}
+}
+
 func TestFullWALsOfTheQuorumRejectWrites(t *testing.T) {
 	responses := unshardedResponses(3)
 	for i, want := range []string{"the cluster is available", "the leader is rejecting"} {
