@@ -264,7 +264,7 @@ func eventsOf(responses []Response) []Event {
 		e := &all[i]
 		text := EventText(&e.Event)
 		if e.Kind == "leader_changed" && e.Peer == 0 {
-			text = "leader lost"
+			text = "no leader until the next election" // a planned transfer causes the same event as a failure
 		}
 		same := slices.IndexFunc(events, func(k Event) bool {
 			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < eventMergeWindow
@@ -291,8 +291,6 @@ func isBad(e *admin.Event) bool {
 	case "snapshot_failed", "damage_found", "log_renewed", "group_fenced", "disk_full", "disk_hung", "slow_stage",
 		"group_failed", "replicas_differ", "peer_lost", "peer_refused":
 		return true
-	case "leader_changed":
-		return e.Peer == 0
 	}
 	return false
 }

@@ -138,12 +138,13 @@ func TestEventsOfSeveralNodes(t *testing.T) {
 	}
 }
 
-func TestEventOfALostLeader(t *testing.T) {
+// A leadership transfer causes the same event as a failed leader.
+func TestEventWithoutALeader(t *testing.T) {
 	t.Parallel()
 	responses := three()
 	addRecent(responses, 1).Events = []admin.RecentEvent{{Event: admin.Event{Node: 3, Kind: "leader_changed", Group: 1, Term: 2}}}
-	if e := overview.Of(responses, nil, "").Events[0]; e.Text != "leader lost" || !e.Bad {
-		t.Errorf("event = %+v, want a lost leader", e)
+	if e := overview.Of(responses, nil, "").Events[0]; e.Text != "no leader until the next election" || e.Bad {
+		t.Errorf("event = %+v, want one that reports no leader, and no failure", e)
 	}
 }
 
