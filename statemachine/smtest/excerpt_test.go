@@ -2,6 +2,7 @@ package smtest_test
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"strings"
@@ -60,6 +61,19 @@ func TestReportsShowTheDifferenceBetweenLongValues(t *testing.T) {
 		smtest.Check(r, newBanner, func(*rand.Rand) (statemachine.Request, error) { return apply.With(1) })
 		wantFailure(t, r, "a restart loses state", "äPOSTEDä")
 	})
+}
+
+func TestTableListsNoReasonsThatLookEqual(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1")
+	smtest.OneProcess(t)
+	reasons := []string{padded("A"), padded("B"), "too late"}
+	reject := statemachine.Write("reject", func(_ *desk, _ meta, n int) (string, error) { return "", errors.New(reasons[n]) })
+
+	r := &recorder{TB: t}
+	smtest.Check(r, newDesk, func(rng *rand.Rand) (statemachine.Request, error) { return reject.With(rng.IntN(len(reasons))) })
+	if strings.Count(r.log, `"ERR ää`) != 1 || !strings.Contains(r.log, `"ERR too late"`) {
+		t.Errorf("want one entry for the long reasons and one for the short one, got:\n%s", r.log)
+	}
 }
 
 func TestHistoryShowsTheChangeAndNotAnAddedField(t *testing.T) {

@@ -49,6 +49,7 @@ const reasonsMax = 4
 
 func (r *reasons) add(key, example string) {
 	r.total++
+	key, example = excerpt(key, "", 150), excerpt(example, "", 150) // errors that differ only after the cut are one reason
 	if i := slices.IndexFunc(r.list, func(one reason) bool { return one.key == key }); i >= 0 {
 		r.list[i].times++
 	} else if len(r.list) < reasonsMax {
@@ -60,7 +61,7 @@ func (r reasons) String() string {
 	var parts []string
 	others := r.total
 	for _, one := range r.list {
-		parts, others = append(parts, fmt.Sprintf("%d %q", one.times, excerpt(one.example, "", 150))), others-one.times
+		parts, others = append(parts, fmt.Sprintf("%d %q", one.times, one.example)), others-one.times
 	}
 	if others > 0 {
 		parts = append(parts, fmt.Sprintf("%d others", others))
