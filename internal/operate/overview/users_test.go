@@ -2,6 +2,7 @@ package overview_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/overview"
@@ -29,6 +30,25 @@ func TestWarningsNameMembersWithDifferentUsers(t *testing.T) {
 		}
 		if err := overview.Verdict(rows); !slices.Equal(got, test.want) || err != nil {
 			t.Errorf("%s: warnings for %q and verdict %v, want %q and no verdict", name, got, err, test.want)
+		}
+	}
+}
+
+func TestWarningNamesAMemberWithoutAuthentication(t *testing.T) {
+	for fingerprints, wantCount := range map[[3]string]int{{"a", "a", "none"}: 1, {"none", "", "none"}: 0} {
+		responses := three()
+		for i, fingerprint := range fingerprints {
+			responses[i].Status.UsersFingerprint = fingerprint
+		}
+
+		list := overview.Warnings(overview.Rows(responses, 1))
+		if len(list) != wantCount {
+			t.Errorf("%q: warnings = %v, want %d", fingerprints, list, wantCount)
+		}
+		for _, w := range list {
+			if overview.IDs(w.Members) != "3" || !strings.Contains(w.Text, "access.users") {
+				t.Errorf("%q: warning = %v, want one that tells member 3 to set access.users", fingerprints, w)
+			}
 		}
 	}
 }
