@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -36,23 +35,24 @@ func (c *testCluster) writeTwiceTheVolume() {
 			c.t.Fatal(err)
 		}
 		time.Sleep(200 * time.Millisecond) // virtual; the pace of the load
-		for id := range c.nodes {
-			if used := node.FilesSize(filepath.Join(c.nodeOptions(id).Dir, "wal")); used > smallVolume {
-				c.t.Fatalf("the WAL of node %d has %d bytes, more than its volume", id, used)
+		for id, n := range c.nodes {
+			// The WAL also needs its ballast and the next segment. It prepares further segments only if they fit.
+			if used := (n.LogStats().Segments + 2) * segmentBytes; used >= smallVolume {
+				c.t.Fatalf("the WAL of node %d needs over %d bytes, more than its volume", id, used)
 			}
 		}
 	}
 }
 
-// wantWALWarning checks the warning and the level of all nodes, after some virtual time.
-func (c *testCluster) wantWALWarning(after time.Duration, want node.DiskShortage) {
+// wantWALWarning checks the warning of all nodes after some virtual time. Their shortage level must not depend on it.
+func (c *testCluster) wantWALWarning(after time.Duration, want bool) {
 	c.t.Helper()
 	time.Sleep(after)
 	synctest.Wait()
 	for id, n := range c.nodes {
 		warning := private.Of(n).WALVolumeWarning()
-		if n.DiskShortage() != want || (warning != "") != (want == node.DiskLow) {
-			c.t.Errorf("node %d: shortage = %v, warning = %q; want %v", id, n.DiskShortage(), warning, want)
+		if n.DiskShortage() != node.DiskOK || (warning != "") != want {
+			c.t.Errorf("node %d: shortage = %v, warning = %q; want no shortage, and a warning = %t", id, n.DiskShortage(), warning, want)
 		}
 	}
 }
@@ -67,13 +67,13 @@ func TestSmallWALVolumeIsCompactedEarly(t *testing.T) {
 				var size atomic.Int64
 				size.Store(smallVolume)
 				c := newWALVolumeCluster(t, 3, &size, start)
-				c.wantWALWarning(2*time.Second, node.DiskOK)
+				c.wantWALWarning(2*time.Second, false)
 
 				c.writeTwiceTheVolume()
-				c.wantWALWarning(5*time.Second, node.DiskLow)
+				c.wantWALWarning(5*time.Second, true)
 
 				size.Store(4 * smallVolume)
-				c.wantWALWarning(2*time.Second, node.DiskOK)
+				c.wantWALWarning(2*time.Second, false)
 			})
 		})
 	}
@@ -85,7 +85,7 @@ func TestWALVolumeWithoutFreeSpaceRejectsNothingUntilTheWALIsFull(t *testing.T) 
 		size.Store(1)
 		c := newWALVolumeCluster(t, 3, &size, (*testCluster).start)
 		c.writeTwiceTheVolume()
-		c.wantWALWarning(2*time.Second, node.DiskLow)
+		c.wantWALWarning(2*time.Second, true)
 	})
 }
 
@@ -96,7 +96,28 @@ func TestWALVolumeWarningEndsAfterTheLoad(t *testing.T) {
 		c := newWALVolumeCluster(t, 1, &size, (*testCluster).start)
 		c.writeTwiceTheVolume()
 		c.addAndSnapshot(1, 1)
-		c.wantWALWarning(time.Minute, node.DiskLow)
-		c.wantWALWarning(10*time.Minute, node.DiskOK)
+		c.wantWALWarning(time.Minute, true)
+		c.wantWALWarning(10*time.Minute, false)
+	})
+}
+
+func TestSmallWALVolumeKeepsTheOlderSnapshot(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var size atomic.Int64
+		size.Store(1)
+		c := newWALVolumeCluster(t, 1, &size, (*testCluster).start)
+		c.writeTwiceTheVolume()
+		c.addAndSnapshot(1, 5)
+		c.addAndSnapshot(1, 8)
+		c.wantWALWarning(5*time.Second, true)
+		c.stop(1)
+
+		files := c.snapshotFiles(1, firstGroup)
+		if len(files) != 2 {
+			t.Fatalf("snapshots = %v, want two", files)
+		}
+		flipMiddle(t, files[1])
+		c.start(1)
+		c.ready()
 	})
 }

@@ -110,7 +110,7 @@ func (g *Group) dropFallback(u *usage) {
 		if index := d.Applier.PersistedIndex(); u.needsSnapshots() && first <= index {
 			d.ReclaimSpace(index)
 		}
-	case newest != nil:
+	case newest != nil && d.Node.Disk.Shortage() >= drive.Tight: // not for the sake of the WAL's own volume
 		hasFallback := first <= newest.Index || len(d.Snapshots.Store.List()) > 1
 		if hasFallback && (g.verified == newest.Index || g.host.Verify(newest.Index)) {
 			g.verified = newest.Index

@@ -23,7 +23,7 @@ type Disk struct {
 	SmallLogBytes atomic.Int64
 	// Reserved is set while only the reserve is left, even if a release or a restart lets commands use a part of it.
 	Reserved atomic.Bool
-	// WALVolumeTight is set while the WAL has its own file system, and that is low on space. The Shortage is then at least Tight.
+	// WALVolumeTight is set while the WAL has its own file system, and that is low on space. It does not raise the Shortage.
 	WALVolumeTight atomic.Bool
 
 	// Exhausted and Limit are set together with the Shortage.
