@@ -5,10 +5,14 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // strictSum is a sum whose Restore rejects the total 13.
@@ -57,7 +61,7 @@ func (c *testCluster) startStrict(id uint64, machine *strictSum) (kinds []node.E
 
 func (c *testCluster) wantRestoreWarning(id uint64, when string, want bool) {
 	c.t.Helper()
-	text := private.Of(c.groups[id]).RestoreWarning()
+	text := private.Of(c.nodes[id]).RestoreWarning()
 	if (text != "") != want || strings.Contains(text, "unlucky total") != want {
 		c.t.Errorf("%s: RestoreWarning() = %q, want a warning with the error = %t", when, text, want)
 	}
@@ -130,5 +134,55 @@ func TestCorruptSnapshotIsNotBlamedOnRestore(t *testing.T) {
 			t.Errorf("events = %v, want corruption", kinds)
 		}
 		c.wantRestoreWarning(1, "after a bit flip", false)
+	})
+}
+
+func TestStartErrorSaysThatRestoreRejectedAllSnapshots(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		c.addAndSnapshot(1, 13)
+		c.addAndSnapshot(1, 0)
+		c.stop(1)
+
+		const want = `unlucky total (Restore rejected an intact snapshot: see "Restore rejected a snapshot" in docs/state-warnings.md)`
+		if _, err := c.open(1).StartGroup(1, new(strictSum)); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("StartGroup = %v, want an error that ends with %s", err, want)
+		}
+	})
+}
+
+func TestGroupThatCannotStartHasTheRestoreWarning(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var isFixed atomic.Bool
+		c := newTestCluster(t, 1, func(o *node.Options) {
+			o.Machines = func(uint64) (statemachine.Machine, error) {
+				if isFixed.Load() {
+					return new(sum), nil
+				}
+				return new(strictSum), nil
+			}
+		})
+		c.ready()
+		if err := c.nodes[1].CreateGroup(background(t), 5); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(5, true)
+		c.groups[1] = c.nodes[1].Group(5)
+		c.ready()
+		c.addAndSnapshot(1, 13)
+		c.stop(1)
+
+		c.start(1)
+		c.ready()
+		synctest.Wait()
+		if c.nodes[1].StartErrors()[5] == nil {
+			t.Fatal("group 5 has no start error")
+		}
+		c.wantRestoreWarning(1, "while the group cannot start", true)
+
+		isFixed.Store(true)
+		time.Sleep(time.Minute) // virtual; the node retries the start
+		c.wantRestoreWarning(1, "after the group has started", false)
 	})
 }

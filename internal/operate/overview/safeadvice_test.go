@@ -2,12 +2,14 @@ package overview_test
 
 import (
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // With unreachable members or several simultaneous faults, otherwise correct advice can lose data or the quorum.
@@ -93,6 +95,10 @@ func TestAdviceIsSafeUnderCombinedFaults(t *testing.T) {
 			lossyMajority(a)
 			a[2].Status.State, a[2].Status.Groups[0].Role, a[2].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
 		}, "[service-stopped] ... keep a copy ... Restart the node ... [members-differ]", "still serving"},
+		{"Restore has rejected the leader's snapshot", 1, func(a []overview.Response) {
+			g := &a[2].Status.Groups[0]
+			a[2].Status.State, g.Role, g.Failed = admin.StateNotReady, "failed", drive.Rejection{Err: io.EOF}.Error()
+		}, "[service-stopped] ... Fix Restore before another member restarts", "Restart the node"},
 		{"no majority agrees, and a member is down", 1, func(a []overview.Response) { diverge(a, 1, 2); setDown(a, 3) },
 			"Only if its data is lost, keep a copy ... empty ... [members-differ]", "still serving"},
 		{"the primary site returns after a failover", 1, func(a []overview.Response) {

@@ -54,8 +54,25 @@ func TestOnlyErrorsOfTheUserRestoreAreRecorded(t *testing.T) {
 		d.Snapshots.Store = streamStore{Reader: test.stream, meta: snap.Meta{Group: 1, Index: 7, Term: 1, ConfState: members}}
 
 		err := d.Applier.loadSnapshot(7)
-		if text := d.Snapshots.Rejection.Load(); err == nil || (text == "rejected") != test.want || (text == nil) == test.want {
-			t.Errorf("%s: loadSnapshot = %v, Rejection = %v; want an error, recorded = %t", name, err, text, test.want)
+		recorded := d.Snapshots.Rejection.Load()
+		if err == nil || errors.As(err, new(Rejection)) != test.want || (recorded != nil) != test.want {
+			t.Errorf("%s: loadSnapshot = %v, Rejection = %v; want an error, recorded = %t", name, err, recorded, test.want)
+		}
+	}
+}
+
+func TestRejectionLastsUntilTheNewestRejectedSnapshotIsLoaded(t *testing.T) {
+	_, d := newFake(t, 1)
+	d.HasUserRestore = true
+	rejected := errors.New("rejected")
+
+	for _, step := range []struct {
+		index     uint64
+		err, want error
+	}{{30, rejected, rejected}, {10, rejected, rejected}, {20, nil, rejected}, {30, nil, nil}} {
+		_ = d.Snapshots.recordRestore(step.index, step.err)
+		if got := d.Snapshots.Rejection.Load().(Rejection).Err; !errors.Is(got, step.want) {
+			t.Errorf("after snapshot %d: the recorded error is %v, want %v", step.index, got, step.want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestRejectedSnapshotWarnsUntilRestoreIsFixed(t *testing.T) {
 	if !warning.MatchString(d.shown) {
 		t.Errorf("status does not match %q:\n%s", warning, d.shown)
 	}
-	if _, metrics := n.Get("/metrics"); !strings.Contains(string(metrics), `connect_raft_snapshot_rejected{group="1"} 1`) {
+	if _, metrics := n.Get("/metrics"); !strings.Contains(string(metrics), "\nconnect_raft_snapshot_rejected 1\n") {
 		t.Error("connect_raft_snapshot_rejected is not 1")
 	}
 
