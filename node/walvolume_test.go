@@ -104,11 +104,17 @@ func TestWALVolumeWarningEndsAfterTheLoad(t *testing.T) {
 func TestSmallWALVolumeKeepsTheOlderSnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var size atomic.Int64
-		size.Store(1)
+		size.Store(4 * smallVolume)
 		c := newWALVolumeCluster(t, 1, &size, (*testCluster).start)
-		c.writeTwiceTheVolume()
 		c.addAndSnapshot(1, 5)
+		for range smallVolume / largeCommand { // removing the older snapshot would free these entries
+			if _, err := c.groups[1].Propose(background(t), make([]byte, largeCommand)); err != nil {
+				t.Fatal(err)
+			}
+		}
 		c.addAndSnapshot(1, 8)
+
+		size.Store(smallVolume)
 		c.wantWALWarning(5*time.Second, true)
 		c.stop(1)
 
