@@ -56,8 +56,8 @@ var mutants = []struct {
 	{"a rejected retry hides an unknown outcome", "../../../server/internal/request/backend/TestRejectedRetryKeepsAnUnknownOutcome",
 		[]mutanttest.Edit{{"../../../server/internal/request/backend/retry.go", "case uncertain != nil:", "case uncertain != nil && false:"}}},
 	{"a moved write counts as not sent", "../../../client/TestMovedWriteIsAppliedOnce",
-		[]mutanttest.Edit{{"../../../client/call.go", "unsent := errors.Is(err, errNotSent)",
-			"_, wasMoved := errors.AsType[movedTo](err)\nunsent := wasMoved || errors.Is(err, errNotSent)"}}},
+		[]mutanttest.Edit{{"../../../client/call.go", "return a.failed(err, mayBeApplied(reply, err))",
+			"_, wasMoved := errors.AsType[movedTo](err)\nreturn a.failed(err, !wasMoved && mayBeApplied(reply, err))"}}},
 	{"a write's term is checked only at admission", "../../../server/TestClientHistories", []mutanttest.Edit{
 		{"../drive/call.go", "Check(c *Call, command bool) error {", "Check(c *Call, command bool) error {\n" +
 			"if c.Term != 0 && (c.hasStaleTerm() || !g.IsLeader()) { return &NotLeaderError{} }"},
