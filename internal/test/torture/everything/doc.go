@@ -1,3 +1,3 @@
-// Package everything tests all features in combination, on real processes. It contains only tests; see "Everything on" in
+// Package everything tests all features in combination, on real processes. It contains only tests; see "All features together" in
 // docs/internals/testing.md.
 package everything
