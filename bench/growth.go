@@ -16,7 +16,7 @@ func growthKeys() []int { return []int{100_000, 1_000_000, 10_000_000} }
 // growth measures the README's state machine at each number of keys, under steady load, across a snapshot and across a restart.
 func growth(chosen []system, keys []int) *study {
 	// The steady load is longer than usual, because a large heap is collected rarely.
-	s := &study{name: "growth", durationFactor: 2,
+	s := &study{name: "growth", durationFactor: 4,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"growth": r.Growth()} }}
 	variants := []struct{ selectedBy, name, title string }{
 		{"connect-typed", "connect-gomap", "Connect, Go map"},

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -56,11 +55,14 @@ func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, 
 	if err := build(ctx, jobs, binDir); err != nil {
 		return nil, err
 	}
+	measure := func(ctx context.Context, j *job, duration time.Duration, slot int) ([]report.Run, error) {
+		return j.measure(ctx, duration, binDir, filepath.Join(directory, fmt.Sprint("data", slot)), o.profiles)
+	}
 	results := make(map[*study]*report.Report)
 	var failures error
 	for _, s := range o.studies {
 		start := time.Now()
-		r, err := o.measureStudy(ctx, s, info, binDir, filepath.Join(directory, "data"))
+		r, err := o.measureStudy(ctx, s, info, measure)
 		if err != nil {
 			return results, err
 		}
@@ -73,32 +75,14 @@ func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, 
 	return results, failures
 }
 
-// measureStudy runs every job, and saves the results after each repetition. The systems alternate, so that background noise
-// affects them equally.
-func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info, binDir, directory string) (*report.Report, error) {
-	repetitions := int(math.Ceil(float64(o.repetitions) * cmp.Or(s.repetitionFactor, 1)))
-	duration := time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1))
-	r := s.report(duration)
+// measureStudy runs every job, and saves the results after each repetition. If they are saved, it then repeats the jobs of the
+// README's table until that has enough runs.
+func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info, measure measureFunc) (*report.Report, error) {
+	r := s.report(time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1)))
 	r.Machine = *info
-	var mu sync.Mutex // guards r
-	for i := range repetitions {
-		var running errgroup.Group
-		running.SetLimit(max(1, s.concurrency))
-		for offset := range s.jobs { // rotate which system goes first
-			j := &s.jobs[(i+offset)%len(s.jobs)]
-			running.Go(func() error {
-				runs, err := j.measure(ctx, duration, binDir, fmt.Sprint(directory, offset), o.profiles)
-				mu.Lock()
-				defer mu.Unlock()
-				if err != nil && ctx.Err() == nil { // the other runs are still valid
-					r.Excluded = append(r.Excluded, fmt.Sprintf("%s, run %d: %v", j.title(), i+1, err))
-					fmt.Fprintln(os.Stderr, "left out:", r.Excluded[len(r.Excluded)-1])
-				}
-				r.Runs = append(r.Runs, runs...)
-				return ctx.Err()
-			})
-		}
-		if err := running.Wait(); err != nil {
+	repetitions := s.repetitions(o.repetitions)
+	for r.Repetitions < repetitions {
+		if err := s.repeat(ctx, s.jobs, r.Repetitions+1, r, measure); err != nil {
 			return nil, err
 		}
 		r.Repetitions++
@@ -106,7 +90,49 @@ func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info
 			return nil, err
 		}
 	}
+
+	if o.out == "" || repetitions == 1 {
+		return r, nil
+	}
+	for repetition := repetitions + 1; repetition <= maxHeadlineRepetitions; repetition++ {
+		jobs := s.headlineJobs(r)
+		if len(jobs) == 0 {
+			break
+		}
+		if err := errors.Join(s.repeat(ctx, jobs, repetition, r, measure), o.save(s, r)); err != nil {
+			return nil, err
+		}
+	}
 	return r, nil
+}
+
+// measureFunc runs a job once. slot distinguishes the jobs of one repetition, which may run concurrently.
+type measureFunc func(ctx context.Context, j *job, duration time.Duration, slot int) ([]report.Run, error)
+
+// repeat runs each job once, and adds the results to r. The systems alternate, so that background noise affects them equally.
+func (s *study) repeat(ctx context.Context, jobs []job, repetition int, r *report.Report, measure measureFunc) error {
+	duration := time.Duration(r.Seconds * float64(time.Second))
+	var mu sync.Mutex // guards r
+	var running errgroup.Group
+	running.SetLimit(max(1, s.concurrency))
+	for offset := range jobs { // rotate which system goes first
+		j := &jobs[(repetition-1+offset)%len(jobs)]
+		running.Go(func() error {
+			runs, err := measure(ctx, j, duration, offset)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil && ctx.Err() == nil { // the other runs are still valid
+				r.Excluded = append(r.Excluded, fmt.Sprintf("%s, run %d: %v", j.title(), repetition, err))
+				fmt.Fprintln(os.Stderr, "left out:", r.Excluded[len(r.Excluded)-1])
+			}
+			for _, run := range runs {
+				run.Repetition = repetition
+				r.Runs = append(r.Runs, run)
+			}
+			return ctx.Err()
+		})
+	}
+	return running.Wait()
 }
 
 func build(ctx context.Context, jobs []job, binDir string) error {

@@ -20,6 +20,14 @@ func (o *options) checkPublishable(info *machine.Info) error {
 	return nil
 }
 
+// checkRuns rejects -update if a figure would come from a single run, whose tail latency may not be reproducible.
+func (o *options) checkRuns(s *study, r *report.Report) error {
+	if fewest, _ := r.RunCounts(); len(o.pages) > 0 && fewest == 1 {
+		return fmt.Errorf("-update: a row of %s has a single run; measure that study again, or omit -update", studyFlag(s.name))
+	}
+	return nil
+}
+
 // save writes a study's results as JSON, if there is an output directory.
 func (o *options) save(s *study, r *report.Report) error {
 	if o.out == "" {
@@ -42,7 +50,11 @@ func (o *options) load() (map[*study]*report.Report, error) {
 			failures = errors.Join(failures, err)
 			continue
 		}
-		if err := o.checkPublishable(&r.Machine); err != nil {
+		if r.Study != s.name {
+			return nil, fmt.Errorf("-from: %s has the results of %s, but the selected study is %s", file, studyFlag(r.Study),
+				studyFlag(s.name))
+		}
+		if err := errors.Join(o.checkPublishable(&r.Machine), o.checkRuns(s, r)); err != nil {
 			return nil, err
 		}
 		results[s] = r
@@ -53,6 +65,12 @@ func (o *options) load() (map[*study]*report.Report, error) {
 
 // publish prints the tables, or writes them into the pages.
 func (o *options) publish(results map[*study]*report.Report) error {
+	for s, r := range results {
+		if err := o.checkRuns(s, r); err != nil {
+			return err
+		}
+	}
+
 	for s, r := range results {
 		if o.out == "" || s.draw == nil {
 			continue
@@ -76,6 +94,11 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			return err
+		}
+		if report.Section(string(text), "headlines") != "" {
+			if err := o.checkHeadlines(results); err != nil {
+				return fmt.Errorf("%s: %w", page, err)
+			}
 		}
 		environment := report.Section(string(text), "environment")
 		if err := o.sections(results, filepath.ToSlash(charts), environment).Update(page); err != nil {
@@ -110,9 +133,7 @@ func (o *options) sections(results map[*study]*report.Report, charts, environmen
 		all[s.name] = header + "\n" + all[s.name]
 	}
 
-	figures, hasNewFigures := o.latest("figures", results)
-	delayed, hasNewDelays := o.latest("delays", results)
-	if figures != nil && (hasNewFigures || hasNewDelays) {
+	if figures, delayed := o.headlineSources(results); figures != nil {
 		all["headlines"] = figures.Headlines(comparisons(delayed), charts+"/"+report.HeadlineChart)
 	}
 	return all

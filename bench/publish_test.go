@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ func TestPublishSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := filepath.Join(directory, "benchmarks.md")
-	o := &options{all: true, studies: allStudies(systems(), 10, "", growthKeys()), out: directory, from: directory, pages: []string{page}}
+	o := &options{all: true, studies: allStudies(systems(), publishedSizes(), "", growthKeys()), out: directory, from: directory, pages: []string{page}}
 	processor := "Abacus"
 	save := func(s *study, commit string) {
 		r := s.report(time.Second)
@@ -121,11 +123,79 @@ func TestHeadlinesCombineStudies(t *testing.T) {
 // uniformReport returns results in which every system has the same throughput in every row.
 func uniformReport(s *study, perSecond float64) *report.Report {
 	r := s.report(time.Second)
-	for _, system := range r.Systems {
-		for _, row := range r.Rows {
-			outcome := trial.Outcome{Row: row.Name, Result: &load.Result{PerSecond: perSecond}}
-			r.Runs = append(r.Runs, report.Run{System: system.Name, Outcome: outcome})
+	for r.Repetitions < report.HeadlineRuns {
+		r.Repetitions++
+		for _, system := range r.Systems {
+			for _, row := range r.Rows {
+				outcome := trial.Outcome{Row: row.Name, Result: &load.Result{PerSecond: perSecond}}
+				r.Runs = append(r.Runs, report.Run{System: system.Name, Repetition: r.Repetitions, Outcome: outcome})
+			}
 		}
 	}
 	return r
+}
+
+// Rejected results change neither the page nor the saved results.
+func TestPublishRejects(t *testing.T) {
+	figures, watching := comparison(systems()), watches()
+	truncated := func(s *study, repetitions int) *report.Report {
+		r := uniformReport(s, 777)
+		r.Runs = slices.DeleteFunc(r.Runs, func(run report.Run) bool { return run.Repetition > repetitions })
+		return r
+	}
+	unnamed := uniformReport(watching, 777)
+	unnamed.Study = ""
+	rounds := truncated(watching, 1)
+	rounds.Runs = slices.Repeat(rounds.Runs, 3)
+
+	for _, test := range []struct {
+		name, file, page, want string
+		selected               *study
+		results                *report.Report
+	}{
+		{"another study", "figures.json", "docs/benchmarks.md", "results of -watch", figures, uniformReport(watching, 777)},
+		{"another study's older file", "following.json", "docs/benchmarks.md", "results of -watch", figures, unnamed},
+		{"three rounds of one run", "a.json", "docs/benchmarks.md", "a single run", watching, rounds},
+		{"six runs for the README", "a.json", "README.md", "has 6 runs, and needs 7", figures, truncated(figures, 6)},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			before, err := os.ReadFile(filepath.Join("..", test.page))
+			if err != nil {
+				t.Fatal(err)
+			}
+			page, from := filepath.Join(t.TempDir(), "page.md"), filepath.Join(t.TempDir(), test.file)
+			test.results.Machine.Commit = "c0ffee"
+			if err := errors.Join(os.WriteFile(page, before, 0o600), test.results.Write(from)); err != nil {
+				t.Fatal(err)
+			}
+
+			o := &options{studies: []*study{test.selected}, from: from, out: t.TempDir(), pages: []string{page}}
+			if err := o.run(t.Context()); err == nil || !strings.Contains(err.Error(), test.want) {
+				t.Errorf("run() = %v, want an error with %q", err, test.want)
+			}
+			if after, err := os.ReadFile(page); err != nil || string(after) != string(before) {
+				t.Errorf("the page has changed, or is unreadable: %v", err)
+			}
+			isValidForManual := test.page == "README.md"
+			if saved, _ := os.ReadDir(o.out); len(saved) > 0 && !isValidForManual {
+				t.Errorf("run() has written %v", saved)
+			}
+		})
+	}
+}
+
+// Every committed file belongs to its study, and can be rendered.
+func TestRenderCommittedResults(t *testing.T) {
+	o := &options{studies: allStudies(systems(), publishedSizes(), "", growthKeys()), from: "../docs/benchmarks"}
+	results, err := o.load()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	sections := o.sections(results, "", "")
+	for _, s := range o.studies {
+		if !strings.Contains(sections[s.name], "\n|---|") {
+			t.Errorf("%s has no table:\n%s", s.name, sections[s.name])
+		}
+	}
 }

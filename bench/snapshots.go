@@ -13,7 +13,7 @@ import (
 // snapshot.bytes, and the size of the state, which docs/configuration.md advises.
 func snapshots(gigabytes float64) *study {
 	const valueBytes, writesPerSecond = 4000, 5000
-	s := &study{name: "snapshots", repetitionFactor: 1.0 / 3,
+	s := &study{name: "snapshots",
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"snapshots": r.Snapshots()} }}
 	plan := load.Plan{Clients: 64, Depth: 1, Rate: writesPerSecond, Keys: int(gigabytes * 1e9 / valueBytes), ValueBytes: valueBytes}
 

@@ -7,7 +7,7 @@ import (
 
 // storage measures one node with an on-disk state of the given size, and with a tenth of it.
 func storage(gigabytes float64) *study {
-	s := &study{name: "storage", repetitionFactor: 1.0 / 3, durationFactor: 2,
+	s := &study{name: "storage", durationFactor: 2,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"storage": r.Storage()} }}
 	node := system{System: report.System{Name: report.Connect, Title: "Connect", Kind: "one node"}, binary: "storage"}
 	for _, size := range []float64{gigabytes / 10, gigabytes} {

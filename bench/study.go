@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,10 +27,26 @@ type study struct {
 	draw func(r *report.Report, directory string) error
 }
 
+// stateSizes are in gigabytes. The storage study uses large, and the disk and snapshots studies use small.
+type stateSizes struct{ small, large float64 }
+
+// publishedSizes returns the sizes that the documentation shows.
+func publishedSizes() stateSizes { return stateSizes{small: 1, large: 5} }
+
 // allStudies lists the most important studies first, in case the run is interrupted.
-func allStudies(chosen []system, gigabytes float64, baseline string, keys []int) []*study {
+func allStudies(chosen []system, sizes stateSizes, baseline string, keys []int) []*study {
 	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
-		growth(chosen, keys), snapshots(gigabytes / 10), storage(gigabytes), disk(chosen, gigabytes/10, baseline)}
+		growth(chosen, keys), snapshots(sizes.small), storage(sizes.large), disk(chosen, sizes.small, baseline)}
+}
+
+// repetitions returns how often the whole study runs, given the value of -repetitions.
+func (s *study) repetitions(requested int) int {
+	return int(math.Ceil(float64(requested) * cmp.Or(s.repetitionFactor, 1)))
+}
+
+// studyFlag returns the flag that selects the study with this name.
+func studyFlag(name string) string {
+	return "-" + cmp.Or(map[string]string{"figures": "compare", "following": "watch"}[name], name)
 }
 
 // job is a list of workloads that run on one system, starting from an empty data directory.
@@ -79,7 +97,7 @@ func (s *study) filterRows(names *regexp.Regexp) error {
 
 // report returns an empty report that lists the study's systems and rows.
 func (s *study) report(duration time.Duration) *report.Report {
-	r := &report.Report{Seconds: duration.Seconds()}
+	r := &report.Report{Study: s.name, Seconds: duration.Seconds()}
 	for _, j := range s.jobs {
 		if !slices.Contains(r.Systems, j.System) {
 			r.Systems = append(r.Systems, j.System)

@@ -8,7 +8,7 @@ import (
 
 // Row names identify the outcomes, so they must be unique.
 func TestStudyRowNamesAreUnique(t *testing.T) {
-	for _, s := range allStudies(systems(), 10, "main", growthKeys()) {
+	for _, s := range allStudies(systems(), publishedSizes(), "main", growthKeys()) {
 		seen := make(map[[2]string]bool)
 		for _, job := range s.jobs {
 			for _, row := range job.rows {

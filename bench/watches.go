@@ -18,7 +18,6 @@ func watches() *study {
 			setup("1,000 answers, a writer of other keys", "-keys=1000", "-writer"),
 			setup("1 answer", "-keys=1"),
 		},
-		repetitionFactor: 1.0 / 3, // Each run has three rounds.
-		render:           func(r *report.Report, _ string) report.Sections { return report.Sections{"following": r.Watches()} },
+		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"following": r.Watches()} },
 	}
 }

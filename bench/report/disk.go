@@ -35,7 +35,8 @@ func (r *Report) Disk(writes string) string {
 		fmt.Fprintf(b, " %s |", system.Title)
 		if s, ok := r.summary(system.Name, writes); ok {
 			set(writes+": per second", system.Name, thousands(s.perSecond))
-			set(writes+": p99, in ms", system.Name, digits(s.p99))
+			p99 := r.values(system.Name, writes, func(run Run) float64 { return run.Writes.P99 })
+			set(writes+": p99, in ms", system.Name, medianAndRange(p99, digits))
 		}
 	}
 	fmt.Fprintf(b, "\n|---|%s\n", strings.Repeat("---|", len(r.Systems)))

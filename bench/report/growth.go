@@ -8,11 +8,7 @@ import (
 // Growth returns a table for each size, with a line for each metric and a column for each system.
 func (r *Report) Growth() string {
 	b := new(strings.Builder)
-	caption := r.medianOf("run")
-	if r.Repetitions > 1 {
-		caption += ", and the range in parentheses"
-	}
-	fmt.Fprintf(b, "%s. The steady load lasts %v s.\n%s", caption, r.Seconds, r.excludedRuns())
+	fmt.Fprintf(b, "%s. The steady load lasts %v s.\n%s", r.medianAndRangeOfRuns(), r.Seconds, r.excludedRuns())
 	if len(r.Runs) == 0 {
 		return b.String()
 	}

@@ -3,8 +3,12 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
+
+// HeadlineRuns is the minimum number of repetitions behind a ratio in the README's table.
+const HeadlineRuns = 7
 
 // Comparison compares Connect with another system in one row.
 type Comparison struct {
@@ -18,27 +22,65 @@ type Comparison struct {
 	Difference string
 }
 
+// PairedRatios returns Connect's throughput divided by the other system's, for each repetition that has measured both.
+func (r *Report) PairedRatios(c Comparison) (ratios []float64) {
+	source := cmp.Or(c.Source, r)
+	for _, ours := range source.Runs {
+		if ours.System != c.Connect || ours.Row != c.Row {
+			continue
+		}
+		for _, theirs := range source.Runs {
+			isCounterpart := theirs.System == c.Other && theirs.Row == c.Row && theirs.Repetition == ours.Repetition
+			if isCounterpart && theirs.PerSecond > 0 {
+				ratios = append(ratios, ours.PerSecond/theirs.PerSecond)
+			}
+		}
+	}
+	return ratios
+}
+
 // Headlines renders the summary for the README: a table of the comparisons, and a link to the chart.
 func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	b := new(strings.Builder)
 	f := &r.Machine
-	b.WriteString("| requests per second (p50 / p99 in ms) | Connect | compared with | ratio | what differs |\n|---|---|---|---|---|\n")
+	b.WriteString("| requests per second (p50 / p99 in ms) | Connect | compared with | ratio (range) | what differs |\n|---|---|---|---|---|\n")
+	var runs []int
 	for _, c := range comparisons {
-		source := cmp.Or(c.Source, r)
-		ours, measured := source.summary(c.Connect, c.Row)
-		theirs, compared := source.summary(c.Other, c.Row)
-		if !measured || !compared || theirs.perSecond == 0 {
+		ratios := r.PairedRatios(c)
+		if len(ratios) == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, ours.cell(), source.title(c.Other),
-			theirs.cell(), ours.perSecond/theirs.perSecond, c.Difference)
+		runs = append(runs, len(ratios))
+
+		source := cmp.Or(c.Source, r)
+		ours, _ := source.summary(c.Connect, c.Row)
+		theirs, _ := source.summary(c.Other, c.Row)
+		fmt.Fprintf(b, "| %s | %s | %s: %s | %s | %s |\n", c.Workload, ours.cell(), source.title(c.Other), theirs.cell(),
+			ratioCell(ratios), c.Difference)
 	}
+
 	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
 	b.WriteString("Every system fsyncs before it acknowledges a write. ")
 	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"))
-	b.WriteString(r.caption())
+	if len(runs) > 0 {
+		fmt.Fprintf(b, "The median of %s of %v s. Ratios are the median and the range of each run's own ratio.\n",
+			Count(slices.Min(runs), "alternating run"), r.Seconds)
+	}
 	return b.String()
+}
+
+// ratioCell formats the median and the range. A range that includes 1 does not show which system is faster.
+func ratioCell(ratios []float64) string {
+	ratio, lowest, highest := median(ratios), slices.Min(ratios), slices.Max(ratios)
+	switch {
+	case lowest <= 1 && highest >= 1:
+		return fmt.Sprintf("about equal (%.2f–%.2f)", lowest, highest)
+	case lowest < 1.1: // One decimal could round a bound to 1.
+		return fmt.Sprintf("× %.2f (%.2f–%.2f)", ratio, lowest, highest)
+	default:
+		return fmt.Sprintf("× %.1f (%.1f–%.1f)", ratio, lowest, highest)
+	}
 }
 
 func (r *Report) title(system string) string {

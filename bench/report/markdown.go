@@ -92,10 +92,21 @@ func (r *Report) Conditions() string {
 
 // medianOf describes the repetitions behind a figure. The noun names one of them.
 func (r *Report) medianOf(noun string) string {
+	if _, most := r.RunCounts(); most > r.Repetitions {
+		return fmt.Sprintf("The median of %d to %s", r.Repetitions, Count(most, noun))
+	}
 	if r.Repetitions == 1 {
 		return "One " + noun
 	}
 	return "The median of " + Count(r.Repetitions, noun)
+}
+
+// medianAndRangeOfRuns describes the cells that medianAndRange formats.
+func (r *Report) medianAndRangeOfRuns() string {
+	if r.Repetitions == 1 {
+		return r.medianOf("run")
+	}
+	return r.medianOf("run") + ", and the range in parentheses"
 }
 
 // caption describes the number, duration and variation of the runs.

@@ -2,10 +2,13 @@
 package report
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/trial"
@@ -27,16 +30,17 @@ type System struct {
 
 // Report holds all results of one study.
 type Report struct {
+	Study       string       `json:"study,omitempty"`
 	Machine     machine.Info `json:"facts"`
-	Seconds     float64      `json:"seconds"` // duration of one run of a row
-	Repetitions int          `json:"repetitions"`
+	Seconds     float64      `json:"seconds"`     // duration of one run of a row
+	Repetitions int          `json:"repetitions"` // of the whole study; the README's rows may have more
 	Systems     []System     `json:"systems"`
 	Rows        []trial.Row  `json:"rows"`
 	Runs        []Run        `json:"runs"`
 	Excluded    []string     `json:"left_out,omitempty"` // error messages of failed runs
 }
 
-// Read loads a report from a JSON file.
+// Read loads a report from a JSON file. If the file does not name its study, the file's name does.
 func Read(path string) (*Report, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -46,7 +50,39 @@ func Read(path string) (*Report, error) {
 	if err := json.Unmarshal(data, r); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
+	r.Study = cmp.Or(r.Study, strings.TrimSuffix(filepath.Base(path), ".json"))
+	r.numberRuns()
 	return r, nil
+}
+
+// numberRuns sets the repetition of the runs in older reports, which have only their order.
+func (r *Report) numberRuns() {
+	counts := make(map[[2]string]int)
+	for i := range r.Runs {
+		run := &r.Runs[i]
+		cell := [2]string{run.System, run.Row}
+		counts[cell]++
+		run.Repetition = cmp.Or(run.Repetition, min(counts[cell], r.Repetitions))
+	}
+}
+
+// RunCounts returns the smallest and the largest number of repetitions in which a system has measured a row. Both are 0 if the
+// report has no results.
+func (r *Report) RunCounts() (fewest, most int) {
+	var counts []int
+	for _, system := range r.Systems {
+		for _, row := range r.Rows {
+			repetitions := r.values(system.Name, row.Name, func(run Run) float64 { return float64(run.Repetition) })
+			if len(repetitions) > 0 {
+				counts = append(counts, len(slices.Compact(repetitions))) // A repetition may have several rounds.
+			}
+		}
+	}
+	if len(counts) == 0 {
+		return 0, 0
+	}
+	return slices.Min(counts), slices.Max(counts)
 }
 
 // Write writes the report as JSON.
@@ -60,7 +96,8 @@ func (r *Report) Write(path string) error {
 
 // Run is the result of one system running one row once.
 type Run struct {
-	System string `json:"system"`
+	System     string `json:"system"`
+	Repetition int    `json:"repetition"` // starts at 1
 	trial.Outcome
 }
 

@@ -94,14 +94,59 @@ func TestFailover(t *testing.T) {
 }
 
 func TestHeadlines(t *testing.T) {
-	text := sampleReport().Headlines([]report.Comparison{
-		{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
-		{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
-	}, "p.svg")
-	if !strings.Contains(text, "| to write | 30,000 (0.46 / 12) | X: 10,000 (1.3 / 12) | × 3.0 | X does more. |\n") ||
-		strings.Contains(text, "to read") ||
-		!strings.Contains(text, "(p.svg)") {
-		t.Errorf("unexpected headlines:\n%s", text)
+	for want, rates := range map[string][][2]float64{ // A rate of 0 stands for an excluded run.
+		"× 3.0 (2.0–5.0)":         {{200, 100}, {600, 200}, {1500, 300}},
+		"about equal (0.90–1.50)": {{90, 100}, {120, 100}, {150, 100}},
+		"about equal (1.00–1.50)": {{100, 100}, {120, 100}, {150, 100}},
+		"× 1.20 (1.02–1.50)":      {{102, 100}, {120, 100}, {150, 100}},
+		"× 0.50 (0.40–0.90)":      {{40, 100}, {50, 100}, {90, 100}},
+		"× 2.0 (2.0–2.0)":         {{10, 0}, {200, 100}, {400, 200}, {600, 300}},
+	} {
+		r := sampleReport()
+		r.Runs = nil
+		for i, pair := range rates {
+			for side, rate := range pair {
+				if rate > 0 {
+					outcome := trial.Outcome{Row: "write", Result: &load.Result{PerSecond: rate}}
+					r.Runs = append(r.Runs, report.Run{System: r.Systems[side].Name, Repetition: i + 1, Outcome: outcome})
+				}
+			}
+		}
+
+		text := r.Headlines([]report.Comparison{
+			{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
+			{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
+		}, "p.svg")
+		for _, part := range []string{"| " + want + " | X does more. |\n", ") | X: ", "(p.svg)", "3 alternating runs of 1 s"} {
+			if !strings.Contains(text, part) {
+				t.Errorf("no %q in\n%s", part, text)
+			}
+		}
+		if strings.Contains(text, "to read") {
+			t.Errorf("a row without results is in\n%s", text)
+		}
+	}
+}
+
+func TestTailsHaveMedianAndRange(t *testing.T) {
+	r := sampleReport()
+	r.Runs = nil
+	for _, p99 := range []float64{135, 14, 40} {
+		outcome := trial.Outcome{Row: "write", Result: &load.Result{Writes: load.Latencies{P99: p99}},
+			Watches: &trial.Watches{Delays: load.Latencies{P99: p99, Longest: 2 * p99}}}
+		outcome.Record("p99", p99)
+		r.Runs = append(r.Runs, report.Run{System: report.Connect, Outcome: outcome})
+	}
+
+	for text, want := range map[string]string{
+		r.Snapshots():   "| p99 | 40 (14–135) |",
+		r.Storage():     "| p99 | 40 (14–135) |",
+		r.Disk("write"): "| write: p99, in ms | 40 (14–135) |",
+		r.Watches():     "| 40 (14–135) | 80 (28–270) |",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
 	}
 }
 

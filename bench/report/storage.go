@@ -7,11 +7,11 @@ import (
 
 // Storage returns a table with a line for each metric, and a column for each state size.
 func (r *Report) Storage() string {
-	return r.metricTable(fmt.Sprintf("%s, with phases of %v s.", r.medianOf("run"), r.Seconds))
+	return r.metricTable(fmt.Sprintf("%s. Each phase lasts %v s.", r.medianAndRangeOfRuns(), r.Seconds))
 }
 
 // Snapshots returns a table with a line for each metric, and a column for each value of snapshot.bytes.
-func (r *Report) Snapshots() string { return r.metricTable(r.medianOf("run") + ".") }
+func (r *Report) Snapshots() string { return r.metricTable(r.medianAndRangeOfRuns() + ".") }
 
 // metricTable returns a caption, and a table with a line for each metric and a column for each row.
 func (r *Report) metricTable(caption string) string {
@@ -30,7 +30,7 @@ func (r *Report) metricTable(caption string) string {
 		for _, row := range r.Rows {
 			cell := "–"
 			if values := r.values(Connect, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); len(values) > 0 {
-				cell = figure(median(values))
+				cell = medianAndRange(values, figure)
 			}
 			fmt.Fprintf(b, " %s |", cell)
 		}

@@ -12,8 +12,8 @@ import (
 func (r *Report) Watches() string {
 	b := new(strings.Builder)
 	b.WriteString(r.excludedRuns())
-	fmt.Fprintf(b, "Medians of all rounds of %s, with phases of %v s. Delays are in milliseconds. The longest delay and the "+
-		"memory are the largest of any round, and the brackets have the smallest and the largest ratio.\n\n", Count(r.Repetitions, "run"), r.Seconds)
+	fmt.Fprintf(b, "The median of all rounds of %s, and the range in parentheses. Each phase lasts %v s. Delays are in "+
+		"milliseconds. The memory is the largest of any round.\n\n", Count(r.Repetitions, "run"), r.Seconds)
 	b.WriteString("|  | p50 | p99 | longest | missing | writes per second without watchers | with | with / without | " +
 		"nodes' memory per watcher | client's |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
@@ -28,15 +28,15 @@ func (r *Report) Watches() string {
 }
 
 func (r *Report) writeWatchRow(b *strings.Builder, row string) {
-	var p50, p99, without, with, ratios []float64
+	var p50, p99, longest, without, with, ratios []float64
 	var worst trial.Watches
 	for _, run := range r.Runs {
 		f := run.Watches
 		if run.Row != row || f == nil {
 			continue
 		}
-		p50, p99 = append(p50, f.Delays.P50), append(p99, f.Delays.P99)
-		worst.Delays.Longest, worst.Missing = max(worst.Delays.Longest, f.Delays.Longest), worst.Missing+f.Missing
+		p50, p99, longest = append(p50, f.Delays.P50), append(p99, f.Delays.P99), append(longest, f.Delays.Longest)
+		worst.Missing += f.Missing
 		worst.NodeBytes, worst.ClientBytes = max(worst.NodeBytes, f.NodeBytes), max(worst.ClientBytes, f.ClientBytes)
 		if f.BaselineRate > 0 {
 			without, with, ratios = append(without, f.BaselineRate), append(with, run.PerSecond), append(ratios, run.PerSecond/f.BaselineRate)
@@ -45,11 +45,12 @@ func (r *Report) writeWatchRow(b *strings.Builder, row string) {
 	if len(p50) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "| %s | %s | %s | %s | %d | ", row, digits(median(p50)), digits(median(p99)), digits(worst.Delays.Longest), worst.Missing)
+	fmt.Fprintf(b, "| %s | %s | %s | %s | %d | ", row, digits(median(p50)), medianAndRange(p99, digits),
+		medianAndRange(longest, digits), worst.Missing)
 	if len(ratios) == 0 {
 		fmt.Fprintf(b, "– | – | – | %s | %s |\n", Bytes(worst.NodeBytes), Bytes(worst.ClientBytes))
 		return
 	}
-	fmt.Fprintf(b, "%s | %s | %.0f %% (%.0f to %.0f) | – | – |\n", thousands(median(without)), thousands(median(with)),
+	fmt.Fprintf(b, "%s | %s | %.0f %% (%.0f–%.0f) | – | – |\n", thousands(median(without)), thousands(median(with)),
 		100*median(ratios), 100*slices.Min(ratios), 100*slices.Max(ratios))
 }

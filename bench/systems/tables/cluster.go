@@ -20,7 +20,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-const writers = 64
+const (
+	writers   = 64
+	backfills = 3
+)
 
 // cluster is three processes and a client.
 type cluster struct {
@@ -110,29 +113,45 @@ func compareAtomic(ctx context.Context) error {
 	})
 }
 
-// measureBackfill compares the latency of writes to random rows before and during a backfill.
-func measureBackfill(ctx context.Context) error {
-	return withCluster(ctx, "atomic", func(c *cluster) error {
-		if err := c.fillAndUpgrade(ctx); err != nil {
-			return err
-		}
-		write := func() error {
-			_, err := put.Call(ctx, c.client, rowRange{rand.Uint64N(*rowCount), 1, rand.IntN(4)})
-			return err
-		}
-		usual, err := runWriters(write, waitFor(10**duration))
+// measureBackfills compares the latency of writes to random rows before and during a backfill, each time on a new cluster.
+func measureBackfills(ctx context.Context) error {
+	var seconds, before, during []float64
+	for range backfills {
+		err := withCluster(ctx, "atomic", func(c *cluster) error {
+			if err := c.fillAndUpgrade(ctx); err != nil {
+				return err
+			}
+			write := func() error {
+				_, err := put.Call(ctx, c.client, rowRange{rand.Uint64N(*rowCount), 1, rand.IntN(4)})
+				return err
+			}
+
+			latencies, err := runWriters(write, waitFor(10**duration))
+			if err != nil {
+				return err
+			}
+			before = append(before, quantile(latencies, 0.99))
+
+			start := time.Now()
+			if latencies, err = runWriters(write, func() error { return c.backfill(ctx) }); err != nil {
+				return err
+			}
+			seconds = append(seconds, time.Since(start).Seconds())
+			during = append(during, quantile(latencies, 0.99))
+			return nil
+		})
 		if err != nil {
 			return err
 		}
-		start := time.Now()
-		during, err := runWriters(write, func() error { return c.backfill(ctx) })
-		if err != nil {
-			return err
-		}
-		fmt.Printf("| backfill of %d rows: duration | %.1f s |\n", *rowCount, time.Since(start).Seconds())
-		fmt.Printf("| write p99 before and during it | %.1f and %.1f ms |\n", quantile(usual, 0.99), quantile(during, 0.99))
-		return nil
-	})
+	}
+
+	fmt.Printf("| backfill of %d rows: duration, median and range of %d runs | %s s |\n", *rowCount, backfills, medianAndRange(seconds))
+	fmt.Printf("| write p99 before and during it | %s and %s ms |\n", medianAndRange(before), medianAndRange(during))
+	return nil
+}
+
+func medianAndRange(values []float64) string {
+	return fmt.Sprintf("%.1f (%.1f–%.1f)", quantile(values, 0.5), slices.Min(values), slices.Max(values))
 }
 
 // fillAndUpgrade adds the rows, and restarts each node with version 2, which stays on hold.

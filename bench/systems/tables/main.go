@@ -37,7 +37,7 @@ func main() {
 	fmt.Println("| case | result |\n|---|---|")
 	err := compareSubmit()
 	if !*onlySubmit {
-		err = errors.Join(err, compareAtomic(ctx), compareMemDB(), measureBackfill(ctx))
+		err = errors.Join(err, compareAtomic(ctx), compareMemDB(), measureBackfills(ctx))
 	}
 	if err != nil {
 		log.Fatal(err)

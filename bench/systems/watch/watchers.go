@@ -33,6 +33,10 @@ func measureWatchers(ctx context.Context, t *trial.Task, emit func(any) error) e
 		return err
 	}
 	defer c.close()
+	if err := trial.Settle(ctx, c.servers.Processes()); err != nil {
+		return err
+	}
+
 	e := &experiment{cluster: c, task: t, last: changes{first: 1}}
 	if _, err := e.phase(ctx); err != nil { // Warm up the state and the nodes' buffers.
 		return err
