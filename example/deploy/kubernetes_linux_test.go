@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/guidetest"
+	"github.com/connectraft/connect/internal/test/releasetest"
 )
 
 var kubernetes = flag.Bool("kubernetes", false, "test the Helm chart; needs root, and the programs that scripts/prove.sh installs")
@@ -110,25 +111,32 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 
 // testReusedValues replaces the chart's defaults with those of a release, as helm upgrade --reuse-values does.
 func (c *cluster) testReusedValues(t *testing.T) {
-	const release05, release06, release07 = "af1f6804", "8c8170e7", "869de4af"
-	const release08, release09, release010, release011 = "69a17406", "f0982a28", "a11cb2b6", "ffcccf51"
-	c.run(t, `cp -r "$CHART" reused`)
-	for _, test := range []struct {
+	type upgrade struct {
 		release, values string
 		policies        int
-	}{
-		{release05, "image=x", 1},
-		{release05, "image=x,podGuard=true", 3},
-		{release06, "image=x", 3},
-		{release06, "image=x,podGuard=false", 1},
-		{release06, "image=x,scaleGuard=false", 0},
-		{release07, "image=x", 1},
-		{release08, "image=x", 1},
-		{release09, "image=x", 1},
-		{release010, "image=x", 1},
-		{release011, "image=x", 1},
-	} {
-		c.run(t, `git -C "$ROOT" show `+test.release+`:example/deploy/chart/values.yaml >reused/values.yaml`)
+	}
+	tests := []upgrade{
+		{"0.5", "image=x", 1},
+		{"0.5", "image=x,podGuard=true", 3},
+		{"0.6", "image=x", 3},
+		{"0.6", "image=x,podGuard=false", 1},
+		{"0.6", "image=x,scaleGuard=false", 0},
+	}
+	commits := make(map[string]string)
+	for _, release := range releasetest.List(t, "../..") {
+		if _, isAfter06 := commits["0.6"]; isAfter06 {
+			tests = append(tests, upgrade{release.Version, "image=x", 1})
+		}
+		commits[release.Version] = release.Commit
+	}
+
+	c.run(t, `cp -r "$CHART" reused`)
+	for _, test := range tests {
+		printValues := `cat "$CHART/values.yaml"`
+		if commit := commits[test.release]; commit != releasetest.Worktree {
+			printValues = `git -C "$ROOT" show ` + commit + `:example/deploy/chart/values.yaml`
+		}
+		c.run(t, printValues+" >reused/values.yaml")
 		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set "+test.values)
 
 		if got := strings.Count(objects, "kind: ValidatingAdmissionPolicy\n"); got != test.policies {
