@@ -28,6 +28,18 @@ func SimulateWALVolume(o *Options, size func() int64) {
 	}
 }
 
+// SimulateFreeDataSpace sets the free space of the disk for the other files. Call SimulateWALVolume first.
+func SimulateFreeDataSpace(o *Options, free func() int64) {
+	spaceOf := o.spaceOf
+	o.spaceOf = func(dir string) (vfs.Space, bool) {
+		space, ok := spaceOf(dir)
+		if space.Device == 0 {
+			space.Free = free()
+		}
+		return space, ok
+	}
+}
+
 // FilesSize returns the size of the files under dir.
 func FilesSize(dir string) int64 { return diskspace.DirSize(dir) }
 

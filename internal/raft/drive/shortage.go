@@ -117,8 +117,12 @@ func (a *Applier) reclaimLog() {
 	case a.group.RaftLog().Bytes() < disk.SmallLogBytes.Load() && !a.group.StateLacksSpace(): // also on a follower, which may become the leader
 		return
 	case level == NoCommands:
-	case level == OnlySmall, disk.WALVolumeTight.Load():
-		index = min(index, c.minMatch)
+	case level == OnlySmall:
+		index = min(index, c.minMatch.Load())
+	case disk.WALVolumeTight.Load():
+		// Stay one call behind, because a follower notices only after a while that a member is down.
+		replicated := min(index, a.ReplicatedIndex())
+		index, c.replicated = min(replicated, c.replicated), replicated
 	default:
 		return
 	}
