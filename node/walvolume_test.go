@@ -170,16 +170,27 @@ func addFile(t *testing.T, dir string, size int) {
 	}
 }
 
+// A state in memory has a snapshot to send to the stopped member, so its log need not fill the volume.
+func TestSmallWALVolumeIsCompactedWhileAMemberIsStopped(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var size atomic.Int64
+		size.Store(smallVolume)
+		c := newWALVolumeCluster(t, 3, &size, (*testCluster).start)
+		c.stop(c.follower())
+		c.writeTwiceTheVolume()
+	})
+}
+
+// Sending an on-disk state needs space for a copy. A follower notices the stopped member only after an election timeout.
 func TestSmallWALVolumeRetainsTheLogForAStoppedMember(t *testing.T) {
-	for name, start := range map[string]func(*testCluster, uint64){
-		"in memory": (*testCluster).start,
-		"on disk":   (*testCluster).startOnDisk,
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Second, 5 * time.Second} {
+		t.Run(timeout.String(), func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
 				var size atomic.Int64
 				size.Store(1)
-				c := newWALVolumeCluster(t, 3, &size, start)
+				c := newWALVolumeCluster(t, 3, &size, (*testCluster).startOnDisk, func(o *node.Options) {
+					o.Tick, o.ElectionTicks = timeout/10, 10
+				})
 
 				missed := c.writeWithoutAFollower(30)
 				c.wantWALWarning(5*time.Second, true)

@@ -66,7 +66,7 @@ func (m *Manager) snapshotAll(ctx context.Context) bool {
 	m.options.EachGroup(func(g *Group) { groups = append(groups, g) })
 	slices.SortFunc(groups, func(a, b *Group) int { return cmp.Compare(a.drive.ID, b.drive.ID) })
 	for _, g := range groups {
-		if !g.canFreeSpace() || !g.isSnapshotUseful() || g.retainsLogForMember() {
+		if !g.canFreeSpace() || !g.isSnapshotUseful() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, earlyTimeout)
@@ -91,13 +91,6 @@ func (g *Group) isSnapshotUseful() bool {
 	}
 	intact := d.Snapshots.Store.List()
 	return len(intact) == 0 || intact[0].Index < changed
-}
-
-// retainsLogForMember reports whether an early snapshot must wait for a member that is down or behind, because it would compact the
-// log up to the present snapshot. Only a shortage justifies that, and a low WAL volume is none.
-func (g *Group) retainsLogForMember() bool {
-	d := g.drive
-	return d.Node.Disk.Shortage() == drive.NoShortage && d.Applier.ReplicatedIndex() < max(1, g.sizes().index)
 }
 
 // canFreeSpace reports whether the group's apply stage is running and responsive.

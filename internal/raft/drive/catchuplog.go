@@ -18,7 +18,7 @@ func (a *Applier) retainForCatchUp(index uint64) uint64 {
 	if !ok || lacksSpace || g.Node.Memory.IsFull() {
 		return index
 	}
-	replicated := a.ReplicatedIndex()
+	replicated := a.replicatedIndex()
 	if replicated >= index {
 		return index
 	}
@@ -31,15 +31,15 @@ func (a *Applier) retainForCatchUp(index uint64) uint64 {
 	return min(index, max(replicated, last-min(fitting, entries)))
 }
 
-// ReplicatedIndex returns the index up to which no other member should need this log. Only the leader tracks their progress. A
-// follower may become the leader, so it assumes that a member that is down needs all entries. Any goroutine may call it.
-func (a *Applier) ReplicatedIndex() uint64 {
+// replicatedIndex returns the index up to which no other member should need this log. Only the leader tracks their progress. A
+// follower may become the leader, so it assumes that a member that is down needs all entries.
+func (a *Applier) replicatedIndex() uint64 {
 	n := a.group.Node
 	isDown := func(id uint64) bool { return id != n.ID() && !n.Peers.Alive(id) }
 	if slices.ContainsFunc(AllIDs(a.Membership().ConfState), isDown) {
 		return 0
 	}
-	return a.stateCommits.minMatch.Load()
+	return a.stateCommits.minMatch
 }
 
 // releaseCatchUpLog repeats the last compaction, which retains less once the disk is short of space.

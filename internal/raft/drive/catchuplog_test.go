@@ -18,8 +18,7 @@ func newLarge(t *testing.T) (*Driver, *largeStage) {
 	t.Helper()
 	d, counted := newCounted(t, []uint64{1, 2, 3}, 1001)
 	s := &largeStage{counted, d.RaftLog().Bytes(), math.MaxUint64}
-	d.DiskState = s
-	d.Applier.stateCommits.minMatch.Store(math.MaxUint64)
+	d.DiskState, d.Applier.stateCommits.minMatch = s, math.MaxUint64
 	d.Node.Peers = NewPeers(1)
 	d.Node.Peers.recordHeartbeat(2, 1)
 	return d, s
@@ -35,7 +34,7 @@ func TestLogIsRetainedForCatchUp(t *testing.T) {
 		{"all are up", func(d *Driver, _ *largeStage) { d.Node.Peers.recordHeartbeat(3, 1) }, 900},
 		{"a member is behind", func(d *Driver, _ *largeStage) {
 			d.Node.Peers.recordHeartbeat(3, 1)
-			d.Applier.stateCommits.minMatch.Store(300)
+			d.Applier.stateCommits.minMatch = 300
 		}, 300},
 		{"byte limit", func(_ *Driver, s *largeStage) { s.bytes /= 2 }, 501},
 		{"entry limit", func(_ *Driver, s *largeStage) { s.entries = 200 }, 801},

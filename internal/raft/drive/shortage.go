@@ -118,11 +118,15 @@ func (a *Applier) reclaimLog() {
 		return
 	case level == NoCommands:
 	case level == OnlySmall:
-		index = min(index, c.minMatch.Load())
+		index = min(index, c.minMatch)
 	case disk.WALVolumeTight.Load():
-		// Stay one call behind, because a follower notices only after a while that a member is down.
-		replicated := min(index, a.ReplicatedIndex())
-		index, c.replicated = min(replicated, c.replicated), replicated
+		// A follower notices only after an election timeout that a member is down, so stay that far behind.
+		now := a.group.Node.Peers.now.Load()
+		if now-c.replicatedAt <= int64(a.group.Node.ElectionTicks) {
+			return
+		}
+		replicated := min(index, a.replicatedIndex())
+		index, c.replicated, c.replicatedAt = min(replicated, c.replicated), replicated, now
 	default:
 		return
 	}
