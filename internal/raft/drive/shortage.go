@@ -121,7 +121,7 @@ func (a *Applier) reclaimLog() {
 		index = min(index, c.minMatch)
 	case disk.WALVolumeTight.Load():
 		// A follower notices only after an election timeout that a member is down, so stay that far behind.
-		now := a.group.Node.Peers.now.Load()
+		now := a.group.Node.Peers.Ticks()
 		if now-c.replicatedAt <= int64(a.group.Node.ElectionTicks) {
 			return
 		}
