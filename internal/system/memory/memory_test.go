@@ -1,12 +1,15 @@
 package memory
 
 import (
+	"context"
 	"log/slog"
 	"math"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 
 	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
 )
@@ -235,4 +238,35 @@ func TestUsageAttributesTheRestToTheState(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+// After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
+// collection, so without a forced one, the operator would delete more than necessary.
+func TestReleasedMonitorCollectsUntilMemoryIsFreed(t *testing.T) {
+	forcedCollections := func() uint32 {
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return stats.NumForcedGC
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		const percent = 100 << 20
+		m, before := NewMonitor(100*percent, slog.New(slog.DiscardHandler)), forcedCollections()
+		m.measure = func() usage {
+			if forcedCollections() == before {
+				return usage{72 * percent, 72 * percent}
+			}
+			return usage{60 * percent, 60 * percent}
+		}
+		m.Observe()
+		m.Release()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*idlePeriod)
+		defer cancel()
+		m.Run(ctx)
+
+		if got := forcedCollections() - before; got != 1 {
+			t.Errorf("the monitor forced %d collections, want 1", got)
+		}
+	})
 }
