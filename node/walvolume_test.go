@@ -102,7 +102,11 @@ func TestWALVolumeWarningEndsAfterTheLoad(t *testing.T) {
 		size.Store(smallVolume)
 		c := newWALVolumeCluster(t, 1, &size, (*testCluster).start)
 		c.writeTwiceTheVolume()
+
+		// The node retains the log since its older snapshot, so only the second one is certain to shrink it.
 		c.addAndSnapshot(1, 1)
+		c.addAndSnapshot(1, 2)
+
 		c.wantWALWarning(time.Minute, true)
 		c.wantWALWarning(10*time.Minute, false)
 	})
