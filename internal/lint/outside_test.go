@@ -27,7 +27,15 @@ func TestPublicPackagesWorkFromAnotherModule(t *testing.T) {
 		}
 	}
 
-	// The temporary module copies Connect's requirements, so the go command needs no network.
+	writeUserModule(t, dir)
+	if out, err := exec.Command("go", "test", "-C", dir, "-vet=off", "-parallel=4").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// writeUserModule makes dir a module that uses this checkout. It copies Connect's requirements, so the go command needs no network.
+func writeUserModule(t *testing.T, dir string) {
+	t.Helper()
 	checkout, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
@@ -39,9 +47,6 @@ func TestPublicPackagesWorkFromAnotherModule(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if out, err := exec.Command("go", "test", "-C", dir, "-vet=off", "-parallel=4").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Package envtest removes the user's settings for Connect from the environment of a test binary, and so from that of its child
-// processes. Importing it is enough, and the other helpers for tests do. TestTestsIgnoreTheEnvironment in internal/lint names the
-// packages that need an import of their own.
+// processes. Importing it is enough, and most other helpers for tests do. TestTestsIgnoreTheEnvironment in internal/lint names the
+// packages that need an import of their own. No public package may link it, or it would clear the environment of the users' tests.
 //
 // It acts during initialization, so that TestMain and package variables already see the result.
 package envtest
