@@ -73,11 +73,16 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 // redialTimeout limits the setup of another connection to the same address, which may reach the same silent node.
 func (c *connection) redialTimeout() time.Duration { return 2*silenceStep + 4*c.setupTime }
 
-// mayReachAnotherNode reports whether a new connection is worth trying: the address is not the node's own, so it may belong to a load
-// balancer, and was not dialed within switchPeriod.
+// mayReachAnotherNode reports whether a new connection is worth trying: the address may belong to a load balancer, and was not dialed
+// within switchPeriod.
 func (p *peer) mayReachAnotherNode(conn *connection) bool {
+	return p.mayBeBalancer(conn) && p.sinceDial() >= switchPeriod
+}
+
+// mayBeBalancer reports whether conn has reached a node that advertises another address than the peer's.
+func (p *peer) mayBeBalancer(conn *connection) bool {
 	view := conn.view()
-	return view.Node != 0 && view.Address != p.address && p.sinceDial() >= switchPeriod
+	return view.Node != 0 && view.Address != p.address
 }
 
 func (p *peer) sinceDial() time.Duration {
