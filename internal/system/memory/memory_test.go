@@ -240,15 +240,15 @@ func TestUsageAttributesTheRestToTheState(t *testing.T) {
 	}
 }
 
+func forcedCollections() uint32 {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.NumForcedGC
+}
+
 // After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
 // collection, so without a forced one, the operator would delete more than necessary.
 func TestReleasedMonitorCollectsUntilMemoryIsFreed(t *testing.T) {
-	forcedCollections := func() uint32 {
-		var stats runtime.MemStats
-		runtime.ReadMemStats(&stats)
-		return stats.NumForcedGC
-	}
-
 	synctest.Test(t, func(t *testing.T) {
 		const percent = 100 << 20
 		m, before := NewMonitor(100*percent, slog.New(slog.DiscardHandler)), forcedCollections()
@@ -268,5 +268,29 @@ func TestReleasedMonitorCollectsUntilMemoryIsFreed(t *testing.T) {
 		if got := forcedCollections() - before; got != 1 {
 			t.Errorf("the monitor forced %d collections, want 1", got)
 		}
+	})
+}
+
+func TestReleasedMonitorCollectsOnlyAfterWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const percent = 100 << 20
+		m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
+		m.measure = func() usage { return usage{72 * percent, 72 * percent} }
+
+		expectOneCollection := func(after string) {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*idlePeriod)
+			defer cancel()
+			before := forcedCollections()
+			m.Run(ctx)
+			if got := forcedCollections() - before; got != 1 {
+				t.Errorf("the monitor forced %d collections after %s, want 1", got, after)
+			}
+		}
+
+		m.Observe()
+		m.Release()
+		expectOneCollection("the snapshot")
+		m.NoteWrite()
+		expectOneCollection("a write")
 	})
 }
