@@ -22,7 +22,7 @@ func TestDifferentUsersWarnUntilTheFileIsCopied(t *testing.T) {
 
 	d.connect("status --wait --timeout 10m")
 	for _, members := range []string{"1 2", "3"} {
-		warning := regexp.MustCompile(`(?m)^warning: the members have different users.*\(members: ` + members + `\)$`)
+		warning := regexp.MustCompile(`(?m)^warning: the members have different users files\. Copy .*\(members: ` + members + `\)$`)
 		if !warning.MatchString(d.shown) {
 			t.Errorf("status does not match %q:\n%s", warning, d.shown)
 		}
