@@ -144,14 +144,20 @@ func eval[T any](b *tab, expression string) T {
 	return value
 }
 
-// awaitText waits until an element contains the text.
+// awaitText waits until an element contains the text. It avoids chromedp.Poll, which can still use the JavaScript context of the
+// previous document after a navigation.
 func (b *tab) awaitText(selector, text string) {
 	b.t.Helper()
-	has := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
-	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](fmt.Sprintf("%s.includes(%q)", has, text),
-		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waittest.Timeout)))
-	if err != nil {
-		b.t.Fatalf("text of %s = %q, want %q: %v", selector, eval[string](b, has), text, err)
+	expression := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
+
+	for deadline := time.Now().Add(waittest.Timeout); ; time.Sleep(50 * time.Millisecond) {
+		got := eval[string](b, expression)
+		if strings.Contains(got, text) {
+			return
+		}
+		if time.Now().After(deadline) {
+			b.t.Fatalf("text of %s = %q, want %q", selector, got, text)
+		}
 	}
 }
 
