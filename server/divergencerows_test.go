@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -135,17 +136,15 @@ func (c *mixedCluster) sentBytes() (sent uint64) {
 	return sent
 }
 
-// Row checksums may add 33 kB per second to the 7 kB of one busy group, however many groups need them. They end in an idle cluster.
 func TestRowChecksumsShareOneBudget(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
-	type state struct{ Seats []int8 }
-	service := booking(func(s *state, _ string) {
-		if s.Seats == nil {
-			s.Seats = make([]int8, 50_000)
-		}
-		s.Seats[0]++
-	})
+	checkRowChecksumBudget(t, 1, manySeats)
+}
+
+func TestRowChecksumsOf200GroupsShareOneBudget(t *testing.T) {
+	proctest.Long(t)
+	t.Parallel()
 	type laterState struct{ Seats, Notes []int8 }
 	later := booking(func(s *laterState, _ string) {
 		if s.Seats == nil {
@@ -153,44 +152,59 @@ func TestRowChecksumsShareOneBudget(t *testing.T) {
 		}
 		s.Seats[0]++
 	})
-	for name, test := range map[string]struct {
-		groups uint64
-		third  func() server.Service
-	}{"1 group": {1, service}, "200 groups": {200, service}, "200 groups in a rollout": {200, later}} {
+
+	for name, third := range map[string]func() server.Service{"200 groups": manySeats, "200 groups in a rollout": later} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nettest.Virtual(t, func(t *testing.T) {
-				c := newMixedCluster(t, service, service, test.third)
-				for id := uint64(2); id <= test.groups; id++ {
-					if err := c.servers[0].CreateGroup(t.Context(), id); err != nil {
-						t.Fatal(err)
-					}
-					if _, err := (divergenceBug{}).book().Call(t.Context(), c.servers[0].Group(id), "1"); err != nil {
-						t.Fatal(err)
-					}
-				}
-				time.Sleep(30 * time.Second) // all groups exchange their other checksums
-
-				const seconds = 120
-				before := c.sentBytes()
-				c.book(1, seconds, time.Second)
-				rate := (c.sentBytes() - before) / seconds
-				if t.Logf("%d bytes per second", rate); rate < 15_000 || rate > 40_000 {
-					t.Errorf("the members send %d bytes per second, want 15,000 to 40,000", rate)
-				}
-				c.expectDiverged()
-
-				if test.groups == 1 {
-					time.Sleep(30 * time.Second)
-					before = c.sentBytes()
-					time.Sleep(seconds * time.Second)
-					if rate := (c.sentBytes() - before) / seconds; rate > 5000 {
-						t.Errorf("the idle members send %d bytes per second", rate)
-					}
-				}
-			})
+			checkRowChecksumBudget(t, 200, third)
 		})
 	}
+}
+
+// manySeats returns a service whose state is large enough for row checksums.
+func manySeats() server.Service {
+	type state struct{ Seats []int8 }
+	return booking(func(s *state, _ string) {
+		if s.Seats == nil {
+			s.Seats = make([]int8, 50_000)
+		}
+		s.Seats[0]++
+	})()
+}
+
+// checkRowChecksumBudget runs manySeats on two members, and third on the other. Row checksums may add 33 kB per second to the 7 kB of
+// one busy group, however many groups need them. They end in an idle cluster.
+func checkRowChecksumBudget(t *testing.T, groups uint64, third func() server.Service) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := newMixedCluster(t, manySeats, manySeats, third)
+		for id := uint64(2); id <= groups; id++ {
+			if err := c.servers[0].CreateGroup(t.Context(), id); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := (divergenceBug{}).book().Call(t.Context(), c.servers[0].Group(id), "1"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(30 * time.Second) // all groups exchange their other checksums
+
+		const seconds = 120
+		before := c.sentBytes()
+		c.book(1, seconds, time.Second)
+		rate := (c.sentBytes() - before) / seconds
+		if t.Logf("%d bytes per second", rate); rate < 15_000 || rate > 40_000 {
+			t.Errorf("the members send %d bytes per second, want 15,000 to 40,000", rate)
+		}
+		c.expectDiverged()
+
+		if groups == 1 {
+			time.Sleep(30 * time.Second)
+			before = c.sentBytes()
+			time.Sleep(seconds * time.Second)
+			if rate := (c.sentBytes() - before) / seconds; rate > 5000 {
+				t.Errorf("the idle members send %d bytes per second", rate)
+			}
+		}
+	})
 }
 
 func TestLargeStatesOnDiskAreCompared(t *testing.T) {
