@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file is freed in steps only while the free space is at least freeSpaceMin plus freeSpaceFactor times its size. With less, the
-// node may be waiting for that space.
+// A file is freed in steps only while the free space is at least freeSpaceMin plus freeSpaceFactor times the size of that file and
+// of the queued ones. With less, the node may be waiting for that space. The rule also bounds the queue.
 const (
 	freeSpaceMin    = 1 << 30
 	freeSpaceFactor = 4
@@ -24,7 +24,8 @@ func isFreeable(f *os.File) (size int64, ok bool) {
 
 	// On other file systems, such as NFS and overlayfs, the link count and the lease may miss a user on another host or layer.
 	isLocal := system.Type == unix.EXT4_SUPER_MAGIC || system.Type == unix.XFS_SUPER_MAGIC
-	hasSpace := int64(system.Bavail)*int64(system.Frsize) >= freeSpaceMin+freeSpaceFactor*file.Size
+	pendingBytes := file.Size + queuedBytes(uint64(file.Dev)).Load()
+	hasSpace := int64(system.Bavail)*int64(system.Frsize) >= freeSpaceMin+freeSpaceFactor*pendingBytes
 	if !isLocal || !hasSpace || file.Nlink > 0 || file.Size <= freeStepBytes {
 		return 0, false
 	}

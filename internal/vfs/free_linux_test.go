@@ -139,6 +139,32 @@ func TestFreeInStepsDoesNotDelaySpaceThatIsNeeded(t *testing.T) {
 	}
 }
 
+// The files are sparse, and so large that other users of the disk do not affect the result. There is space to queue only one.
+func TestQueuedFilesCountAsFreeSpaceAndAreBounded(t *testing.T) {
+	dir := freeableDir(t)
+	before, _ := vfs.SpaceOf(dir)
+	size := (before.Free - 1<<30) / 6
+	wantQueued := func(count int64) {
+		t.Helper()
+		space, _ := vfs.SpaceOf(dir)
+		if got := (space.Free - before.Free + size/2) / size; got != count {
+			t.Errorf("the free space includes %d files, want %d", got, count)
+		}
+	}
+
+	freer := vfs.NewFreer()
+	resume := freer.Suspend()
+	for range 2 {
+		f := newLargeFile(t, dir)
+		f.check(errors.Join(os.Truncate(f.path, size), freer.Remove(f.path, f.unlink)))
+		wantQueued(1)
+	}
+
+	resume()
+	freer.Close()
+	wantQueued(0)
+}
+
 // sendfile and splice queue references to cached pages, which outlive the sender's descriptor and its lease. Truncating within such a
 // page or large folio would zero the rest of it.
 func TestFreeInStepsKeepsQueuedPagesIntact(t *testing.T) {

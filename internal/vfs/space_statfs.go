@@ -4,14 +4,18 @@ package vfs
 
 import "syscall"
 
-// SpaceOf returns the space of the file system of a directory, and false if the file system does not tell it.
+// SpaceOf returns the space of the file system of a directory, and false if the file system does not tell it. Removed files that are
+// queued in a [Freer] count as free.
 func SpaceOf(dir string) (Space, bool) {
 	var system syscall.Statfs_t
 	var file syscall.Stat_t
 	if syscall.Statfs(dir, &system) != nil || syscall.Stat(dir, &file) != nil {
 		return Space{}, false
 	}
-	return convertSpace(&system, uint64(file.Dev))
+
+	s, ok := convertSpace(&system, uint64(file.Dev))
+	s.Free += queuedBytes(s.Device).Load()
+	return s, ok
 }
 
 // convertSpace counts free blocks as df does. It omits the reserved ones even for root, which cannot use them in a user namespace
