@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/test/heaptest"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -84,4 +87,25 @@ func TestCommittedChangesAreGarbage(t *testing.T) {
 		}
 		return m
 	})
+}
+
+// BenchmarkBackgroundCommits measures a write to a random key, with its share of a background commit.
+func BenchmarkBackgroundCommits(b *testing.B) {
+	const keys, writesPerCommit, writesDuringCommit = 10_000, 5000, 500
+	m := openScripted[texts](b, b.TempDir(), diskstate.Options{NoSync: true})
+	check(b, m.write(func(s *texts) { fill(&s.A, keys, 128) }))
+	check(b, m.Commit(nil))
+
+	random, value := rand.New(rand.NewPCG(1, 2)), strings.Repeat("w", 128)
+	set := func(s *texts) { s.A.Set(random.IntN(keys), value) }
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		check(b, m.write(set))
+		switch i % writesPerCommit {
+		case 0:
+			must(m.StartCommit(nil))()
+		case writesDuringCommit:
+			must(m.FinishCommit())
+		}
+	}
 }
