@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
@@ -14,10 +15,13 @@ import (
 func disk(chosen []system, gigabytes float64, baseline string) *study {
 	s := &study{name: "disk", render: func(r *report.Report, _ string) report.Sections { return report.Sections{"disk": r.Disk(write4KiB)} }}
 	s.repetitionFactor = 1.5 // The p99 varies widely, so the default of three runs becomes five.
+	// The p99 must cover many commits of the state, and exclude the first one after the fill. The published -duration of 2 s becomes 10 s.
+	s.durationFactor = 5
+	const warmUp = 3 * time.Second
 
 	addResize := func(of system, binary string, flags ...string) {
 		of.binary, of.flags = binary, flags
-		s.jobs = append(s.jobs, job{system: of, rows: []trial.Row{stateRow(gigabytes)}})
+		s.jobs = append(s.jobs, job{system: of, rows: []trial.Row{stateRow(gigabytes)}, warmUp: warmUp})
 	}
 	for _, each := range chosen {
 		switch each.Name {
@@ -29,7 +33,8 @@ func disk(chosen []system, gigabytes float64, baseline string) *study {
 		default:
 			continue
 		}
-		s.jobs = append(s.jobs, job{system: each, rows: slices.DeleteFunc(rows(), func(r trial.Row) bool { return r.Name != write4KiB })})
+		largeWrites := slices.DeleteFunc(rows(), func(r trial.Row) bool { return r.Name != write4KiB })
+		s.jobs = append(s.jobs, job{system: each, rows: largeWrites, warmUp: warmUp})
 	}
 	if baseline != "" {
 		earlier := report.System{Name: "baseline", Title: fmt.Sprintf("`%s`, on disk", baseline), Kind: serverKind}

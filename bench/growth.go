@@ -14,7 +14,8 @@ import (
 func growthKeys() []int { return []int{100_000, 1_000_000, 10_000_000} }
 
 // growth measures the README's state machine at each number of keys, under steady load, across a snapshot and across a restart.
-func growth(chosen []system, keys []int) *study {
+// It repeats the middle size with elements that are pointers. If baseline is set, it also measures that commit.
+func growth(chosen []system, keys []int, baseline string) *study {
 	// The steady load is longer than usual, because a large heap is collected rarely.
 	s := &study{name: "growth", durationFactor: 4,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"growth": r.Growth()} }}
@@ -24,18 +25,27 @@ func growth(chosen []system, keys []int) *study {
 		{"hashicorp", "hashicorp", "hashicorp/raft, Go map"},
 	}
 
-	for _, count := range keys {
-		row := trial.Row{Name: report.Count(count, "key"), Plan: defaultPlan()}
+	addRow := func(name string, count int, flags ...string) {
+		row := trial.Row{Name: name, Plan: defaultPlan()}
 		row.Keys, row.ValueBytes = count, 0
 		for _, v := range variants {
 			if !slices.ContainsFunc(chosen, func(c system) bool { return c.Name == v.selectedBy }) {
 				continue
 			}
 			servers := system{System: report.System{Name: v.name, Title: v.title, Kind: serverKind}, binary: "growth",
-				flags: []string{"-system=" + v.name}}
+				flags: append([]string{"-system=" + v.name}, flags...)}
 			s.jobs = append(s.jobs, job{system: servers, rows: []trial.Row{row}})
+			if baseline != "" && v.name != "hashicorp" {
+				s.jobs = append(s.jobs, job{system: servers.atCommit(baseline), rows: []trial.Row{row}})
+			}
 		}
 	}
+
+	for _, count := range keys {
+		addRow(report.Count(count, "key"), count)
+	}
+	middle := keys[(len(keys)-1)/2]
+	addRow(report.Count(middle, "pointer")+" to structs", middle, "-pointers")
 	return s
 }
 

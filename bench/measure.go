@@ -138,13 +138,18 @@ func (s *study) repeat(ctx context.Context, jobs []job, repetition int, r *repor
 func build(ctx context.Context, jobs []job, binDir string) error {
 	fmt.Fprintln(os.Stderr, "building")
 	packages := []string{"github.com/connectraft/connect/example/kv"}
+	byCommit := map[string][]job{}
 	for _, j := range jobs {
 		if j.commit != "" {
-			if err := buildCommit(ctx, j.commit, []job{j}, binDir); err != nil {
-				return err
-			}
+			byCommit[j.commit] = append(byCommit[j.commit], j)
 		} else if name := "./systems/" + j.binary; !slices.Contains(packages, name) {
 			packages = append(packages, name)
+		}
+	}
+
+	for commit, jobs := range byCommit {
+		if err := buildCommit(ctx, commit, jobs, binDir); err != nil {
+			return err
 		}
 	}
 	return goBuild(ctx, workingTree, binDir, packages...)
@@ -169,8 +174,8 @@ func goBuild(ctx context.Context, module, binDir string, packages ...string) err
 	return command.Run()
 }
 
-// warmUp is the maximum time that the load runs before measurement starts.
-const warmUp = 500 * time.Millisecond
+// defaultWarmUp is the maximum time that the load runs before measurement starts, unless the job has its own.
+const defaultWarmUp = 500 * time.Millisecond
 
 // measure runs the job once, in a directory that it removes afterwards. It discards all results on an error, because the replicas
 // may have diverged.
@@ -182,7 +187,8 @@ func (j *job) measure(ctx context.Context, duration time.Duration, binDir, direc
 	if j.commit != "" {
 		binDir = filepath.Join(binDir, j.Name) // see buildCommit
 	}
-	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Rows: j.rows}
+	warmUp := min(cmp.Or(j.warmUp, defaultWarmUp), duration)
+	task := trial.Task{Directory: directory, WarmUp: warmUp, Duration: duration, Rows: j.rows}
 	if profiles != "" {
 		task.Profiles = filepath.Join(profiles, j.Name)
 	}

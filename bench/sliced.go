@@ -30,7 +30,7 @@ func startSliced(ctx context.Context, starter *children.Starter, j *job, directo
 	if err := os.Mkdir(c.data, 0o755); err != nil {
 		return nil, err
 	}
-	task := trial.Task{Directory: c.data, WarmUp: warmUp, Rows: j.rows, Sliced: true}
+	task := trial.Task{Directory: c.data, WarmUp: defaultWarmUp, Rows: j.rows, Sliced: true}
 	if c.command, err = j.command(ctx, filepath.Join(directory, j.Name), task); err != nil {
 		return nil, err
 	}

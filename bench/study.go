@@ -36,7 +36,7 @@ func publishedSizes() stateSizes { return stateSizes{small: 1, large: 5} }
 // allStudies lists the most important studies first, in case the run is interrupted.
 func allStudies(chosen []system, sizes stateSizes, baseline string, keys []int) []*study {
 	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
-		growth(chosen, keys), snapshots(sizes.small), storage(sizes.large), disk(chosen, sizes.small, baseline)}
+		growth(chosen, keys, baseline), snapshots(sizes.small, baseline), storage(sizes.large), disk(chosen, sizes.small, baseline)}
 }
 
 // repetitions returns how often the whole study runs, given the value of -repetitions.
@@ -53,6 +53,8 @@ func studyFlag(name string) string {
 type job struct {
 	system
 	rows []trial.Row
+	// warmUp is the maximum time that the load runs before each measurement. 0 means defaultWarmUp.
+	warmUp time.Duration
 }
 
 func (j *job) title() string {

@@ -1,6 +1,10 @@
 package main
 
-import "github.com/connectraft/connect/bench/report"
+import (
+	"fmt"
+
+	"github.com/connectraft/connect/bench/report"
+)
 
 // system describes how to run a system under test. binary is the name of a package in ./systems.
 type system struct {
@@ -9,6 +13,12 @@ type system struct {
 	flags    []string
 	requires string // external command that must be installed, if any
 	commit   string // if set, the binary is built against this commit of Connect
+}
+
+// atCommit returns the same system, built against another commit of Connect.
+func (s system) atCommit(commit string) system {
+	s.Name, s.Title, s.commit = s.Name+"-baseline", fmt.Sprintf("%s, `%s`", s.Title, commit), commit
+	return s
 }
 
 const (

@@ -28,8 +28,12 @@ func (r *Report) metricTable(caption string) string {
 	for i, metric := range r.Runs[0].Metrics {
 		fmt.Fprintf(b, "| %s |", metric.Name)
 		for _, row := range r.Rows {
+			var values []float64
+			for _, system := range r.Systems { // only one of them has the row
+				values = append(values, r.values(system.Name, row.Name, func(run Run) float64 { return run.Metrics[i].Value })...)
+			}
 			cell := "–"
-			if values := r.values(Connect, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); len(values) > 0 {
+			if len(values) > 0 {
 				cell = medianAndRange(values, figure)
 			}
 			fmt.Fprintf(b, " %s |", cell)

@@ -6,7 +6,7 @@ const (
 	SizeWhenFull = "file size / data"
 	SizeAfter    = "file size / data after deleting 90 %"
 	WriteP99     = "p99 without a join, in ms"
-	BusyJoinTime = "join at the default rate with 1,000 writes/s, in s"
+	BusyJoinTime = "join at an unlimited rate with 1,000 writes/s, in s"
 	BusyJoinP99  = "p99 of those writes, in ms"
 )
 

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -65,18 +67,25 @@ func (t *mapTally) inspect(query inspectArgs) (inspection, error) {
 	return inspectState(query, t.Votes.At(query.Name), t.Votes.All()), nil
 }
 
-// The client calls both machines through these commands, because a call depends only on the name and the types.
+// The client calls all machines through these commands, because a call depends only on the name and the types.
 var (
 	fillCommand    = statemachine.Write("fill", (*goMapTally).fill)
 	inspectCommand = statemachine.Read("inspect", (*goMapTally).inspect)
 )
 
-func serveConnect(system string) {
-	if system == "connect-gomap" {
+func serveConnect() {
+	switch isGoMap := *systemName == "connect-gomap"; {
+	case isGoMap && *hasPointers:
+		server.Main(server.New(newGoMapElection, statemachine.Write("fill", (*goMapElection).fill),
+			statemachine.Read("inspect", (*goMapElection).inspect)))
+	case isGoMap:
 		server.Main(server.New(newGoMapTally, fillCommand, inspectCommand))
-		return
+	case *hasPointers:
+		server.Main(server.New(newMapElection, statemachine.Write("fill", (*mapElection).fill),
+			statemachine.Read("inspect", (*mapElection).inspect)))
+	default:
+		server.Main(server.New(newMapTally, statemachine.Write("fill", (*mapTally).fill), statemachine.Read("inspect", (*mapTally).inspect)))
 	}
-	server.Main(server.New(newMapTally, statemachine.Write("fill", (*mapTally).fill), statemachine.Read("inspect", (*mapTally).inspect)))
 }
 
 // noAutomaticSnapshots is a table of the cluster file, with thresholds that no run reaches.
@@ -87,11 +96,12 @@ type connectCluster struct {
 	tally *client.Machine[vote, int]
 	nodes []servers.Node // in the order of their processes
 
-	hasBlockingSnapshots bool
+	// hasLongPause is set by prepareSnapshot if a leader would transfer leadership before its snapshot.
+	hasLongPause bool
 }
 
-func startConnect(ctx context.Context, group *servers.Group, binary, system string) (cluster, error) {
-	nodes, err := group.StartNodes(ctx, binary, members, false, noAutomaticSnapshots, "serve", system)
+func startConnect(ctx context.Context, group *servers.Group, binary string) (cluster, error) {
+	nodes, err := group.StartNodes(ctx, binary, members, false, noAutomaticSnapshots, serveArgs()...)
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +116,7 @@ func startConnect(ctx context.Context, group *servers.Group, binary, system stri
 	}
 
 	slices.SortFunc(nodes, func(a, b servers.Node) int { return a.ID - b.ID })
-	return &connectCluster{Client: shared, tally: client.For[vote, int](shared), nodes: nodes,
-		hasBlockingSnapshots: system == "connect-gomap"}, nil
+	return &connectCluster{Client: shared, tally: client.For[vote, int](shared), nodes: nodes}, nil
 }
 
 func (c *connectCluster) fill(ctx context.Context, keys keyRange) error {
@@ -132,30 +141,71 @@ func (c *connectCluster) leader(ctx context.Context) (int, error) {
 	return 0, errors.New("no node leads")
 }
 
+// prepareSnapshot makes a follower take a snapshot of a Go map. The leader learns the length of the pause from it, as in a cluster
+// that has run for a while, and decides by that whether to keep leadership during its own.
+func (c *connectCluster) prepareSnapshot(ctx context.Context, member int) error {
+	if *systemName != "connect-gomap" {
+		return nil
+	}
+	follower := (member + 1) % members
+	if err := c.requestSnapshot(ctx, follower); err != nil {
+		return err
+	}
+	groups, err := c.groups(ctx)
+	if err != nil {
+		return err
+	}
+
+	settings := config.Default().Raft
+	shortPause := time.Duration(settings.ElectionTicks) * settings.Tick / 4 // see internal/raft/drive/blockingsnapshot.go
+	c.hasLongPause = groups[follower].Standstill >= shortPause.Seconds()
+	return nil
+}
+
 // snapshot fails if another member has written a snapshot too, because the systems would not have done the same work.
 func (c *connectCluster) snapshot(ctx context.Context, member int) error {
-	// A leader transfers leadership before a blocking snapshot. If that was requested, it first makes a follower take one, which
+	before, err := c.groups(ctx)
+	if err != nil {
+		return err
+	}
+
+	// A leader transfers leadership before a long pause. If the snapshot was requested, it first makes a follower take one, which
 	// the explicit transfer avoids.
-	if c.hasBlockingSnapshots {
+	if c.hasLongPause {
 		if err := c.resign(ctx, member); err != nil {
 			return err
 		}
 	}
-	if err := c.nodes[member].Post(ctx, "/v1/snapshots", `{"group":1}`, `{"index":`); err != nil {
+	if err := c.requestSnapshot(ctx, member); err != nil {
 		return err
 	}
 
-	for i, n := range c.nodes {
-		var status admin.Status
-		if err := n.AdminClient().GetJSON(ctx, "/v1/status?group=1", &status); err != nil {
-			return err
-		}
-		hasSnapshot := len(status.Groups) == 1 && status.Groups[0].SnapshotTook > 0
-		if i != member && hasSnapshot {
+	after, err := c.groups(ctx)
+	for i, group := range after {
+		if i != member && group.SnapshotIndex != before[i].SnapshotIndex {
 			return fmt.Errorf("member %d has written a snapshot that was not requested", i)
 		}
 	}
-	return nil
+	return err
+}
+
+func (c *connectCluster) requestSnapshot(ctx context.Context, member int) error {
+	return c.nodes[member].Post(ctx, "/v1/snapshots", `{"group":1}`, `{"index":`)
+}
+
+// groups returns each member's status of the group.
+func (c *connectCluster) groups(ctx context.Context) (groups []admin.Group, _ error) {
+	for i, n := range c.nodes {
+		var status admin.Status
+		if err := n.AdminClient().GetJSON(ctx, "/v1/status?group=1", &status); err != nil {
+			return nil, err
+		}
+		if len(status.Groups) != 1 {
+			return nil, fmt.Errorf("member %d does not report its group", i)
+		}
+		groups = append(groups, status.Groups[0])
+	}
+	return groups, nil
 }
 
 func (c *connectCluster) resign(ctx context.Context, member int) error {

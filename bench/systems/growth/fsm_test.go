@@ -1,7 +1,7 @@
 package main
 
 import (
-	"maps"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -9,7 +9,16 @@ import (
 
 // A snapshot has the state at the time of Snapshot, even if Apply runs before Persist.
 func TestSnapshotExcludesLaterVotes(t *testing.T) {
-	original := &fsm{votes: map[string]int{}}
+	t.Run("numbers", func(t *testing.T) {
+		testSnapshot(t, false, &fsmTally{nameOf(0): 1, nameOf(1): 2})
+	})
+	t.Run("pointers", func(t *testing.T) {
+		testSnapshot(t, true, &fsmElection{nameOf(0): {1, []int{1, 0, 0, 0}}, nameOf(1): {2, []int{1, 1, 0, 0}}})
+	})
+}
+
+func testSnapshot(t *testing.T, hasPointers bool, want fsmState) {
+	original := newFSM(hasPointers)
 	original.Apply(&raft.Log{Data: encodeFill(keyRange{0, 2})})
 	original.Apply(&raft.Log{Data: encodeVote(nameOf(1))})
 	snapshot, err := original.Snapshot()
@@ -31,9 +40,9 @@ func TestSnapshotExcludesLaterVotes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	restored := &fsm{votes: map[string]int{"stale": 1}}
-	err = restored.Restore(source)
-	if want := map[string]int{nameOf(0): 1, nameOf(1): 2}; err != nil || !maps.Equal(restored.votes, want) {
-		t.Errorf("Restore() = %v with the state %v, want %v", err, restored.votes, want)
+	restored := newFSM(hasPointers)
+	restored.state.vote("stale")
+	if err := restored.Restore(source); err != nil || !reflect.DeepEqual(restored.state, want) {
+		t.Errorf("Restore() = %v with the state %v, want %v", err, restored.state, want)
 	}
 }

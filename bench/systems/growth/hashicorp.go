@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/rpc"
+	"slices"
 	"strconv"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,7 @@ func serveHashicorp(args []string) error {
 	}
 	address, peers := args[1], args[2:]
 
-	s := &service{state: &fsm{votes: map[string]int{}}}
+	s := &service{state: newFSM(*hasPointers)}
 	if s.node, err = hashicorp.Start(args[0], peers[index], peers, index, s.state); err != nil {
 		return err
 	}
@@ -91,7 +92,7 @@ func startHashicorp(ctx context.Context, group *servers.Group, binary string) (c
 	c, peers := &hashicorpCluster{addresses: addresses[:members]}, addresses[members:]
 	for member, address := range c.addresses {
 		index := strconv.Itoa(member)
-		if err := group.Start(index, binary, append([]string{"serve", "hashicorp", index, address}, peers...)...); err != nil {
+		if err := group.Start(index, binary, slices.Concat(serveArgs(), []string{index, address}, peers)...); err != nil {
 			return nil, err
 		}
 	}
@@ -124,6 +125,8 @@ func (c *hashicorpCluster) leader(ctx context.Context) (int, error) {
 	}
 	return 0, errors.New("no node leads")
 }
+
+func (c *hashicorpCluster) prepareSnapshot(context.Context, int) error { return nil }
 
 func (c *hashicorpCluster) snapshot(ctx context.Context, member int) error {
 	_, err := callOnce[struct{}](ctx, c.addresses[member], "Tally.Snapshot", struct{}{})

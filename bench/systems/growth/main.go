@@ -1,5 +1,5 @@
 // Growth measures three servers that count votes, as the README's state machine does, with a large state in memory. With the
-// arguments "serve" and the name of a system, it runs as one of those servers.
+// arguments "serve", the name of a system and the value of -pointers, it runs as one of those servers.
 package main
 
 import (
@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,10 @@ import (
 	"github.com/connectraft/connect/internal/test/harness"
 )
 
-var systemName = flag.String("system", "", "connect-gomap, connect-map or hashicorp")
+var (
+	systemName  = flag.String("system", "", "connect-gomap, connect-map or hashicorp")
+	hasPointers = flag.Bool("pointers", false, "store a pointer to a struct with a slice for each name, instead of a number")
+)
 
 const (
 	members = 3
@@ -32,7 +36,16 @@ const (
 )
 
 // memoryLimit returns each server's GOMEMLIMIT: about twice the data of the Go map, and a fixed amount for everything else.
-func memoryLimit(keys int) int64 { return 256<<20 + 128*int64(keys) }
+func memoryLimit(keys int) int64 {
+	bytesPerKey := int64(64)
+	if *hasPointers {
+		bytesPerKey += candidateBytes
+	}
+	return 256<<20 + 2*bytesPerKey*int64(keys)
+}
+
+// serveArgs returns the first arguments of a server.
+func serveArgs() []string { return []string{"serve", *systemName, strconv.FormatBool(*hasPointers)} }
 
 // cluster is the client of a system. A member is identified by its index in [servers.Group.Processes].
 type cluster interface {
@@ -40,6 +53,8 @@ type cluster interface {
 	// vote returns the new count of the name.
 	vote(ctx context.Context, name string) (int, error)
 	leader(ctx context.Context) (member int, _ error)
+	// prepareSnapshot does what an earlier snapshot would have done for that of the member. It is not measured.
+	prepareSnapshot(ctx context.Context, member int) error
 	// snapshot returns when the member has written a snapshot to disk.
 	snapshot(ctx context.Context, member int) error
 	// resign transfers leadership to another member, if this one is the leader.
@@ -50,15 +65,15 @@ type cluster interface {
 }
 
 func main() {
-	if len(os.Args) < 3 || os.Args[1] != "serve" {
+	if len(os.Args) < 4 || os.Args[1] != "serve" {
 		trial.MainFunc(run)
 		return
 	}
 
-	system := os.Args[2]
-	os.Args = slices.Delete(os.Args, 1, 3)
-	if system != "hashicorp" {
-		serveConnect(system)
+	*systemName, *hasPointers = os.Args[2], os.Args[3] == "true"
+	os.Args = slices.Delete(os.Args, 1, 4)
+	if *systemName != "hashicorp" {
+		serveConnect()
 		return
 	}
 	fmt.Fprintln(os.Stderr, serveHashicorp(os.Args[1:]))
@@ -94,7 +109,7 @@ func run(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 
 	switch *systemName {
 	case "connect-gomap", "connect-map":
-		b.cluster, err = startConnect(ctx, b.group, self, *systemName)
+		b.cluster, err = startConnect(ctx, b.group, self)
 	case "hashicorp":
 		b.cluster, err = startHashicorp(ctx, b.group, self)
 	default:
@@ -105,7 +120,7 @@ func run(ctx context.Context, task *trial.Task, out io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, b.cluster.Close()) }()
 
-	for _, step := range []func(context.Context) error{b.fill, b.write, b.restart, b.verify} {
+	for _, step := range []func(context.Context) error{b.fill, b.prepareSnapshot, b.write, b.restart, b.verify} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -135,6 +150,13 @@ func (b *benchmark) fill(ctx context.Context) (err error) {
 	}
 	b.member, err = b.cluster.leader(ctx)
 	return err
+}
+
+func (b *benchmark) prepareSnapshot(ctx context.Context) error {
+	if err := b.cluster.prepareSnapshot(ctx, b.member); err != nil {
+		return fmt.Errorf("prepare the snapshot: %w", err)
+	}
+	return nil
 }
 
 // write measures the steady load, and then the same load across a snapshot.

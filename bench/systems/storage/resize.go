@@ -30,6 +30,10 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 	}
 	b.outcome.Record(trial.JoinTime, cost.seconds)
 	b.recordPeaks("that join", cost)
+	if _, err := b.joinDuringWrites(ctx, binary, trial.BusyJoinTime, trial.BusyJoinP99); err != nil {
+		return err
+	}
+
 	if err := b.restartAtDefaultRate(ctx); err != nil {
 		return err
 	}
@@ -39,7 +43,9 @@ func (b *benchmark) resize(ctx context.Context, binary string) error {
 	b.outcome.Record("join at the default rate, in s", cost.seconds)
 	b.outcome.Record("file size / default rate, in s", b.stateBytes()/float64(config.Default().Snapshot.Rate))
 	b.outcome.Record(trial.SizeWhenFull, b.stateBytes()/b.row.DataBytes())
-	if err := b.joinDuringWrites(ctx, binary); err != nil || !*deletes {
+	cost, err = b.joinDuringWrites(ctx, binary, "join at the default rate with 1,000 writes/s, in s", "p99 during that join, in ms")
+	b.recordPeaks("the last join", cost)
+	if err != nil || !*deletes {
 		return err
 	}
 	return b.deleteMost(ctx)
@@ -59,20 +65,18 @@ func (b *benchmark) writeAtFixedRate(ctx context.Context) error {
 	return writers.Profile(ctx, b.dial, b.profiles, map[string]trial.Profiler{"leader": b.node.Profile})
 }
 
-// joinDuringWrites measures a join under the load of writeAtFixedRate.
-func (b *benchmark) joinDuringWrites(ctx context.Context, binary string) error {
+// joinDuringWrites measures a join under the load of writeAtFixedRate, and records its time and the writes' p99 under these names.
+func (b *benchmark) joinDuringWrites(ctx context.Context, binary, timeMetric, p99Metric string) (cost joinCost, _ error) {
 	writers := b.row
 	writers.Rate = trial.WriteRate
-	var cost joinCost
 	during, err := writers.RunDuring(ctx, b.dial, func(stop func()) (err error) {
 		cost, err = b.join(ctx, binary, joinHooks{onReady: stop})
 		return err
 	})
 
-	b.outcome.Record(trial.BusyJoinTime, cost.seconds)
-	b.outcome.Record(trial.BusyJoinP99, during.Writes.P99)
-	b.recordPeaks("the join with writes", cost)
-	return err
+	b.outcome.Record(timeMetric, cost.seconds)
+	b.outcome.Record(p99Metric, during.Writes.P99)
+	return cost, err
 }
 
 func (b *benchmark) recordPeaks(join string, cost joinCost) {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/bench/machine"
+	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 var snapshotBytes = flag.Int64("snapshot-bytes", 0, "keep the state in memory, and measure writes across snapshots with this snapshot.bytes")
@@ -43,6 +45,24 @@ func (b *benchmark) writeAcrossSnapshots(ctx context.Context, _ string) error {
 	b.outcome.Record("p99, in ms", result.Writes.P99)
 	b.outcome.Record("longest pause, in ms", result.Writes.Longest)
 	b.outcome.Record("peak disk space, in MiB", space())
+	if err != nil {
+		return err
+	}
+	return b.measureHost(ctx, time.Duration(result.Seconds*float64(time.Second)))
+}
+
+// measureHost sends the same writes to a plain file for the given time, which shows the pauses that the host causes alone. The node
+// is suspended meanwhile. Killing it would free its deleted files at once, which can stall the disk.
+func (b *benchmark) measureHost(ctx context.Context, duration time.Duration) (err error) {
+	if _, err := b.group.Fail(0, trial.Stopped); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.group.Recover(0, trial.Stopped)) }()
+
+	loop := machine.SyncLoop{WritesPerSecond: b.row.Rate, WriteBytes: b.row.ValueBytes, WarmUp: b.row.WarmUp, Duration: duration}
+	tail, err := loop.Run(ctx, b.directory)
+	b.outcome.Record("plain fsync loop: p99, in ms", load.Milliseconds(tail.P99))
+	b.outcome.Record("plain fsync loop: longest pause, in ms", load.Milliseconds(tail.Longest))
 	return err
 }
 
