@@ -707,7 +707,7 @@ func TestDirectoryLostBeforeItIsRegisteredForgetsNothing(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		// No node stands for election unasked at first, nor is the registration in a hurry: it waits for all
 		// members for three of these election timeouts.
-		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 6000 })
+		c := newTestCluster(t, 3, withoutElections(6000, 3))
 		lost, witness, late := uint64(1), uint64(2), uint64(3)
 		c.within("the groups have begun", func() bool {
 			return !slices.ContainsFunc([]uint64{lost, witness, late}, func(id uint64) bool {

@@ -336,7 +336,7 @@ func TestOldDiskIsRemounted(t *testing.T) {
 // The first election happens while a node's disk is unmounted. The cluster must not register the empty directory as that member.
 func TestDiskIsUnmountedDuringFirstElection(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(o *node.Options) { o.ElectionTicks = 600 }) // no node campaigns by itself
+		c := newTestCluster(t, 3, withoutElections(600, 3))
 		for _, g := range c.groups {
 			c.within("the group has started", func() bool { return errors.Is(g.Ready(), node.ErrNoLeader) })
 		}

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -13,7 +12,7 @@ import (
 )
 
 // Over real sockets, the event loop and the log writer write directly to connections, which the in-memory network does not support. The
-// clock is real too, so the test uses a very long election timeout and starts the election itself.
+// clock is real too, so the test uses a very long election timeout, which leaves only the first election.
 func TestCommandsAndReadsOverTCP(t *testing.T) {
 	t.Parallel()
 	o := node.Options{ClusterID: "test", Tick: tick, ElectionTicks: 100_000, SegmentBytes: segmentBytes,
@@ -32,13 +31,12 @@ func TestCommandsAndReadsOverTCP(t *testing.T) {
 		}
 		nodes, groups = append(nodes, n), append(groups, g)
 	}
-	for i, g := range groups { // votes are requested only once
-		eventually(t, "the group has started and is connected", func() bool {
-			return errors.Is(g.Ready(), node.ErrNoLeader) &&
+	for i, g := range groups {
+		eventually(t, "the group is ready and connected", func() bool {
+			return g.Ready() == nil &&
 				!slices.ContainsFunc(nodes[i].Peers(), func(p transport.PeerStats) bool { return !p.Connected })
 		})
 	}
-	node.Campaign(groups[0])
 
 	const perNode = 2000
 	var writers sync.WaitGroup

@@ -74,6 +74,9 @@ func newPartialPartition(t *testing.T) partialPartition {
 	for _, s := range servers {
 		awaitReady(t, s)
 	}
+	// For two election timeouts after its start, a node without a leader still expects one, and lets its clients wait.
+	time.Sleep(2 * time.Duration(configs[0].Raft.ElectionTicks) * configs[0].Raft.Tick) // on the virtual clock
+
 	leader := int(servers[0].Node().Group(1).Leader()) - 1
 	isolated, third := (leader+1)%3, (leader+2)%3
 	dialers[leader].block(configs[isolated].Self().Peer)

@@ -19,7 +19,8 @@
 //	membership   members.go, poll.go, hint.go,       configuration changes that preserve a live quorum
 //	             confstate.go
 //	leadership   transfer.go, backlog.go,            leadership transfer and the choice of its target, early
-//	             suspicion.go, quiesce.go            elections, and quiescing idle groups
+//	             suspicion.go, firstelection.go,     elections, a new group's first election, and
+//	             quiesce.go                          quiescing idle groups
 //	data loss    validate.go, empty.go, compare.go,  message validation, detection of lost entries, and
 //	             history.go, heartbeat.go,           skipping the terms that a rollback could reuse
 //	             freshterm.go

@@ -47,6 +47,11 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
 			pace(500, 500))},
+	{"a restarted replica campaigns like a new one", []mutanttest.Edit{
+		{"internal/raft/replica/replica.go", "if config.Bootstrapped && !r.empty {", "if !r.empty {"},
+		{"internal/raft/replica/firstelection.go", " || r.rn.BasicStatus().GetTerm() != bootstrapTerm", ""},
+		{"internal/raft/replica/firstelection.go", "_ = r.Campaign()", "_ = r.rn.Campaign()"}},
+		under(faultKill).with(cluster(3, 0, 4), fastDisks, load(1, 20, 100), pace(500, 500))},
 	{"a rolled-back quorum reuses a term", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "	r.skipUsedTerms(timestamp)\n", ""}},
 		quorumRollbacks},

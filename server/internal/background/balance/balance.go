@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// Rank is the priority of a member as a leader.
-type Rank int
+// Rank is the priority of a member as a leader. It is an alias, because the Raft core uses the same ranks for a first election.
+type Rank = int
 
 // A member leads only groups in which no reachable voter has a higher rank.
 const (
