@@ -1,0 +1,44 @@
+package memory
+
+import (
+	"cmp"
+	"runtime"
+	"sync"
+)
+
+// A snapshot may copy a part of the state to shorten its pause. Such a copy is optional, so it must never cause a rejected write:
+//
+//   - It is admitted only if the heap stays below both thresholds at which writes are rejected.
+//   - The state may grow while the copy is written. So the copy does not count toward RejectPercent, until it has been collected.
+//   - It does count toward burstPercent, which protects the process from being killed.
+const (
+	// copyPercent limits the heap with its garbage and the copies.
+	copyPercent = burstPercent - garbagePercent
+	// Without a limit, that heap stays within the size that docs/capacity.md advises: twice the data, plus overheadBytes.
+	overheadBytes = 256 << 20
+)
+
+// ReserveCopy reserves memory for a snapshot's copy, or returns nil if there is not enough. It never waits, and starts no collection.
+// The caller must call release once it has dropped the copy, and may repeat that call.
+func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
+	limit := cmp.Or(m.limit, Limit(0)) // an embedded node enforces no limit, but its process may have one
+
+	// The sample may already include the copies in use. Counting them again errs on the safe side.
+	u, copies := m.measure(), m.copiesInUse.Add(bytes)
+	live := max(0, u.live-m.copiesReleased.Load())
+	fits := u.total+copies <= 2*live+overheadBytes
+	if limit != 0 {
+		fits = live+copies <= limit/100*RejectPercent && u.total+copies <= limit/100*copyPercent
+	}
+	if !fits {
+		m.copiesInUse.Add(-bytes)
+		return nil
+	}
+
+	return sync.OnceFunc(func() {
+		m.copiesReleased.Add(bytes)
+		m.copiesInUse.Add(-bytes)
+		// The collection that frees this object frees the copy too. It is a pointer, because tiny objects without any share a block.
+		runtime.AddCleanup(new(*byte), func(bytes int64) { m.copiesReleased.Add(-bytes) }, bytes)
+	})
+}
