@@ -13,9 +13,15 @@ import (
 // warnOfSlowSnapshot logs a blocking snapshot that began at start and has just ended, if it was slow and a field is responsible.
 func (m *hookedMachine) warnOfSlowSnapshot(start time.Time) {
 	log, hasField := m.slowSnapshotLog.Load().(*slog.Logger)
-	if took := time.Since(start); hasField && took > time.Second {
-		log.Warn("a blocking snapshot paused apply for over a second", "took", took)
+	took := time.Since(start)
+	if !hasField || took <= time.Second {
+		return
 	}
+
+	if m.Machine.(typed.Machine).Freezer().LacksMemory {
+		log = log.With("hint", "a higher limits.memory would shorten the pause to a copy of the Go maps; see \"Memory\" in docs/capacity.md")
+	}
+	log.Warn("a blocking snapshot paused apply for over a second", "took", took)
 }
 
 // logSnapshotCosts logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
@@ -29,7 +35,8 @@ func (s *Server) logSnapshotCosts(group uint64, hooked *hookedMachine) {
 	s.logReferencesOnce.Do(func() { logReferences(log, m.Freezer()) })
 	m.Freezer().OnDisable = func(field, reason, remedy string) {
 		log := log.With("group", group, "field", field, "reason", reason, "remedy", remedy)
-		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time")
+		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time; " +
+			"if only Go maps of plain values are too large, it pauses only to copy them")
 		hooked.slowSnapshotLog.Store(log)
 	}
 }

@@ -1,12 +1,14 @@
 package server_test
 
 import (
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -62,5 +64,56 @@ func TestSlowBlockingSnapshotWarnsWithTimeAndField(t *testing.T) {
 		const remedy = `remedy="store this data in a statemachine.Map that is not reached through a pointer or a slice"`
 		wantLogged(t, log, remedy+" took=1.5s", 1)
 		wantLogged(t, log, remedy+" took=1m12s", 1)
+	})
+}
+
+// wideRows has a Go map whose copy needs 12 MiB.
+type wideRows struct {
+	Rows  map[int][512]int64
+	Delay []delayedMarshaler
+}
+
+func (w *wideRows) Apply(_ statemachine.Meta, row int) (int, error) {
+	if w.Rows == nil {
+		w.Rows, w.Delay = map[int][512]int64{}, make([]delayedMarshaler, 1)
+		for i := range 3 << 10 {
+			w.Rows[i] = [512]int64{}
+		}
+	}
+	w.Rows[row] = [512]int64{w.Rows[row][0] + 1}
+	return int(w.Rows[row][0]), nil
+}
+
+// The test is not parallel, because it uses nextMarshalDelay.
+func TestGoMapIsCopiedIfMemoryAllows(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.New(func() *wideRows { return new(wideRows) })
+		c := servertest.Start(t, service, 1)
+		const hint = `hint="a higher limits.memory would shorten the pause`
+
+		for i, step := range []struct {
+			limit         int64
+			copies, hints int
+		}{{1 << 40, 1, 0}, {16 << 20, 0, 1}, {1 << 40, 1, 0}} {
+			c.Kill(0)
+			c.RestartWith(0, service)
+			awaitReady(t, c.Servers[0])
+			if got, err := client.For[int, int](c.Servers[0]).Apply(t.Context(), 7); got != i+1 {
+				t.Fatalf("got %d, %v after a restart from the snapshot; want %d", got, err, i+1)
+			}
+
+			log := new(logBuffer)
+			c.Kill(0)
+			c.Logger = slog.New(slog.NewTextHandler(log, nil))
+			c.RestartWith(0, service, func(cfg *config.Config) { cfg.Limits.Memory = step.limit })
+			awaitReady(t, c.Servers[0])
+
+			nextMarshalDelay.Store(int64(1500 * time.Millisecond))
+			if err := snapshotJournal(t, c.Servers[0]); err != nil {
+				t.Fatal(err)
+			}
+			wantLogged(t, log, "copied=true", step.copies)
+			wantLogged(t, log, hint, step.hints)
+		}
 	})
 }

@@ -29,8 +29,11 @@ type PermitMessage struct {
 	RequestedAt int64 `json:"asked,omitempty"`
 	// SnapshotIndex is the index of the sender's last blocking snapshot.
 	SnapshotIndex uint64 `json:"since,omitempty"`
-	// Duration is the sender's estimate of the pause, in nanoseconds.
+	// Duration is the sender's estimate of the pause for writing the state, in nanoseconds.
 	Duration int64 `json:"lasts,omitempty"`
+	// CopyDuration is its estimate of the pause for a copy. Releases up to 0.12 cannot copy, and would skip their permits if they
+	// received it as Duration.
+	CopyDuration int64 `json:"copy,omitempty"`
 }
 
 // HandlePermitMessage posts a message from another member to the event loop, which continues in stepPermit.
@@ -49,8 +52,10 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		c.newestOf = map[uint64]uint64{}
 	}
 	c.newestOf[from] = n.SnapshotIndex
-	if n.Duration != 0 && !s.measured.Load() {
-		previous := s.duration.Swap(n.Duration)
+	if hasEstimate := n.Duration != 0 || n.CopyDuration != 0; hasEstimate && !s.measured.Load() {
+		previous := s.expectedPause()
+		s.duration.Store(n.Duration)
+		s.copyDuration.Store(n.CopyDuration)
 		if previous == 0 && s.phase.Load() == phaseDue {
 			d.ApplyStage.Enqueue(Task{snapshotForPeer: true}) // the pause may be short enough to need no permit
 		}
@@ -120,7 +125,7 @@ func (d *Driver) permitsMax() int {
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
 	p.stuckAfter = stuckTimeouts * timeout
-	if pause := d.blockingSnapshot.duration.Load(); pause != 0 {
+	if pause := d.blockingSnapshot.duration.Load(); pause != 0 { // not copyDuration, because the holder may be unable to copy
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
@@ -129,7 +134,7 @@ func (d *Driver) permits() *permitTable {
 func (d *Driver) sendPermitMessage(to uint64, kind string, requestedAt int64) {
 	s := &d.blockingSnapshot
 	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: requestedAt,
-		SnapshotIndex: s.newest.Load(), Duration: s.duration.Load()})
+		SnapshotIndex: s.newest.Load(), Duration: s.duration.Load(), CopyDuration: s.copyDuration.Load()})
 }
 
 func (d *Driver) broadcastPermitMessage(kind string) {
@@ -304,7 +309,7 @@ func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
 	if now-c.dueAt < 2 {
 		return false // wait for the responses
 	}
-	followerFirst := d.blockingSnapshot.duration.Load() == 0 || d.blockingSnapshot.requested.Load()
+	followerFirst := d.blockingSnapshot.expectedPause() == 0 || d.blockingSnapshot.requested.Load()
 	if c.sentGoFirst || !followerFirst {
 		return true
 	}
