@@ -90,8 +90,14 @@ func (r *run) awaitBackup() {
 	})
 }
 
-// restore replaces the cluster with one that is restored from the continuous backup. The load must have stopped.
+// restore is like restoreCluster, and also resumes the effects, which a restore pauses.
 func (r *run) restore() {
+	r.restoreCluster()
+	r.connect("effects resume")
+}
+
+// restoreCluster replaces the cluster with one that is restored from the continuous backup. The load must have stopped.
+func (r *run) restoreCluster() {
 	r.awaitBackup()
 	r.backup.kill()
 	r.kill(r.members...)
@@ -105,5 +111,4 @@ func (r *run) restore() {
 	}
 	r.start(r.members...)
 	r.cluster.Ready()
-	r.connect("effects resume")
 }

@@ -6,4 +6,10 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-func main() { server.Main(server.Typed(ledger.New, ledger.Version1()...)) }
+func main() {
+	if ledger.IsPoll() {
+		server.Main(server.Typed(ledger.NewPoll, ledger.PollCommands()...))
+		return
+	}
+	server.Main(server.Typed(ledger.New, ledger.Version1()...))
+}

@@ -15,5 +15,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if ledger.IsPoll() {
+		server.Main(server.Typed(ledger.NewPoll, ledger.PollCommands()...).WithTracing(provider))
+		return
+	}
 	server.Main(server.Typed(ledger.New, ledger.Version2()...).WithTracing(provider).WhileLeader(ledger.Lead))
 }
