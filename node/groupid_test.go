@@ -56,7 +56,7 @@ func TestStartGroupWithARemovedID(t *testing.T) {
 			}
 
 			c.stop(1)
-			if got := strings.Count(log.String(), "ID of a removed group"); got != 1 {
+			if got := strings.Count(log.String(), `msg="state warning" node=1 warning="group 5 has the ID of a removed group`); got != 1 {
 				t.Errorf("got %d warnings, want 1:\n%s", got, &log)
 			}
 		}
