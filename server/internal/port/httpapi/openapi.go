@@ -151,7 +151,7 @@ func (a *api) errorResponses(isRead bool, method string) object {
 	}
 	if !isRead {
 		add("410", "The write with this idempotency key was applied earlier, but its response was too large to store.")
-		add("422", "The idempotency key was used with other arguments; not applied.")
+		add("422", "The idempotency key was used with other arguments; not applied. The earlier request may have been applied.")
 		add("429", "The group cannot store another idempotency key now; not applied.")
 		responses["429"].(object)["headers"] = object{
 			retryHeader: object{"description": "The seconds to wait before a retry.", "schema": object{"type": "integer"}}}

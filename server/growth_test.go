@@ -1,0 +1,255 @@
+package server_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// These tests take the steps that the manual advises for a growing service. All sleeps use the virtual clock.
+
+// mappedPoll is poll after its Go map was replaced.
+type mappedPoll struct{ Votes statemachine.Map[string, int] }
+
+func (p *mappedPoll) Apply(_ statemachine.Meta, b ballot) (int, error) {
+	p.Votes.Set(b.Name, p.Votes.At(b.Name)+1)
+	return p.Votes.At(b.Name), nil
+}
+
+func (p *mappedPoll) Query(b ballot) (int, error) { return p.Votes.At(b.Name), nil }
+
+func TestGoMapOnDiskWarnsUntilItIsAMap(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1, withStorage("disk"))
+		wantVotes(t, c.Servers[0], 1)
+		wantWarnings(t, c)
+
+		for _, letter := range []string{"a", "b"} {
+			if _, err := client.For[ballot, int](c.Servers[0]).Apply(t.Context(), ballot{strings.Repeat(letter, 600<<10)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantWarnings(t, c, "disk storage does not help server_test.poll.Votes")
+
+		c.Kill(0)
+		c.RestartWith(0, server.New(func() *mappedPoll { return new(mappedPoll) }), withStorage("disk"))
+		wantWarnings(t, c)
+		wantVotes(t, c.Servers[0], 2)
+	})
+}
+
+type orderFeed struct{ Events statemachine.Feed[string] }
+
+type feedOrder struct {
+	Customer, Topic string
+	Fails           bool
+}
+
+var placeFeedOrder = statemachine.Write("place", func(s *orderFeed, m statemachine.Meta, o feedOrder) (uint64, error) {
+	offset := s.Events.Append(m, o.Topic, "placed", statemachine.Retention{})
+	if o.Fails {
+		return 0, errSpoiled
+	}
+	return offset, nil
+}).Key("Customer")
+
+func TestShardWarnsOfATopicOfAnotherShard(t *testing.T) {
+	t.Parallel()
+	if s := new(orderFeed); *s != (orderFeed{}) { // users' programs may compare a state that has a Feed
+		t.Error("a new state is not zero")
+	}
+
+	for _, storage := range []string{"memory", "disk"} {
+		t.Run(storage, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				service := server.Typed(func() *orderFeed { return new(orderFeed) }, placeFeedOrder, statemachine.Atomic[*orderFeed]())
+				c := servertest.Start(t, service, 3, withStorage(storage), func(cfg *config.Config) { cfg.Shards.Count, cfg.Shards.Replicas = 2, 3 })
+				place := func(topic string, fails bool) {
+					t.Helper()
+					for _, customer := range []string{"a", "b"} { // they are in different shards
+						order := feedOrder{customer, strings.ReplaceAll(topic, "KEY", customer), fails}
+						if _, err := placeFeedOrder.Call(t.Context(), c.Servers[0], order); errors.Is(err, errSpoiled) != fails || !fails && err != nil {
+							t.Fatalf("%+v: %v", order, err)
+						}
+					}
+				}
+
+				place("KEY", false)
+				place("orders/{KEY}", false)
+				place("orders", true) // the events are rolled back
+				wantWarnings(t, c)
+
+				place("orders", false)
+				wantWarnings(t, c, "routed by the topic")
+			})
+		})
+	}
+}
+
+type (
+	plainPayment struct {
+		_      struct{}
+		Amount int
+	}
+	signedPayment struct {
+		_      struct{}
+		Amount int
+		By     string `connect:"user"`
+	}
+	rolePayment struct {
+		_      struct{}
+		Amount int
+		Roles  []string `connect:"roles"`
+	}
+)
+
+// paymentsOf returns a service with a write and a read that take an A.
+func paymentsOf[A any]() server.Service {
+	return server.Typed(newAccount,
+		statemachine.Write("pay", func(*account, statemachine.Meta, A) (int, error) { return 0, nil }).Key("Amount"),
+		statemachine.Read("paid", func(*account, A) (int, error) { return 0, nil }).Key("Amount"))
+}
+
+func TestUpgradeCheckWarnsOfANewIdentityField(t *testing.T) {
+	t.Parallel()
+	plain, signed, withRoles := paymentsOf[plainPayment], paymentsOf[signedPayment], paymentsOf[rolePayment]
+	type change struct {
+		next     func() server.Service
+		commands []string
+	}
+	for name, test := range map[string]struct {
+		running func() server.Service
+		shards  int
+		changes []change
+	}{
+		"one group": {plain, 0, []change{{plain, nil}, {signed, []string{"pay"}}, {withRoles, []string{"pay"}}}},
+		"shards":    {plain, 1, []change{{signed, []string{"paid", "pay"}}}},
+		"deployed":  {signed, 0, []change{{signed, nil}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nettest.Virtual(t, func(t *testing.T) {
+				c := newConfiguredCluster(t, func(cfg *config.Config) { cfg.Shards.Count, cfg.Shards.Replicas = test.shards, 3 }, test.running)
+				for _, change := range test.changes {
+					check, err := c.servers[0].CheckUpgrade(t.Context(), change.next())
+					if err != nil {
+						t.Fatal(err)
+					}
+					got := check.Clients.Warnings
+					if len(got) != len(change.commands) {
+						t.Fatalf("got %q, want warnings for %q", got, change.commands)
+					}
+					for i, command := range change.commands {
+						if !strings.Contains(got[i], fmt.Sprintf("%q", command)) || !strings.Contains(got[i], "UPGRADING") {
+							t.Errorf("got %q, want a warning that %s gets UPGRADING", got[i], command)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestNewCommandWithAUserRollsOutWithoutAFailedCall(t *testing.T) {
+	t.Parallel()
+	payAs := statemachine.Write("payas", func(a *account, _ statemachine.Meta, p signedPayment) (string, error) {
+		a.Balance += p.Amount
+		return p.By, nil
+	})
+	next := func() server.Service { return server.Typed(newAccount, payBefore, payAs) }
+
+	nettest.Virtual(t, func(t *testing.T) {
+		users := filepath.Join(t.TempDir(), "users.toml")
+		if err := os.WriteFile(users, []byte(testUsers["web"]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := newConfiguredCluster(t, func(cfg *config.Config) { cfg.Access.Users = users }, accountBefore)
+		if check, err := c.servers[0].CheckUpgrade(t.Context(), next()); err != nil || len(check.Clients.Warnings) > 0 {
+			t.Fatalf("the check returned %+v, %v, want no warning", check.Clients, err)
+		}
+		options := client.Options{User: "web", Password: "pass of web"}
+		for _, cfg := range c.configs {
+			options.Addresses = append(options.Addresses, cfg.Self().Client)
+		}
+		web := openClientWith(t, options)
+
+		// The clients move to the new command after the rollout.
+		var isRolledOut, isDone atomic.Bool
+		var paid atomic.Int64
+		pay := func() error {
+			if !isRolledOut.Load() {
+				_, err := payBefore.Call(t.Context(), web, payOld{Amount: 1})
+				return err
+			}
+			user, err := payAs.Call(t.Context(), web, signedPayment{Amount: 1})
+			if err == nil && user != "web" {
+				return fmt.Errorf("the user is %q", user)
+			}
+			return err
+		}
+		var load sync.WaitGroup
+		stop := func() { isDone.Store(true); load.Wait() }
+		defer stop()
+		for range 4 {
+			load.Go(func() {
+				for ; !isDone.Load(); time.Sleep(50 * time.Millisecond) {
+					if err := pay(); err != nil {
+						t.Error(err)
+						return
+					}
+					paid.Add(1)
+				}
+			})
+		}
+		awaitPayments := func() {
+			want := paid.Load() + 20
+			await(t, "the payments continue", func() bool { return t.Failed() || paid.Load() >= want })
+		}
+
+		for i := range c.servers {
+			awaitPayments()
+			c.restart(i, next)
+		}
+		awaitPayments()
+		isRolledOut.Store(true)
+		awaitPayments()
+		stop()
+
+		if balance, err := payBefore.Call(t.Context(), web, payOld{}); err != nil || int64(balance) != paid.Load() {
+			t.Errorf("the balance is %d, %v, want %d", balance, err, paid.Load())
+		}
+	})
+}
+
+// unopenedStore is a Machine and a Store, but not a Durable.
+type unopenedStore struct{ statemachine.Store }
+
+func (*unopenedStore) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
+func (*unopenedStore) Query([]byte) ([]byte, error)                    { return nil, nil }
+func (*unopenedStore) Snapshot(io.Writer) error                        { return nil }
+func (*unopenedStore) Restore(io.Reader) error                         { return nil }
+
+func TestStoreThatIsNeverOpenedWarnsInTheStatus(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1)
+		if _, err := c.Servers[0].Node().StartGroup(5, new(unopenedStore)); err != nil {
+			t.Fatal(err)
+		}
+		wantWarnings(t, c, "Close are never called")
+	})
+}
