@@ -125,14 +125,24 @@ func (d *dev) reportDown() {
 	d.health.down = down
 }
 
-// reportWarnings prints each warning about the state once.
+// reportWarnings prints each warning about the state once, and also that effects are paused.
 func (d *dev) reportWarnings(rows []overview.Row) {
-	for _, w := range overview.Warnings(rows) {
+	list := overview.Warnings(rows)
+	if slices.ContainsFunc(rows, hasPausedEffects) {
+		list = append(list, overview.Warning{Text: "effects are paused after a restore or recovery until you run connect effects resume"})
+	}
+
+	for _, w := range list {
 		if !slices.Contains(d.health.warned, w.Text) {
 			d.health.warned = append(d.health.warned, w.Text)
 			d.logf("warning: %s", w.Text)
 		}
 	}
+}
+
+// hasPausedEffects reports whether a row is that of a leader whose effects are paused. Other members may not have applied the resume yet.
+func hasPausedEffects(r overview.Row) bool {
+	return r.Role == "leader" && r.Healthy && slices.ContainsFunc(r.Effects, func(e admin.Effect) bool { return e.Paused })
 }
 
 // checkHealth runs the same checks as connect status.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
@@ -19,5 +20,24 @@ func TestWarningIsPrintedOncePerBinary(t *testing.T) {
 	}
 	if got := out.String(); got != "warning: shared\nwarning: shared\n" {
 		t.Errorf("got %q, want one warning for each of two binaries", got)
+	}
+}
+
+func TestPausedEffectsArePrintedOnce(t *testing.T) {
+	var out strings.Builder
+	d := &dev{out: &out}
+	paused := []admin.Effect{{Name: "mail", Paused: true}}
+
+	d.reportWarnings([]overview.Row{{Role: "follower", Healthy: true, Effects: paused}, {Role: "leader", Effects: paused},
+		{Role: "leader", Healthy: true, Effects: []admin.Effect{{Name: "mail"}}}})
+	if out.Len() > 0 {
+		t.Errorf("got %q, but only members that may lag report a pause", &out)
+	}
+
+	for range 2 {
+		d.reportWarnings([]overview.Row{{Role: "leader", Healthy: true, Effects: paused}})
+	}
+	if strings.Count(out.String(), "run connect effects resume") != 1 {
+		t.Errorf("got %q, want one warning", &out)
 	}
 }
