@@ -1,7 +1,9 @@
 package manual_test
 
 import (
+	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -22,10 +24,13 @@ func (o *operator) copyBack() {
 	o.run("connect backup --output before.backup")
 	o.write("deleted", "pop", "{}")
 
-	steps := o.steps("incidents.md", "Read a backup", 2)
+	steps := o.steps("incidents.md", "Read a backup", 3)
 	local := strings.NewReplacer("127.0.0.1", "10.0.0.20", "backups/ --until 2026-12-22T14:03:12.48+01:00", "before.backup")
 	o.run(local.Replace(steps[0]))
-	defer o.serve(local.Replace(steps[1]))()
+	if got, want := lastLine(o.run(local.Replace(steps[1]))), fmt.Sprint(len(o.jobs)); got != want {
+		o.Fatalf("the replay counts %s jobs, want %s", got, want)
+	}
+	defer o.serve(steps[2])()
 	o.await("connect status --wait --config second.toml")
 
 	found := submatches(jobRow, o.runRepeatable("connect state jobs --config second.toml"))
@@ -46,8 +51,14 @@ func (o *operator) copyBackWithShards() {
 	local := strings.NewReplacer("127.0.0.1", "10.0.0.22", "queue.backup", "bank.backup",
 		"go build -o second/service .", "cp ../bin/bank second/service")
 	o.run(local.Replace(steps[0]))
-	defer o.serve(local.Replace(steps[1]))()
-	o.await(`test "$(curl -fsS -d '"ann"' http://10.0.0.22:7301/balance)" = 100`)
+	if balances := o.run(local.Replace(steps[1])); !slices.Contains(strings.Split(balances, "\n"), "100") {
+		o.Fatalf("no shard has the balance 100:\n%s", balances)
+	}
+}
+
+func lastLine(output string) string {
+	output = strings.TrimSpace(output)
+	return output[strings.LastIndex(output, "\n")+1:]
 }
 
 func (o *operator) backUpShardedBank() {
