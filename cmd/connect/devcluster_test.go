@@ -121,9 +121,13 @@ func TestDevContinuesWithoutFailedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.connect(cli.ExitFailed, "other processes are using the data of nodes 1", "dev", "--fresh", program)
+	const findProcesses = "lsof .connect/*/wal/lock"
+	out := f.connect(cli.ExitFailed, "other processes are using the data of nodes 1", "dev", "--fresh", program)
+	if !strings.Contains(out, findProcesses) {
+		t.Errorf("the error does not say how to find the processes:\n%s", out)
+	}
 	dev = f.dev("--watch=false", program)
-	dev.await("node 1 failed to start", "keeps trying")
+	dev.await("node 1 failed to start", findProcesses, "keeps trying")
 	dev.seen = 0
 	dev.await(readyMessage)
 	f.call(nodes[1], "size", "1")

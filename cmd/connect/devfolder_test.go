@@ -132,9 +132,10 @@ func (f *devFolder) call(m config.Member, command, want string) {
 // devRun is a process of connect dev.
 type devRun struct {
 	*devFolder
-	output string // path of the output file
-	work   string // GOTMPDIR of its go commands
-	seen   int    // bytes of output that await has consumed
+	output string    // path of the output file
+	work   string    // GOTMPDIR of its go commands
+	seen   int       // bytes of output that await has consumed
+	signal os.Signal // what stop sends
 	stop   func()
 }
 
@@ -147,7 +148,7 @@ func (f *devFolder) dev(args ...string) *devRun {
 	defer out.Close()
 	command, starter := f.command(append([]string{"dev"}, args...)...), children.New()
 	command.Stdout, command.Stderr = out, out
-	r := &devRun{devFolder: f, output: out.Name(), work: f.TempDir()}
+	r := &devRun{devFolder: f, output: out.Name(), work: f.TempDir(), signal: os.Interrupt}
 	// The service is linked after each edit, which is faster without debug information.
 	command.Env = append(os.Environ(), "GOTMPDIR="+r.work, "GOFLAGS="+os.Getenv("GOFLAGS")+" -ldflags=-s")
 	if err := starter.Start(command); err != nil {
@@ -155,7 +156,7 @@ func (f *devFolder) dev(args ...string) *devRun {
 	}
 	r.stop = sync.OnceFunc(func() {
 		defer starter.Close()
-		_ = command.Process.Signal(os.Interrupt) // Wait reports an earlier exit
+		_ = command.Process.Signal(r.signal) // Wait reports an earlier exit
 		if err := command.Wait(); err != nil || f.Failed() || testing.Verbose() {
 			f.Logf("connect dev %v:\n%s", args, f.read(r.output))
 			if err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -18,6 +19,8 @@ const (
 	logTailBytes = 64 << 10 // how much of the end of a log is searched
 	panicLines   = 12       // lines shown of a panic and its stack trace
 	freshAdvice  = "if you no longer need the nodes' data, run connect dev --fresh to discard it"
+	// findAdvice is for nodes that have outlived a kill -9 of connect dev, which they do outside Linux.
+	findAdvice = "on macOS and Linux, find processes with lsof " + clusterfile.DevDir + "/*/wal/lock"
 )
 
 // dataErrorPattern matches startup errors caused by the data directory. Other startup errors, such as a port in use or an invalid
@@ -31,7 +34,9 @@ func (p *process) explain() error {
 	}
 	reason := exitReason(readTail(p.log, p.from))
 	text := cli.Printable(reason) + "\nsee the log in " + p.log
-	if dataErrorPattern.MatchString(reason) && !strings.Contains(reason, wal.ErrLocked.Error()) {
+	if strings.Contains(reason, wal.ErrLocked.Error()) {
+		text += "; stop the other process that uses its data; " + findAdvice
+	} else if dataErrorPattern.MatchString(reason) {
 		text += "; " + freshAdvice
 	}
 	return fmt.Errorf("%w: %s", p.err, text)
