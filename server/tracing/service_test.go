@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/server/tracing"
@@ -57,6 +58,9 @@ func TestMain(m *testing.M) {
 		}
 		server.Main(newMailer().WithTracing(provider))
 	})
+	if !disktest.RunsBenchmarks() {
+		disktest.PreferMemory()
+	}
 	proctest.Main(m)
 }
 
