@@ -26,4 +26,24 @@
 //  7. The leader replies, and [Node.HandleReply] finishes the follower's call (forward.go).
 //
 // snapshots.go and snapshotsend.go list the steps of taking, sending and installing a snapshot.
+//
+// # Files
+//
+//	shared state    node.go, group.go, errors.go, notification.go, logger.go
+//	event loop      loop.go, inbox.go, driver.go, storage.go, rounds.go, quiesce.go
+//	log writer      writer.go, backlog.go
+//	apply stage     applier.go, reads.go, responses.go, applybacklog.go, goexit.go
+//	calls           call.go, forward.go, forwardreads.go, abort.go, term.go
+//	peers           peers.go, frames.go, requests.go, peerresponses.go
+//	leadership      election.go, peerdown.go, silence.go, commitstall.go, transfer.go, stopping.go
+//	membership      membership.go, identity.go, mayreject.go
+//	startup         start.go, deferredstart.go, confirmvoters.go, startupframes.go
+//	corruption      repair.go (log and snapshots), rebuild.go (Maps on disk)
+//	snapshots       snapshots.go, snapshotinterval.go, snapshotsend.go, blockingsnapshot.go, permits.go
+//	log retention   pins.go, logreaders.go, catchuplog.go
+//	on-disk state   diskstate.go, statecommits.go, backgroundcommits.go, postponedcommits.go, statefile.go, compaction.go
+//	capacity        disk.go, shortage.go, spacelimit.go, quorumspace.go, memory.go
+//	sessions, keys  tables.go, tablebudget.go, sessionlimit.go
+//	upgrades        format.go, serviceversion.go
+//	shards          dispatcher.go, shardview.go, tombstones.go
 package drive
