@@ -72,7 +72,7 @@ func (r *Report) FailoverHeadline() string {
 		format  string
 	}{
 		{trial.Killed, "**Failover:** if the leader's process dies, writes resume after a median of **%s ms** (etcd: %s ms)."},
-		{trial.Stopped, "If the leader falls silent, as when its machine fails, they resume after %s ms (etcd: %s ms)."},
+		{trial.Stopped, "If the leader stops responding, as when its machine fails, they resume after %s ms (etcd: %s ms)."},
 	} {
 		row := FailoverRow(s.failure, GoWrites)
 		if ours, theirs := r.pauses(Connect, row), r.pauses(Etcd, row); len(ours) > 0 && len(theirs) > 0 {

@@ -56,7 +56,7 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 		ours, _ := source.summary(c.Connect, c.Row)
 		theirs, _ := source.summary(c.Other, c.Row)
 		fmt.Fprintf(b, "| %s | %s | %s: %s | %s | %s |\n", c.Workload, ours.cell(), source.title(c.Other), theirs.cell(),
-			ratioCell(ratios), c.Difference)
+			ratioCell(ours.perSecond/theirs.perSecond, ratios), c.Difference)
 	}
 
 	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
@@ -64,15 +64,16 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"))
 	if len(runs) > 0 {
-		fmt.Fprintf(b, "The median of %s of %v s. Ratios are the median and the range of each run's own ratio.\n",
+		fmt.Fprintf(b, "The median of %s of %v s. A ratio is the quotient of the two medians, and its range covers each run's own ratio.\n",
 			Count(slices.Min(runs), "alternating run"), r.Seconds)
 	}
 	return b.String()
 }
 
-// ratioCell formats the median and the range. A range that includes 1 does not show which system is faster.
-func ratioCell(ratios []float64) string {
-	ratio, lowest, highest := median(ratios), slices.Min(ratios), slices.Max(ratios)
+// ratioCell formats the quotient of the median rates, which [Report.Ratios] also prints, and the range of the runs' ratios. A range
+// that includes 1 does not show which system is faster.
+func ratioCell(ratio float64, ratios []float64) string {
+	lowest, highest := slices.Min(ratios), slices.Max(ratios)
 	switch {
 	case lowest <= 1 && highest >= 1:
 		return fmt.Sprintf("about equal (%.2f–%.2f)", lowest, highest)
