@@ -30,11 +30,13 @@ type deployment struct {
 	mayMount    bool              // the test has its own mount namespace
 }
 
+// onNode is the first line of a step that runs on a node.
+const onNode = "# On a node\n"
+
 var (
 	absolutePath  = regexp.MustCompile(`/(etc|var/lib|usr/local|root)/`)
 	idPlaceholder = regexp.MustCompile(`\bN\b`)
-	codeSpan      = regexp.MustCompile("`([^`]+)`")
-	systemctl     = regexp.MustCompile(`(?m)^ *systemctl (.*) queue$`)
+	systemctl     = regexp.MustCompile(`(?m)^ *systemctl (.*) queue(?: &&)?$`)
 
 	temporaryError = regexp.MustCompile(`request timed out|has no leader|is not connected|no response from a quorum`)
 )
@@ -93,11 +95,16 @@ func (d *deployment) section(page, title string) string {
 }
 
 // steps returns a section's code blocks, except for sample output. It requires count blocks, so that no new step goes untested.
+// A block that the page assigns to a node starts with onNode.
 func (d *deployment) steps(page, title string, count int) (steps []string) {
 	d.Helper()
-	for _, block := range codeBlock.FindAllStringSubmatch(d.section(page, title), -1) {
-		if block[1] != "text" {
-			steps = append(steps, strings.TrimSpace(block[2]))
+	for _, block := range parseBlocks(d.section(page, title)) {
+		switch {
+		case block.language == "text":
+		case block.isForNode():
+			steps = append(steps, onNode+strings.TrimSpace(block.code))
+		default:
+			steps = append(steps, strings.TrimSpace(block.code))
 		}
 	}
 	if len(steps) != count {
@@ -148,7 +155,7 @@ func (d *deployment) output(command *exec.Cmd) string {
 // run runs a block in a new shell on the workstation.
 func (d *deployment) run(block string) string {
 	d.Helper()
-	if strings.HasPrefix(block, "# On ") {
+	if strings.HasPrefix(block, onNode) {
 		d.Fatalf("this block is not for the workstation:\n%s", block)
 	}
 	return d.output(d.shell(d.exports + "\n" + block))
@@ -158,7 +165,7 @@ func (d *deployment) run(block string) string {
 // a paused node causes, so a mistake in the block still fails the test.
 func (d *deployment) runRepeatable(block string) string {
 	d.Helper()
-	if strings.HasPrefix(block, "# On ") {
+	if strings.HasPrefix(block, onNode) {
 		d.Fatalf("this block is not for the workstation:\n%s", block)
 	}
 
@@ -177,7 +184,7 @@ func (d *deployment) runRepeatable(block string) string {
 // runOn runs a block on each of the nodes, which have only the files that were copied to them.
 func (d *deployment) runOn(block string, ids ...int) (stdout string) {
 	d.Helper()
-	if !strings.HasPrefix(block, "# On ") {
+	if !strings.HasPrefix(block, onNode) {
 		d.Fatalf("this block is not for a node:\n%s", block)
 	}
 
@@ -186,6 +193,7 @@ func (d *deployment) runOn(block string, ids ...int) (stdout string) {
 	actions := systemctl.FindAllStringSubmatch(block, -1)
 	for _, id := range ids {
 		for i, script := range systemctl.Split(block, -1) {
+			script = strings.TrimSuffix(strings.TrimSpace(script), "&&") // a failure ends the test anyway
 			stdout += d.output(d.shell(d.localize(id, setup+script)))
 			if i < len(actions) {
 				d.supervise(id, actions[i][1])

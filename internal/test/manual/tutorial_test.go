@@ -45,8 +45,6 @@ kib=$({ du -skc .connect/[1-4] || true; } | tail -n 1 | cut -f 1)
 ((kib > 0 && kib * 1024 < 150000000)) || { echo "the nodes store $kib KiB, want less than 150 MB"; exit 1; }
 `
 
-var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
-
 // TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, saves the complete Go files, applies the diff
 // to the service, appends the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
 func TestTutorial(t *testing.T) {
@@ -64,13 +62,11 @@ func TestTutorial(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	steps := []string{prelude}
-	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
-		language, code := block[1], block[2]
+	for _, block := range parseBlocks(string(page)) {
+		language, code := block.language, block.code
 		switch language {
 		case "sh":
-			for line := range strings.Lines(code) {
-				steps = append(steps, commandStep(line))
-			}
+			steps = append(steps, tutorialSteps(t, block)...)
 		case "text":
 			for line := range strings.Lines(code) {
 				steps = append(steps, "await "+quote(strings.TrimSpace(line)))
@@ -81,7 +77,7 @@ func TestTutorial(t *testing.T) {
 			steps = append(steps, configStep(code))
 		case "go": // TestGoCodeIsFromTheRepository compares the excerpts with the template.
 			if strings.HasPrefix(code, "package ") {
-				steps = append(steps, saveStep(t, string(page), block[0], code))
+				steps = append(steps, saveStep(t, block))
 			}
 		default:
 			t.Fatalf("cannot test a block in the language %q", language)
@@ -101,22 +97,40 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// commandStep translates one line of an sh block. A comment after a request is the expected output.
-func commandStep(line string) string {
-	command, comment, _ := strings.Cut(strings.TrimSpace(line), " # ")
-	switch {
-	case comment == "leave it running":
-		return command + ` >> "$TERMINALS" 2>&1 &`
-	case command == "cd queue":
-		return command + "\n" + configStep(relaxedTimeouts)
-	case command == "kill -9 PID":
-		return `killed=$(leader); kill -9 "$(process "$killed")"`
-	case isRequest(command):
-		command = strings.Replace(command, ":730N/", ":730$((killed % 3 + 1))/", 1)
-		return `expect "$(` + command + `)" ` + quote(comment)
-	default:
-		return command
+var (
+	responsesSentence = regexp.MustCompile(`^The (?:response is|responses are) [^.]*`)
+	codeSpan          = regexp.MustCompile("`([^`]+)`")
+)
+
+// tutorialSteps translates an sh block. The sentence after it has the responses to its requests. The paragraph before it may
+// say to leave the last command running.
+func tutorialSteps(t *testing.T, block codeBlock) (steps []string) {
+	t.Helper()
+	responses := codeSpan.FindAllStringSubmatch(responsesSentence.FindString(block.after), -1)
+	for line := range strings.Lines(block.code) {
+		command := strings.TrimSpace(line)
+		switch {
+		case command == "cd queue":
+			command += "\n" + configStep(relaxedTimeouts)
+		case command == "kill -9 PID":
+			command = `killed=$(leader); kill -9 "$(process "$killed")"`
+		case isRequest(command) && len(responses) == 0:
+			t.Fatalf("the tutorial has no response for %s", command)
+		case isRequest(command):
+			command = strings.Replace(command, ":730N/", ":730$((killed % 3 + 1))/", 1)
+			command, responses = expectStep(command, responses[0][1]), responses[1:]
+		}
+		steps = append(steps, command)
 	}
+
+	if strings.Contains(strings.ToLower(block.before), "leave it running") {
+		steps[len(steps)-1] += ` >> "$TERMINALS" 2>&1 &`
+	}
+	return steps
+}
+
+func expectStep(request, response string) string {
+	return `expect "$(` + request + `)" ` + quote(response)
 }
 
 // isRequest reports whether a command calls the service and prints the response.
@@ -124,17 +138,16 @@ func isRequest(command string) bool {
 	return strings.HasPrefix(command, "curl ") || strings.HasPrefix(command, "go run ")
 }
 
-var saveAs = regexp.MustCompile("Save [a-z ]+ as `([^`]+)`:\n\n$")
+var saveAs = regexp.MustCompile("Save [a-z ]+ as `([^`]+)`:$")
 
 // saveStep writes the code of a block to the file that the sentence before the block names.
-func saveStep(t *testing.T, page, block, code string) string {
+func saveStep(t *testing.T, block codeBlock) string {
 	t.Helper()
-	before, _, _ := strings.Cut(page, block)
-	match := saveAs.FindStringSubmatch(before)
+	match := saveAs.FindStringSubmatch(block.before)
 	if match == nil {
-		t.Fatalf("the page does not name a file for:\n%s", code)
+		t.Fatalf("the page does not name a file for:\n%s", block.code)
 	}
-	return "printf %s " + quote(code) + " > " + quote(match[1])
+	return "printf %s " + quote(block.code) + " > " + quote(match[1])
 }
 
 // editStep applies all hunks of a diff to the service, and saves the file once.
