@@ -55,8 +55,8 @@ func checkNode(t *testing.T, n *node[int, int], least int) {
 		checkNode(t, child.Elem, minSize)
 		count += child.Elem.count
 	}
-	if size(n) < least || size(n) >= splitSize || n.count != count {
-		t.Fatalf("invalid node: size = %d, count = %d, actual entries = %d", size(n), n.count, count)
+	if size := len(n.entries) + len(n.children); size < least || size >= splitSize || n.count != count {
+		t.Fatalf("invalid node: size = %d, count = %d, actual entries = %d", size, n.count, count)
 	}
 }
 
