@@ -13,6 +13,7 @@ import (
 func (p *program) checkChanges() {
 	for _, r := range p.roots {
 		switch {
+		case p.follows == certainAccessors && (r.kind == local || r.kind == write):
 		case r.kind == local:
 			p.checkLocalChanges(r)
 		case !r.isPlain():
@@ -41,8 +42,8 @@ func (p *program) checkLocalChanges(r *root) {
 		for _, target := range p.targets(n, 3) {
 			isInState := is[*ast.CallExpr](n) && p.isState(target)
 			base := target
-			for operand(base) != nil {
-				base = operand(base)
+			for p.container(base) != nil {
+				base = p.container(base)
 				isInState = isInState || p.isState(base)
 			}
 			if v := p.object(base); isInState && v != nil && !contains(fn.body, v.Pos()) {

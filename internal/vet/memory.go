@@ -132,6 +132,11 @@ func (p *program) isFrom(e ast.Expr, v types.Object, depth int) bool {
 		if p.Types[e.Fun].IsType() { // a conversion between references copies nothing
 			return p.isReference(e) && p.isReference(e.Args[0]) && p.isFrom(e.Args[0], v, depth-1)
 		}
+		if arg := p.accessed(e, depth-1); arg != nil && p.isReference(arg) {
+			return p.isFrom(arg, v, depth-1)
+		} else if arg != nil { // the call takes the address of its receiver, which may be a copy
+			return p.isWithin(arg, v, depth-1)
+		}
 		return p.call(e, getters) != nil && p.isFrom(p.receiver(e), v, depth-1)
 	}
 	return operand(e) != nil && p.isFrom(operand(e), v, depth)

@@ -28,6 +28,8 @@ type program struct {
 	served   []types.Type           // the states of the services
 	atomic   []types.Type           // the states whose failed writes are rolled back
 
+	follows accessorMode // set only during checkChanges
+
 	allowed  map[line]bool
 	findings map[line]Finding
 }
@@ -214,17 +216,22 @@ func (p *program) receiver(c *ast.CallExpr) ast.Expr {
 	return nil
 }
 
+// arguments returns the arguments of a call, the receiver first.
+func (p *program) arguments(c *ast.CallExpr) []ast.Expr {
+	if x := p.receiver(c); x != nil {
+		return append([]ast.Expr{x}, c.Args...)
+	}
+	return c.Args
+}
+
 // bindings yields the parameters of the user's function that c calls, each with its argument.
 func (p *program) bindings(c *ast.CallExpr) iter.Seq2[types.Object, ast.Expr] {
 	return func(yield func(types.Object, ast.Expr) bool) {
-		f, args := p.funcs[p.object(c.Fun)], c.Args
+		f := p.funcs[p.object(c.Fun)]
 		if f == nil || len(f.params) == 0 {
 			return
 		}
-		if x := p.receiver(c); x != nil {
-			args = append([]ast.Expr{x}, args...)
-		}
-		for i, arg := range args {
+		for i, arg := range p.arguments(c) {
 			if !yield(f.params[min(i, len(f.params)-1)], arg) {
 				return
 			}

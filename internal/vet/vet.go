@@ -70,7 +70,9 @@ func check(ctx context.Context, dir string, patterns []string, isStrict bool) (f
 		return nil, err
 	}
 	p.checkReach()
-	p.checkChanges()
+	for _, p.follows = range []accessorMode{certainAccessors, possibleAccessors, noAccessors} { // the other rules need the last mode
+		p.checkChanges()
+	}
 	p.checkDeclarations()
 	p.checkNestedMaps()
 	p.checkIndexes()
@@ -139,6 +141,9 @@ func (p *program) advise(n ast.Node, problem, remedy string) {
 func (p *program) add(n ast.Node, f Finding) {
 	at := p.lineOf(n.Pos())
 	f.File, f.Line = at.file, at.number
+	if p.follows == possibleAccessors {
+		f.IsAdvice, f.IsUncertain = true, true
+	}
 	earlier, has := p.findings[at]
 	replacesAdvice := earlier.IsAdvice && !f.IsAdvice
 	if (!has || earlier.IsUncertain || replacesAdvice) && !p.allowed[at] {
