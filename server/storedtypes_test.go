@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -463,4 +464,44 @@ func TestWakerRunsAfterRollback(t *testing.T) {
 			}
 		})
 	})
+}
+
+// bbolt.BucketStats stands for a struct of another project, whose update has moved a field.
+func TestCopyOfAnotherModulesStructOpensTheData(t *testing.T) {
+	type (
+		earlier struct{ KeyN, Depth int }
+		copied  earlier
+	)
+	const advice = `bbolt.BucketStats belongs to another module. If you cannot edit it, see "Store only structs that you own"`
+	onDirectory(t, func(d directory) {
+		old, put, _ := statsService[earlier]()
+		updated, _, _ := statsService[bbolt.BucketStats]()
+		d.runs(old, sent(put, earlier{1, 2}))
+		d.rejects(updated, `the arguments of "put"`, advice)
+		d.runs(old, snapshotted, snapshotted)
+		d.rejects(updated, "in the state", advice)
+		d.runs(old, sent(put, earlier{3, 4}), func(t *testing.T, s *server.Server) {
+			if check, err := s.CheckUpgrade(t.Context(), updated); err != nil || !strings.HasPrefix(check.Advice, advice) {
+				t.Errorf("the upgrade check returned %+v, %v; want the advice %q", check, err, advice)
+			}
+		})
+
+		fixed, _, list := statsService[copied]()
+		d.runs(fixed, func(t *testing.T, s *server.Server) {
+			if got, err := list.Call(t.Context(), s, true); err != nil || !slices.Equal(got, []copied{{1, 2}, {3, 4}}) {
+				t.Errorf("got %v, %v; want the rows of the snapshot and of the log", got, err)
+			}
+		})
+	})
+}
+
+type statsState[V any] struct{ Rows []V }
+
+func statsService[V any]() (server.Service, *statemachine.Command[*statsState[V], V, bool], *statemachine.Command[*statsState[V], bool, []V]) {
+	put := statemachine.Write("put", func(s *statsState[V], _ statemachine.Meta, row V) (bool, error) {
+		s.Rows = append(s.Rows, row)
+		return true, nil
+	})
+	list := statemachine.Read("list", func(s *statsState[V], _ bool) ([]V, error) { return s.Rows, nil })
+	return server.Typed(func() *statsState[V] { return new(statsState[V]) }, put, list, ignored[statsState[V], bool]("touch")), put, list
 }

@@ -2,8 +2,12 @@ package smtest_test
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -133,4 +137,132 @@ func TestHistoryOnDisk(t *testing.T) {
 	wantHistory(t, server.OnDisk(bolt.Buckets("ids"), first, version2), draw, "v1.jsonl", "v2.jsonl")
 	wantHistory(t, server.OnDisk(bolt.Buckets("ids"), first, version2), draw)
 	wantHistory(t, server.OnDisk(bolt.Buckets("ids"), next(1), version2), draw, "has changed")
+}
+
+// manyWrites returns the writes w0, w1 and so on, and a generator. The write with the number rejected always fails.
+func manyWrites(count, rejected int) (declared []statemachine.On[*int], draw smtest.Draw) {
+	var writes []*statemachine.Command[*int, int, int]
+	for i := range count {
+		write := statemachine.Write(fmt.Sprint("w", i), func(_ *int, _ statemachine.Meta, n int) (int, error) {
+			if i == rejected {
+				return 0, errors.New("rejected")
+			}
+			return n, nil
+		})
+		writes, declared = append(writes, write), append(declared, write)
+	}
+	return declared, func(r *rand.Rand) (statemachine.Request, error) { return writes[r.IntN(count)].With(r.IntN(1000)) }
+}
+
+// recordedRuns returns the runs of version 1.
+func recordedRuns(t *testing.T) []string {
+	t.Helper()
+	text, err := os.ReadFile("testdata/" + t.Name() + "/v1.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(string(text), "\n\n")
+}
+
+func TestHistoryAddsRunsForRareWrites(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writes, draw := manyWrites(48, -1)
+	service := account(writes...)
+	wantHistory(t, service, draw, "Commit the file")
+	runs := recordedRuns(t)
+	fewest := func(runs []string) int {
+		text, count := strings.Join(runs, ""), math.MaxInt
+		for i := range 48 {
+			count = min(count, strings.Count(text, fmt.Sprintf(`"write":"w%d"`, i)))
+		}
+		return count
+	}
+	if got, before := fewest(runs), fewest(runs[:len(runs)-1]); got < 20 || before >= 20 {
+		t.Fatalf("the rarest write succeeds %d times in %d runs, and %d times without the last; want it to reach 20 there", got, len(runs), before)
+	}
+
+	// The recorded lines count, so a new read needs only one run.
+	size := statemachine.Read("size", func(*int, int) (int, error) { return 0, nil })
+	wantHistory(t, account(append(writes, size)...), func(*rand.Rand) (statemachine.Request, error) { return size.With(0) },
+		"Commit the file")
+	if got := len(recordedRuns(t)); got != len(runs)+1 {
+		t.Errorf("got %d runs after adding a read, want %d", got, len(runs)+1)
+	}
+}
+
+// Earlier releases recorded one run for any service.
+func TestShortHistoryStaysUnchanged(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writes, draw := manyWrites(48, -1)
+	service := account(writes...)
+	wantHistory(t, service, draw, "Commit the file")
+	short := recordedRuns(t)[:1]
+	if err := os.WriteFile("testdata/"+t.Name()+"/v1.jsonl", []byte(short[0]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wantHistory(t, service, draw)
+	if got := recordedRuns(t); !slices.Equal(got, short) {
+		t.Errorf("got %d runs, want the recorded one", len(got))
+	}
+
+	t.Run("the manual's second test", func(t *testing.T) {
+		wantHistory(t, service, func(r *rand.Rand) (statemachine.Request, error) { r.Uint64(); return draw(r) }, "Commit the file")
+		if got := recordedRuns(t); len(got) < 2 || got[0] == short[0] {
+			t.Errorf("got %d runs, want several new ones", len(got))
+		}
+	})
+}
+
+func TestHistoryLimitsItsRuns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writes, draw := manyWrites(16, -1)
+	service := account(writes...)
+	rarely := func(r *rand.Rand) (statemachine.Request, error) {
+		if r.IntN(10) > 0 {
+			return statemachine.Request{}, errors.New("skipped")
+		}
+		return draw(r)
+	}
+	wantHistory(t, service, rarely, "Commit the file")
+	if got := len(recordedRuns(t)); got != 2 {
+		t.Errorf("got %d runs for 16 declarations, want 2", got)
+	}
+}
+
+func TestHistoryLogsWritesThatNeverSucceed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writes, draw := manyWrites(4, 2)
+	r := &recorder{TB: t}
+	smtest.History(r, account(append(writes, idleReads(20)...)...), draw)
+	if want := "cannot protect them: w2. "; !strings.Contains(r.log, want) {
+		t.Errorf("got the log %q, want %q", r.log, want)
+	}
+	if got := len(recordedRuns(t)); got != 1 {
+		t.Errorf("got %d runs, want 1, because more would not help", got)
+	}
+}
+
+func idleReads(count int) (reads []statemachine.On[*int]) {
+	for i := range count {
+		reads = append(reads, statemachine.Read(fmt.Sprint("r", i), func(*int, int) (int, error) { return 0, nil }))
+	}
+	return reads
+}
+
+func TestHistoryNamesChangedTypeOfAnotherModule(t *testing.T) {
+	t.Chdir(t.TempDir())
+	type earlier struct{ BranchOverflowN, BranchPageN int }
+	service, draw := storing[earlier]()
+	wantHistory(t, service, draw, "Commit the file")
+	service, draw = storing[bbolt.BucketStats]()
+	wantHistory(t, service, draw, "bbolt.BucketStats belongs to another module", "docs/state-rules.md")
+	service, draw = storing[struct{ BranchPageN, BranchOverflowN int }]()
+	wantHistory(t, service, draw, "Add fields only at the end")
+}
+
+// storing returns a service whose state has a field of type V, and a generator.
+func storing[V any]() (server.Service, smtest.Draw) {
+	type state struct{ Value V }
+	touch := statemachine.Write("touch", func(*state, statemachine.Meta, int) (int, error) { return 0, nil })
+	return server.Typed(func() *state { return new(state) }, touch), func(*rand.Rand) (statemachine.Request, error) { return touch.With(0) }
 }

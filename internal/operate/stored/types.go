@@ -27,6 +27,8 @@ type Types struct {
 	Effects map[string]string `json:"effects,omitempty"`
 	// Rules is the result of typed.AllRules.
 	Rules []string `json:"rules,omitempty"`
+	// Foreign names the types that other modules declare. It only selects advice, so it is neither stored nor part of the digest.
+	Foreign []string `json:"-"`
 }
 
 func (t *Types) validate() error {

@@ -3,6 +3,7 @@ package manual_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -689,4 +692,32 @@ func TestRuleOfFieldPositions(t *testing.T) {
 	old := &ItemV1{Name: "tea", Price: 250}
 	wrong, right := restart(t, old, zeroState[ItemWrong]), restart(t, old, zeroState[Item])
 	compareExamples(t, "the new field is zero", wrong.Stock == 0, right.Stock == 0)
+}
+
+// Wrong: package oidc may reorder its fields.
+type ProviderWrong struct{ Config oidc.ProviderConfig }
+
+// Right: JSON identifies fields by name.
+type Provider struct{ Config []byte }
+
+func newProvider(config oidc.ProviderConfig) (Provider, error) {
+	encoded, err := json.Marshal(config)
+	return Provider{encoded}, err
+}
+
+func TestRuleOfOwnStructs(t *testing.T) {
+	// updatedConfig stands for a later release of oidc.ProviderConfig, which has inserted a field.
+	type updatedConfig struct {
+		Name      string
+		IssuerURL string `json:"issuer"`
+	}
+	config := oidc.ProviderConfig{IssuerURL: "https://example.com"}
+	wrong := restart(t, &[]ProviderWrong{{config}}, zeroState[[]struct{ Config updatedConfig }])
+
+	var right updatedConfig
+	provider, err := newProvider(config)
+	if err := errors.Join(err, json.Unmarshal(restart(t, &provider, zeroState[Provider]).Config, &right)); err != nil {
+		t.Fatal(err)
+	}
+	compareExamples(t, "the issuer is intact", (*wrong)[0].Config.IssuerURL == config.IssuerURL, right.IssuerURL == config.IssuerURL)
 }
