@@ -37,9 +37,9 @@ func (x *boundIndex) matchesSample() bool {
 	}
 	for _, isBackward := range []bool{false, true} {
 		count = 0
-		x.of.rows.scanInto(entry, nil, isBackward, func() bool { compare(); return count < sampleRows })
+		x.of.rows.scanInto(entry, nil, nil, isBackward, func() bool { compare(); return count < sampleRows })
 		x.scan(indexRange{to: Key("").End(), isBackward: isBackward}, key.Addr().Interface(), func(string) bool {
-			x.of.rows.scanInto(entry, key.Interface(), false, func() bool { compare(); return false })
+			x.of.rows.scanInto(entry, key.Interface(), nil, false, func() bool { compare(); return false })
 			return count < 2*sampleRows
 		})
 	}

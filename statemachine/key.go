@@ -15,7 +15,7 @@ import (
 //	prefix := statemachine.NewKey(room)
 //	for key, message := range s.Messages.Range(prefix, prefix.End()) { … }
 //
-// A Key consists of printable ASCII, so it can be sent to clients as a cursor. Its encoding is the same in all
+// A Key consists of printable ASCII, so it can be sent to clients. Its encoding is the same in all
 // releases. A Key cannot be split into its parts; store the parts that you need in the element.
 type Key string
 

@@ -12,8 +12,8 @@ import (
 // The commands of the service.
 var (
 	Post   = statemachine.Write("post", (*State).post)
-	Room   = statemachine.Read("room", func(s *State, q Query) (Page, error) { return s.page(&s.ByRoom, q), nil })
-	Author = statemachine.Read("author", func(s *State, q Query) (Page, error) { return s.page(&s.ByAuthor, q), nil })
+	Room   = statemachine.Read("room", func(s *State, q Query) (Page, error) { return s.page(&s.ByRoom, q) })
+	Author = statemachine.Read("author", func(s *State, q Query) (Page, error) { return s.page(&s.ByAuthor, q) })
 	Count  = statemachine.Read("count", (*State).count)
 )
 
@@ -92,14 +92,14 @@ type Page struct {
 	Next     int
 }
 
-func (s *State) page(index *statemachine.Map[statemachine.Key, int], q Query) (p Page) {
-	before := cmp.Or(q.Before, math.MaxInt)
-	for _, id := range index.RangeBackward(statemachine.NewKey(q.Name), statemachine.NewKey(q.Name, before)) {
-		if len(p.Messages) == pageSize {
-			p.Next = p.Messages[pageSize-1].ID
-			break
-		}
-		p.Messages = append(p.Messages, s.Messages.At(id))
+func (s *State) page(index *statemachine.Map[statemachine.Key, int], q Query) (p Page, err error) {
+	from, to := statemachine.NewKey(q.Name), statemachine.NewKey(q.Name, cmp.Or(q.Before, math.MaxInt))
+	ids, err := index.PageRange(from, to, statemachine.Paging{Limit: pageSize, Backward: true})
+	for _, row := range ids.Rows {
+		p.Messages = append(p.Messages, s.Messages.At(row.Value))
 	}
-	return p
+	if ids.Next != "" {
+		p.Next = p.Messages[len(p.Messages)-1].ID
+	}
+	return p, err
 }

@@ -369,5 +369,6 @@ func (r *run) readState() state {
 	}
 	s.dispatches, s.feed = r.readDispatches(c), r.readFeed()
 	r.checkIndex(c, s.dispatches)
+	r.checkPages(c, s.dispatches)
 	return s
 }

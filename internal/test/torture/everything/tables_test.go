@@ -45,3 +45,22 @@ func (r *run) checkIndex(c *client.Client, dispatches map[string]ledger.Dispatch
 		}
 	}
 }
+
+// checkPages compares the pages of the table with a full scan. A shard can hold several accounts, so it is read more than once.
+func (r *run) checkPages(c *client.Client, dispatches map[string]ledger.Dispatch) {
+	got := map[string]ledger.Dispatch{}
+	for i, account := range accounts {
+		args := ledger.ListArgs{Account: account, Paging: statemachine.Paging{Backward: i%2 == 1}}
+		for hasNext := true; hasNext; hasNext = args.Paging.Cursor != "" {
+			page, err := ledger.List.Call(r.t.Context(), c, args)
+			must(r.t, err)
+			for _, row := range page.Rows {
+				got[row.Key] = row.Value
+			}
+			args.Paging.Cursor = page.Next
+		}
+	}
+	if !maps.Equal(got, dispatches) {
+		r.t.Errorf("the pages have %d dispatches, want the same %d as a table scan", len(got), len(dispatches))
+	}
+}
