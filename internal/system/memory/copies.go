@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"runtime"
+	"runtime/metrics"
 	"sync"
 )
 
@@ -26,9 +27,14 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 	// The sample may already include the copies in use. Counting them again errs on the safe side.
 	u, copies := m.measure(), m.copiesInUse.Add(bytes)
 	live := max(0, u.live-m.copiesReleased.Load())
-	fits := u.total+copies <= 2*live+overheadBytes
+	peak := u.total + copies
+	if explicitLimit(m.limit) == 0 { // only GOGC limits the garbage, in proportion to a live heap that includes the copies
+		peak = max(peak, (live+copies)/100*(100+gcPercent()))
+	}
+
+	fits := peak <= 2*live+overheadBytes
 	if limit != 0 {
-		fits = live+copies <= limit/100*RejectPercent && u.total+copies <= limit/100*copyPercent
+		fits = live+copies <= limit/100*RejectPercent && peak <= limit/100*copyPercent
 	}
 	if !fits {
 		m.copiesInUse.Add(-bytes)
@@ -41,4 +47,11 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 		// The collection that frees this object frees the copy too. It is a pointer, because tiny objects without any share a block.
 		runtime.AddCleanup(new(*byte), func(bytes int64) { m.copiesReleased.Add(-bytes) }, bytes)
 	})
+}
+
+// gcPercent returns the current value of GOGC, or -1 if it is off.
+func gcPercent() int64 {
+	sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
 }

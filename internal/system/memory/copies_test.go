@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"runtime"
@@ -18,23 +19,28 @@ func monitorWith(limit int64, u *usage) *Monitor {
 
 func TestReserveCopy(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	for name, test := range map[string]struct {
 		limit, ofRuntime int64
 		heap             usage
 		inUse, bytes     int64
+		gcPercent        int // 100 by default
 		want             bool
 	}{
-		"three times the data":      {limit: 100, heap: usage{33, 48}, bytes: 20, want: true},
-		"too much live memory":      {limit: 100, heap: usage{55, 55}, bytes: 20},
-		"too much garbage":          {limit: 100, heap: usage{33, 70}, bytes: 20},
-		"two shards":                {limit: 100, heap: usage{33, 40}, inUse: 15, bytes: 15, want: true},
-		"another shard's copy":      {limit: 100, heap: usage{45, 45}, inUse: 15, bytes: 15},
-		"the limit of the process":  {ofRuntime: 100, heap: usage{55, 55}, bytes: 20},
-		"no limit":                  {heap: usage{4, 6}, bytes: 3, want: true},
-		"over twice the data":       {heap: usage{4, 8}, bytes: 3},
-		"no limit and another copy": {heap: usage{4, 6}, inUse: 3, bytes: 3},
+		"three times the data":                   {limit: 100, heap: usage{33, 48}, bytes: 20, want: true},
+		"too much live memory":                   {limit: 100, heap: usage{55, 55}, bytes: 20},
+		"too much garbage":                       {limit: 100, heap: usage{33, 70}, bytes: 20},
+		"two shards":                             {limit: 100, heap: usage{33, 40}, inUse: 15, bytes: 15, want: true},
+		"another shard's copy":                   {limit: 100, heap: usage{45, 45}, inUse: 15, bytes: 15},
+		"the limit of the process":               {ofRuntime: 100, heap: usage{55, 55}, bytes: 20},
+		"no limit":                               {heap: usage{4, 6}, bytes: 3, gcPercent: 30, want: true},
+		"over twice the data":                    {heap: usage{4, 8}, bytes: 3, gcPercent: 30},
+		"no limit and another copy":              {heap: usage{4, 6}, inUse: 3, bytes: 3, gcPercent: 30},
+		"the copy doubles in the next heap goal": {heap: usage{4, 6}, bytes: 3},
+		"a small copy and the default GOGC":      {heap: usage{4, 6}, bytes: 1, want: true},
 	} {
 		debug.SetMemoryLimit(math.MaxInt64)
+		debug.SetGCPercent(cmp.Or(test.gcPercent, 100))
 		if test.ofRuntime != 0 {
 			debug.SetMemoryLimit(test.ofRuntime * hundredth)
 		} else if test.limit == 0 && Limit(0) != 0 {
