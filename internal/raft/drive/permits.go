@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"math"
 
 	"go.etcd.io/raft/v3"
@@ -52,6 +53,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		c.newestOf = map[uint64]uint64{}
 	}
 	c.newestOf[from] = n.SnapshotIndex
+	c.peerDuration = cmp.Or(n.Duration, c.peerDuration)
 	if hasEstimate := n.Duration != 0 || n.CopyDuration != 0; hasEstimate && !s.measured.Load() {
 		previous := s.expectedPause()
 		s.duration.Store(n.Duration)
@@ -125,7 +127,8 @@ func (d *Driver) permitsMax() int {
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
 	p.stuckAfter = stuckTimeouts * timeout
-	if pause := d.blockingSnapshot.duration.Load(); pause != 0 { // not copyDuration, because the holder may be unable to copy
+	// The limit ignores copyDuration, because the holder may be unable to copy.
+	if pause := cmp.Or(d.blockingSnapshot.duration.Load(), d.permit.peerDuration); pause != 0 {
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
