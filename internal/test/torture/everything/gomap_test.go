@@ -16,7 +16,7 @@ import (
 // cannot have one. Members copy the map for their snapshots, while others run the previous release or keep their state on disk.
 func TestEverythingWithGoMap(t *testing.T) {
 	if *release == "" {
-		t.Skip("needs -everything.release: see .ci/run")
+		t.Skip("needs -everything.release: see scripts/prove.sh")
 	}
 	for *seed == 0 {
 		*seed = rand.Uint64()
@@ -25,6 +25,7 @@ func TestEverythingWithGoMap(t *testing.T) {
 	t.Setenv(ledger.PollVariable, "1")
 
 	r := newRun(t)
+	r.cluster.MayWarn = true // of the Go map on disk; settle rejects all other warnings
 	r.step("bootstrap with the previous release", (*run).bootstrap)
 	r.startBackup()
 	votes := r.startVoters()
