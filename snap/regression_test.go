@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/connectraft/connect/snap"
 	"golang.org/x/sys/unix"
@@ -50,7 +51,7 @@ func TestFailedOpenIsNoDamage(t *testing.T) {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	_, err = s.Load(m.Group, m.Index)
+	synctest.Test(t, func(*testing.T) { _, err = s.Load(m.Group, m.Index) }) // Load waits a second for the lock
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}

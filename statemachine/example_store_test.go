@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -106,7 +107,9 @@ func ExampleStore() {
 
 	for range 2 {
 		n, err := node.Open(node.Options{ClusterID: "example", ID: 1, Dir: dir, SegmentBytes: 1 << 20,
-			Members: []node.Member{{ID: 1, Address: "127.0.0.1:0"}}})
+			Members: []node.Member{{ID: 1, Address: "127.0.0.1:0"}},
+			Tick:    10 * time.Millisecond, // a restarted node waits for 10 to 20 ticks before it campaigns
+		})
 		check(err)
 		machine, err := statemachine.NewMachine(NewTotal, apply, query)
 		check(err)

@@ -246,7 +246,10 @@ func (c *cluster) expectFeed(f *feed, tenant string, after statemachine.Cursor, 
 func TestLeaderKills(t *testing.T) {
 	t.Setenv("CONNECT_TOKEN", secret)
 	for _, storage := range []string{"memory", "disk"} {
-		t.Run(storage, func(t *testing.T) { testLeaderKills(t, start(t, storage)) })
+		t.Run(storage, func(t *testing.T) {
+			t.Parallel()
+			testLeaderKills(t, start(t, storage))
+		})
 	}
 }
 

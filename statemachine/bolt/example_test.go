@@ -27,8 +27,9 @@ func Example() {
 	}
 	defer os.RemoveAll(dir)
 	cfg := config.Default()
-	cfg.Cluster.ID, cfg.Node = "example", config.Node{ID: 1, Data: dir}
+	cfg.Cluster.ID, cfg.Node, cfg.Log.Segment = "example", config.Node{ID: 1, Data: dir}, 2<<20
 	cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
+	cfg.Raft.Tick = 10 * time.Millisecond // a restarted node waits for 10 to 20 ticks before it campaigns
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 

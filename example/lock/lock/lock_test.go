@@ -3,10 +3,13 @@ package lock_test
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/example/lock/lock"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -28,15 +31,18 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 func TestState(t *testing.T) { smtest.Check(t, lock.New, draw) }
 
 // TestLeaseExpires acquires a lock whose owner has stopped renewing it.
-func TestLeaseExpires(t *testing.T) {
-	c := smtest.NewCluster(t, server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder), 3)
-	first, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Second})
+func TestLeaseExpires(t *testing.T) { nettest.Virtual(t, testLeaseExpires) }
+
+func testLeaseExpires(t *testing.T) {
+	c := servertest.Start(t, server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder), 3)
+	caller := c.Client(nettest.Dialer(t))
+	first, err := lock.Acquire.Call(t.Context(), caller, lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Kill(c.Leader())
-	if err := waittest.Until(c.String, func() bool { // only reads, so no write advances the replicated time
-		lease, err := lock.Holder.Call(t.Context(), c.Client(), "door")
+	c.Kill(slices.IndexFunc(c.Servers, (*server.Server).IsLeader))
+	if err := waittest.Until(func() string { return "" }, func() bool { // only reads, so no write advances the replicated time
+		lease, err := lock.Holder.Call(t.Context(), caller, "door")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,11 +50,11 @@ func TestLeaseExpires(t *testing.T) {
 	}); err != nil {
 		t.Fatalf("the lease did not expire: %v", err)
 	}
-	second, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "bob", For: time.Hour})
+	second, err := lock.Acquire.Call(t.Context(), caller, lock.AcquireArgs{Name: "door", Owner: "bob", For: time.Hour})
 	if err != nil || second.Token <= first.Token {
 		t.Errorf("got %+v, %v, want a token after %d", second, err, first.Token)
 	}
-	lease, err := lock.Acquire.Call(t.Context(), c.Client(), lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Hour})
+	lease, err := lock.Acquire.Call(t.Context(), caller, lock.AcquireArgs{Name: "door", Owner: "ann", For: time.Hour})
 	if !errors.Is(err, lock.ErrHeld) || lease.Owner != "bob" {
 		t.Errorf("got %+v, %v, want bob and %v", lease, err, lock.ErrHeld)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/example/stock/stock"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -20,27 +22,32 @@ func service() server.Service {
 }
 
 // TestCluster kills each node in turn, and checks that no write is lost.
-func TestCluster(t *testing.T) {
-	c := smtest.NewCluster(t, service(), 3)
+func TestCluster(t *testing.T) { nettest.Virtual(t, testCluster) }
+
+func testCluster(t *testing.T) {
+	c := servertest.Start(t, service(), 3)
+	caller := c.Client(nettest.Dialer(t))
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
 	defer cancel()
 	for round := range int64(3) {
 		for i := range 100 {
 			change := stock.Change{Item: fmt.Sprint(i), Count: 2}
-			if n, err := stock.Move.Call(ctx, c.Client(), change); err != nil || n != 2*(round+1) {
-				t.Fatalf("round %d, item %d: %d, %v\n%v", round, i, n, err, c)
+			if n, err := stock.Move.Call(ctx, caller, change); err != nil || n != 2*(round+1) {
+				t.Fatalf("round %d, item %d: %d, %v", round, i, n, err)
 			}
 		}
-		c.Kill(uint64(round) + 1)
-		c.Start(uint64(round) + 1)
-		c.WaitReady(uint64(round) + 1)
+		c.Kill(int(round))
+		c.Restart(int(round))
+		if err := c.Servers[round].WaitReady(ctx); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if _, err := stock.Move.Call(ctx, c.Client(), stock.Change{Item: "1", Count: -7}); !errors.Is(err, stock.ErrShort) {
+	if _, err := stock.Move.Call(ctx, caller, stock.Change{Item: "1", Count: -7}); !errors.Is(err, stock.ErrShort) {
 		t.Errorf("got %v, want %v", err, stock.ErrShort)
 	}
-	for id := range uint64(3) {
-		if n, err := stock.Total.Call(ctx, c.Server(id+1), struct{}{}); err != nil || n != 600 {
-			t.Errorf("Total on node %d = %d, %v, want 600", id+1, n, err)
+	for i, s := range c.Servers {
+		if n, err := stock.Total.Call(ctx, s, struct{}{}); err != nil || n != 600 {
+			t.Errorf("Total on node %d = %d, %v, want 600", i+1, n, err)
 		}
 	}
 }

@@ -9,12 +9,18 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
 )
+
+func TestMain(m *testing.M) {
+	disktest.PreferMemory()
+	m.Run()
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
