@@ -18,10 +18,11 @@ func (m *hookedMachine) warnOfSlowSnapshot(start time.Time) {
 		return
 	}
 
+	log = log.With("took", took)
 	if m.Machine.(typed.Machine).Freezer().LacksMemory {
 		log = log.With("hint", "a higher limits.memory would shorten the pause to a copy of the Go maps; see \"Memory\" in docs/capacity.md")
 	}
-	log.Warn("a blocking snapshot paused apply for over a second", "took", took)
+	log.Warn("a blocking snapshot paused apply for over a second")
 }
 
 // logSnapshotCosts logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking

@@ -15,7 +15,8 @@ import (
 const (
 	// copyPercent limits the heap with its garbage and the copies.
 	copyPercent = burstPercent - garbagePercent
-	// Without a limit, that heap stays within the size that docs/capacity.md advises: twice the data, plus overheadBytes.
+	// Without a limit, that heap stays within the size that docs/capacity.md advises: twice the data, plus overheadBytes. Copies
+	// that add less than overheadBytes are always admitted, because a high GOGC exceeds that size even without them.
 	overheadBytes = 256 << 20
 )
 
@@ -27,12 +28,13 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 	// The sample may already include the copies in use. Counting them again errs on the safe side.
 	u, copies := m.measure(), m.copiesInUse.Add(bytes)
 	live := max(0, u.live-m.copiesReleased.Load())
+	heapGoal := func(liveBytes int64) int64 { return liveBytes / 100 * (100 + gcPercent()) }
 	peak := u.total + copies
 	if explicitLimit(m.limit) == 0 { // only GOGC limits the garbage, in proportion to a live heap that includes the copies
-		peak = max(peak, (live+copies)/100*(100+gcPercent()))
+		peak = max(peak, heapGoal(live+copies))
 	}
 
-	fits := peak <= 2*live+overheadBytes
+	fits := peak <= 2*live+overheadBytes || heapGoal(copies) <= overheadBytes
 	if limit != 0 {
 		fits = live+copies <= limit/100*RejectPercent && peak <= limit/100*copyPercent
 	}

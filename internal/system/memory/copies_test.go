@@ -37,6 +37,7 @@ func TestReserveCopy(t *testing.T) {
 		"over twice the data":                    {heap: usage{4, 8}, bytes: 3, gcPercent: 30},
 		"no limit and another copy":              {heap: usage{4, 6}, inUse: 3, bytes: 3, gcPercent: 30},
 		"the copy doubles in the next heap goal": {heap: usage{4, 6}, bytes: 3},
+		"a small copy and a high GOGC":           {heap: usage{4, 12}, bytes: 1, gcPercent: 150, want: true},
 		"a small copy and the default GOGC":      {heap: usage{4, 6}, bytes: 1, want: true},
 	} {
 		debug.SetMemoryLimit(math.MaxInt64)
