@@ -235,7 +235,8 @@ func (c *Cluster) close() {
 	}
 	for i, m := range c.nodes {
 		if m.server != nil {
-			if err := m.server.Close(); err != nil {
+			// As in Kill. The last leader would otherwise wait for a transfer to the nodes that are closed.
+			if err := errors.Join(m.server.Node().Close(), m.server.Close()); err != nil {
 				c.t.Errorf("smtest: close node %d: %v", i+1, err)
 			}
 		}
