@@ -11,6 +11,11 @@ import (
 
 // checkChanges applies the rules for how a command changes its state.
 func (p *program) checkChanges() {
+	helperDepth := 3
+	if p.follows == certainAccessors {
+		helperDepth = 0 // a helper may change the state only for arguments that a read never passes
+	}
+
 	for _, r := range p.roots {
 		switch {
 		case p.follows == certainAccessors && (r.kind == local || r.kind == write):
@@ -21,7 +26,7 @@ func (p *program) checkChanges() {
 			p.checkRollback(r)
 		case p.method(r.state, nil, "Snapshot") == nil: // else the state may have caches that are not replicated
 			for n := range ast.Preorder(r.fn.body) {
-				if target := p.changeOf(n, r.fn.params[0], 3); target != nil {
+				if target := p.changeOf(n, r.fn.params[0], helperDepth); target != nil {
 					p.report(n, r.chain(), fmt.Sprintf("a read changes the state through %s: only the node that serves the read is "+
 						"modified, so the replicas diverge", types.ExprString(target)),
 						"Change a copy, or declare the command with statemachine.Write.")

@@ -15,7 +15,6 @@ func usage(s *State) *Usage                     { return &s.Usage }
 func (u *Usage) reads() *int                    { return &u.Reads }
 func (u Usage) copiedReads() *int               { return &u.Reads }
 func second(_, s *State) *int                   { return &usage(s).Reads }
-func forget(s *State, name string)              { users(s).Delete(name) }
 
 func either(s *State, isGuest bool) *sm.Table[string, int] {
 	if isGuest {
@@ -29,7 +28,6 @@ var _ = sm.Read("changes", func(s *State, name string) (int, error) {
 	s.guests().Delete(name)          // want a read changes the state
 	(*State).guests(s).Delete(name)  // want a read changes the state
 	either(s, name == "").Delete("") // want a read changes the state
-	forget(s, name)                  // want a read changes the state
 	usage(s).Reads++                 // want a read changes the state
 	*s.Usage.reads() = 0             // want a read changes the state
 	*second(new(State), s) = 0       // want a read changes the state

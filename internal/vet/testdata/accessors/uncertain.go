@@ -14,11 +14,18 @@ func usersOrScratch(s *State, isDryRun bool) *sm.Table[string, int] {
 	return &s.Users
 }
 
+func look(s *State, name string, touch bool) {
+	if touch {
+		users(s).Delete(name)
+	}
+}
+
 var Selected = func(s *State) *sm.Table[string, int] { return &s.Users }
 
 var _ = sm.Read("may-change", func(s *State, name string) (int, error) {
 	usersOrScratch(s, true).Delete(name) // want a read changes the state
 	Selected(s).Delete(name)             // want a read changes the state
+	look(s, name, false)                 // want a read changes the state
 	return 0, nil
 })
 
