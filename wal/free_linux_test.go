@@ -1,6 +1,7 @@
 package wal_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -20,8 +21,14 @@ const freedEntries, freedEntryBytes = 24, 1 << 20
 // freeableOptions returns the options of a log whose segments can be freed in steps.
 func freeableOptions(t *testing.T) wal.Options {
 	fulltest.Only(t)
+	dir, err := os.MkdirTemp("", "wal") // t.TempDir is in memory
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+
 	o := testOptions(vfs.OS{})
-	o.Dir, o.SegmentBytes, o.Inline = t.TempDir(), 4<<20, false
+	o.Dir, o.SegmentBytes, o.Inline = dir, 4<<20, false
 
 	var system unix.Statfs_t
 	space, _ := vfs.SpaceOf(o.Dir)
