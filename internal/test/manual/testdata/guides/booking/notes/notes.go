@@ -4,6 +4,8 @@ package notes
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"time"
 
 	"github.com/connectraft/connect/statemachine"
 )
@@ -43,12 +45,13 @@ func Update(ctx context.Context, c statemachine.Caller, key string, change func(
 	if err != nil {
 		return err
 	}
-	for range 10 {
+	for attempt := range 10 {
 		note.Text = change(note.Text)
 		note, err = Swap.Call(ctx, c, SwapArgs{key, note})
 		if !errors.Is(err, ErrConflict) {
 			break
 		}
+		time.Sleep(rand.N(time.Millisecond << attempt)) // so that competing clients take turns
 	}
 	return err
 }

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-func TestUpdateRetriesConflicts(t *testing.T) {
+func TestUpdateRetriesConflicts(t *testing.T) { synctest.Test(t, testUpdateRetriesConflicts) }
+
+func testUpdateRetriesConflicts(t *testing.T) {
 	s := smtest.NewService(t, New, Get, List, Swap, statemachine.Atomic[*State]())
 
 	// update appends "b". Before each of its first attempts, another client appends "a".
