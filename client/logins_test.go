@@ -13,14 +13,14 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// busyNodes reads nothing before resumeAt, and takes loginTime for each login.
-type busyNodes struct {
+// slowNodes reads nothing before resumeAt, and takes loginTime for each login.
+type slowNodes struct {
 	resumeAt                         time.Time
 	loginTime                        time.Duration
 	connections, logins, earlyProbes atomic.Int32
 }
 
-func (b *busyNodes) listen(t *testing.T) string {
+func (b *slowNodes) listen(t *testing.T) string {
 	l := nettest.Listen(t)
 	var served sync.WaitGroup
 	served.Go(func() {
@@ -36,7 +36,7 @@ func (b *busyNodes) listen(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func (b *busyNodes) converse(conn net.Conn) {
+func (b *slowNodes) converse(conn net.Conn) {
 	defer conn.Close()
 	time.Sleep(time.Until(b.resumeAt))
 	if wire.ReadPreamble(conn) != nil {
@@ -64,7 +64,7 @@ func (b *busyNodes) converse(conn net.Conn) {
 	}
 }
 
-func TestListedNodesGetOneLoginEach(t *testing.T) {
+func TestEachListedNodeGetsOneLogin(t *testing.T) {
 	const delay = 2 * time.Second
 	for name, test := range map[string]struct{ stall, login, token time.Duration }{
 		"no delay":   {},
@@ -74,7 +74,7 @@ func TestListedNodesGetOneLoginEach(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				nodes := &busyNodes{resumeAt: time.Now().Add(test.stall), loginTime: test.login}
+				nodes := &slowNodes{resumeAt: time.Now().Add(test.stall), loginTime: test.login}
 				o := client.Options{Addresses: []string{nodes.listen(t), nodes.listen(t), nodes.listen(t)}, Password: "secret",
 					Dialer: nettest.Network(t)}
 				var tokens atomic.Int32

@@ -11,29 +11,29 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// outage makes every dial and every request for a token hang that starts before its end.
-type outage struct {
+// hangingUntil makes every dial and every request for a token hang that starts before its end.
+type hangingUntil struct {
 	client.Dialer
 	end time.Time
 }
 
-func (o outage) wait(ctx context.Context) error {
+func (o hangingUntil) wait(ctx context.Context) error {
 	if time.Now().Before(o.end) {
 		<-ctx.Done()
 	}
 	return ctx.Err()
 }
 
-func (o outage) token(ctx context.Context) (string, error) { return "token", o.wait(ctx) }
+func (o hangingUntil) token(ctx context.Context) (string, error) { return "token", o.wait(ctx) }
 
-func (o outage) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (o hangingUntil) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if err := o.wait(ctx); err != nil {
 		return nil, err
 	}
 	return o.Dialer.DialContext(ctx, network, address)
 }
 
-func TestClientWithOneAddressRecoversSoonAfterAnOutage(t *testing.T) {
+func TestOneAddressRecoversSoonAfterAnOutage(t *testing.T) {
 	for name, test := range map[string]struct {
 		tokenHangs      bool
 		length, timeout time.Duration
@@ -45,7 +45,7 @@ func TestClientWithOneAddressRecoversSoonAfterAnOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
 				n := serve(t, func(int, wire.Frame) wire.Frame { return wire.Frame{} })
-				o := outage{nettest.Network(t), time.Now().Add(test.length)}
+				o := hangingUntil{nettest.Network(t), time.Now().Add(test.length)}
 				options := client.Options{Addresses: []string{n.address}, Timeout: test.timeout, Dialer: o}
 				if test.tokenHangs {
 					options.Dialer, options.Token = o.Dialer, o.token

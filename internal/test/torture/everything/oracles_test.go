@@ -94,7 +94,7 @@ func (h *history) distantTimers() (count int) {
 }
 
 func (h *history) summary() string {
-	var responses, attempts, updates, resident int
+	var responses, attempts, updates, ballast, resident int
 	for _, w := range h.writes {
 		responses += len(w.responses)
 	}
@@ -104,13 +104,16 @@ func (h *history) summary() string {
 	for _, w := range h.watches {
 		updates += len(w.counts)
 	}
+	for _, bytes := range h.ballast { // it is empty without rounds of faults
+		ballast = max(ballast, bytes)
+	}
 	for _, p := range h.peaks {
 		resident = max(resident, p.bytes)
 	}
 	return fmt.Sprintf("%d writes, %d repeated; %d effects in %d attempts; %d events and ordered effects in %d attempts; "+
 		"%d updates of watches; up to %d MiB of ballast, %d of %d MiB resident",
 		len(h.writes), responses-len(h.writes), len(h.deliveries), attempts, len(h.final.dispatches), len(h.attempts),
-		updates, slices.Max(h.ballast)>>20, resident>>20, memoryLimit>>20)
+		updates, ballast>>20, resident>>20, memoryLimit>>20)
 }
 
 // violations describe how a history breaks a guarantee.
