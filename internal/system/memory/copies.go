@@ -11,12 +11,16 @@ import (
 //
 //   - It is admitted only if the heap stays below both thresholds at which writes are rejected.
 //   - The state may grow while the copy is written. So the copy does not count toward RejectPercent, until it has been collected.
-//   - It does count toward burstPercent, which protects the process from being killed.
+//   - It does count toward burstPercent, which protects the process from being killed. If the state grows so much that the heap
+//     approaches that threshold, the copy is dropped, and the member takes a blocking snapshot instead.
 const (
 	// copyPercent limits the heap with its garbage and the copies.
 	copyPercent = burstPercent - garbagePercent
-	// Without a limit, that heap stays within the size that docs/capacity.md advises: twice the data, plus overheadBytes. Copies
-	// that add less than overheadBytes are always admitted, because a high GOGC exceeds that size even without them.
+	// dropPercent limits the live heap with the copies. It leaves space for the garbage of two collections: the one that measures
+	// the heap, and the one that frees the copies.
+	dropPercent = copyPercent - 2*garbagePercent
+	// Without a limit, the heap with its garbage stays within the size that docs/capacity.md advises: twice the data, plus
+	// overheadBytes. Copies that add less than overheadBytes are always admitted, because a high GOGC exceeds that size even without them.
 	overheadBytes = 256 << 20
 )
 
@@ -50,6 +54,9 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 		runtime.AddCleanup(new(*byte), func(bytes int64) { m.copiesReleased.Add(-bytes) }, bytes)
 	})
 }
+
+// MustDropCopies reports whether the state has grown so much since ReserveCopy that a copy could soon cause a rejected write.
+func (m *Monitor) MustDropCopies() bool { return m.limit != 0 && m.Live() > m.share(dropPercent) }
 
 // gcPercent returns the current value of GOGC, or -1 if it is off.
 func gcPercent() int64 {

@@ -89,6 +89,25 @@ func TestCopyCausesNoRejection(t *testing.T) {
 	wantFull("the state has grown to the same size", usage{78, 80}, true)
 }
 
+func TestCopyIsDroppedBeforeWritesAreRejected(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	heap := usage{40, 40}
+	m := monitorWith(100, &heap)
+	defer m.ReserveCopy(30 * hundredth)()
+	if heap = (usage{70, 75}); m.MustDropCopies() {
+		t.Fatal("a copy is dropped although the state has not grown")
+	}
+
+	// All allocations are live. The copy is freed by the collection after the one that reports them.
+	for !m.MustDropCopies() && heap.live < 100 {
+		heap.live += garbagePercent
+	}
+	heap.total = heap.live + garbagePercent + 1
+	if m.updateLocked(); m.Full() || len(m.collect) == 0 {
+		t.Errorf("with the heap %+v, Full() = %t, and %d collections are requested", heap, m.Full(), len(m.collect))
+	}
+}
+
 func TestUncollectedCopyDoesNotPreventTheNext(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	heap := usage{35, 40}
