@@ -35,13 +35,13 @@ const (
 	fillBatch = 10_000
 )
 
-// memoryLimit returns each server's GOMEMLIMIT: about twice the data of the Go map, and a fixed amount for everything else.
+// memoryLimit returns each server's GOMEMLIMIT: about three times the data of the Go map, and a fixed amount for everything else.
 func memoryLimit(keys int) int64 {
 	bytesPerKey := int64(64)
 	if *hasPointers {
 		bytesPerKey += candidateBytes
 	}
-	return 256<<20 + 2*bytesPerKey*int64(keys)
+	return 256<<20 + 3*bytesPerKey*int64(keys)
 }
 
 // serveArgs returns the first arguments of a server.
@@ -171,6 +171,10 @@ func (b *benchmark) write(ctx context.Context) error {
 		return err
 	}
 
+	// The member's pause is that of its snapshot. In the steady phase, the shared disk sometimes stalls all members for longer.
+	if _, err := b.inspect(ctx, b.member, inspectArgs{ResetsPause: true}); err != nil {
+		return err
+	}
 	var took time.Duration
 	across, err := b.measure(ctx, "snapshot", func() error {
 		start := time.Now()

@@ -43,8 +43,9 @@ func weight(name string) uint64 {
 }
 
 type inspectArgs struct {
-	Name      string
-	Summarize bool // scan the whole state
+	Name        string
+	Summarize   bool // scan the whole state
+	ResetsPause bool // forget the pauses so far
 }
 
 // inspection describes one member.
@@ -58,6 +59,9 @@ type inspection struct {
 // inspectState describes this process, whose state has the given entries, and the given votes for query.Name.
 func inspectState(query inspectArgs, votes int, entries iter.Seq2[string, int]) inspection {
 	result := inspection{Process: os.Getpid(), LongestPause: time.Duration(pauses.longest.Load()), Votes: votes}
+	if query.ResetsPause {
+		pauses.longest.Store(0)
+	}
 	if query.Summarize {
 		for name, count := range entries {
 			result.Summary.Keys++
