@@ -10,9 +10,10 @@ import (
 // A snapshot may copy a part of the state to shorten its pause. Such a copy is optional, so it must never cause a rejected write:
 //
 //   - It is admitted only if the heap stays below both thresholds at which writes are rejected.
-//   - The state may grow while the copy is written. So the copy does not count toward RejectPercent, until it has been collected.
-//   - It does count toward burstPercent, which protects the process from being killed. If the state grows so much that the heap
-//     approaches that threshold, the copy is dropped, and the member takes a blocking snapshot instead.
+//   - It keeps replaced strings alive, which cannot be told from growth of the state. So RejectPercent does not apply until the copy
+//     has been collected.
+//   - burstPercent still applies, and protects the process from being killed. Before the heap reaches it, the copy is dropped, and the
+//     member takes a blocking snapshot instead.
 const (
 	// copyPercent limits the heap with its garbage and the copies.
 	copyPercent = burstPercent - garbagePercent
@@ -55,7 +56,7 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 	})
 }
 
-// MustDropCopies reports whether the state has grown so much since ReserveCopy that a copy could soon cause a rejected write.
+// MustDropCopies reports whether the live heap has grown so much since ReserveCopy that a copy could soon cause a rejected write.
 func (m *Monitor) MustDropCopies() bool { return m.limit != 0 && m.Live() > m.share(dropPercent) }
 
 // gcPercent returns the current value of GOGC, or -1 if it is off.

@@ -77,9 +77,9 @@ func TestCopyCausesNoRejection(t *testing.T) {
 		}
 	}
 
-	release := m.ReserveCopy(20 * hundredth)
+	release := m.ReserveCopy(2 * hundredth)
 	wantFull("the heap is nearly exhausted", usage{65, 95}, true)
-	wantFull("the state grows during the snapshot", usage{78, 80}, false)
+	wantFull("the copy keeps replaced strings alive", usage{78, 80}, false)
 	release()
 	wantFull("the copy has not been collected", usage{78, 80}, false)
 
@@ -91,20 +91,23 @@ func TestCopyCausesNoRejection(t *testing.T) {
 
 func TestCopyIsDroppedBeforeWritesAreRejected(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	heap := usage{40, 40}
-	m := monitorWith(100, &heap)
-	defer m.ReserveCopy(30 * hundredth)()
-	if heap = (usage{70, 75}); m.MustDropCopies() {
-		t.Fatal("a copy is dropped although the state has not grown")
-	}
+	for _, size := range []int64{2, 10, 30} {
+		heap := usage{RejectPercent - size, RejectPercent - size}
+		m := monitorWith(100, &heap)
+		defer m.ReserveCopy(size * hundredth)()
+		if heap = (usage{RejectPercent, RejectPercent + garbagePercent}); m.MustDropCopies() {
+			t.Fatalf("a copy of %d %% is dropped although the heap has not grown", size)
+		}
 
-	// All allocations are live. The copy is freed by the collection after the one that reports them.
-	for !m.MustDropCopies() && heap.live < 100 {
-		heap.live += garbagePercent
-	}
-	heap.total = heap.live + garbagePercent + 1
-	if m.updateLocked(); m.Full() || len(m.collect) == 0 {
-		t.Errorf("with the heap %+v, Full() = %t, and %d collections are requested", heap, m.Full(), len(m.collect))
+		// All allocations are live. The copy is freed by the collection after the one that reports them.
+		for !m.MustDropCopies() && heap.live < 100 {
+			heap.live += garbagePercent
+		}
+		heap.total = heap.live + garbagePercent + 1
+		if m.updateLocked(); m.Full() || len(m.collect) == 0 {
+			t.Errorf("with a copy of %d %% in the heap %+v, Full() = %t, and %d collections are requested",
+				size, heap, m.Full(), len(m.collect))
+		}
 	}
 }
 
