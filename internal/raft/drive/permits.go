@@ -48,12 +48,12 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	}
 	c, s := &d.permit, &d.blockingSnapshot
 	now, timeout, status := d.Node.Peers.Ticks(), int64(d.Node.ElectionTicks), d.core.Status()
+	c.peerDuration = cmp.Or(n.Duration, c.peerDuration)
 	p := d.permits()
 	if c.newestOf == nil {
 		c.newestOf = map[uint64]uint64{}
 	}
 	c.newestOf[from] = n.SnapshotIndex
-	c.peerDuration = cmp.Or(n.Duration, c.peerDuration)
 	if hasEstimate := n.Duration != 0 || n.CopyDuration != 0; hasEstimate && !s.measured.Load() {
 		previous := s.expectedPause()
 		s.duration.Store(n.Duration)
@@ -126,9 +126,9 @@ func (d *Driver) permitsMax() int {
 // permits returns the permit table for the current leadership.
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
-	p.stuckAfter = stuckTimeouts * timeout
-	// The limit ignores copyDuration, because the holder may be unable to copy.
-	if pause := cmp.Or(d.blockingSnapshot.duration.Load(), d.permit.peerDuration); pause != 0 {
+	// The limit ignores copyDuration, because the holder may be unable to copy. peerDuration may be old, so it only raises the limit.
+	p.stuckAfter = max(stuckTimeouts*timeout, stuckFactor*d.permit.peerDuration/int64(d.Node.Tick))
+	if pause := d.blockingSnapshot.duration.Load(); pause != 0 {
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
