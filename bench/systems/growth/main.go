@@ -171,12 +171,12 @@ func (b *benchmark) write(ctx context.Context) error {
 		return err
 	}
 
-	// The member's pause is that of its snapshot. In the steady phase, the shared disk sometimes stalls all members for longer.
-	if _, err := b.inspect(ctx, b.member, inspectArgs{ResetsPause: true}); err != nil {
-		return err
-	}
 	var took time.Duration
 	across, err := b.measure(ctx, "snapshot", func() error {
+		if err := b.resetPause(ctx); err != nil {
+			return err
+		}
+
 		start := time.Now()
 		if err := b.cluster.snapshot(ctx, b.member); err != nil {
 			return fmt.Errorf("snapshot: %w", err)
@@ -197,6 +197,16 @@ func (b *benchmark) write(ctx context.Context) error {
 	b.outcome.Record("snapshot: duration, in s", took.Seconds())
 	b.outcome.Record("longest pause of clients, in ms", max(steady.Writes.Longest, across.Writes.Longest))
 	b.outcome.Record("longest pause of the member, in ms", load.Milliseconds(state.LongestPause))
+	return err
+}
+
+// resetPause makes the member forget its pauses, including the one between two loads. In the steady phase, the shared disk sometimes
+// stalls all members for longer than a snapshot does.
+func (b *benchmark) resetPause(ctx context.Context) error {
+	if _, err := b.catchUp(ctx); err != nil {
+		return err
+	}
+	_, err := b.inspect(ctx, b.member, inspectArgs{ResetsPause: true})
 	return err
 }
 
