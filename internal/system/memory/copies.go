@@ -56,8 +56,12 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 	})
 }
 
-// MustDropCopies reports whether the live heap has grown so much since ReserveCopy that a copy could soon cause a rejected write.
-func (m *Monitor) MustDropCopies() bool { return m.limit != 0 && m.Live() > m.share(dropPercent) }
+// MustDropCopies reports whether the heap has grown so much since ReserveCopy that a copy could soon cause a rejected write.
+// It also checks the heap with its garbage, because the measured live heap is old if the collector falls behind.
+func (m *Monitor) MustDropCopies() bool {
+	u := m.measure()
+	return m.limit != 0 && (u.live > m.share(dropPercent) || u.total > m.share(copyPercent))
+}
 
 // gcPercent returns the current value of GOGC, or -1 if it is off.
 func gcPercent() int64 {

@@ -99,6 +99,11 @@ func TestCopyIsDroppedBeforeWritesAreRejected(t *testing.T) {
 			t.Fatalf("a copy of %d %% is dropped although the heap has not grown", size)
 		}
 
+		if heap.total = burstPercent - 1; !m.MustDropCopies() {
+			t.Errorf("a copy of %d %% is kept although the collector has fallen behind", size)
+		}
+		heap.total = heap.live
+
 		// All allocations are live. The copy is freed by the collection after the one that reports them.
 		for !m.MustDropCopies() && heap.live < 100 {
 			heap.live += garbagePercent
