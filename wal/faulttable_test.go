@@ -33,7 +33,7 @@ const (
 	// whole: opens, all 100 entries are there and identical, and it takes more.
 	whole outcome = "opens, all 100 entries identical"
 	// refused: Open returns a CorruptionError and changes nothing.
-	refused outcome = "fails to open: typed error with file, offset, group and index range"
+	refused outcome = "fails to open: `CorruptionError`"
 	// cutTorn: opens without the write that was torn, and takes more.
 	cutTorn outcome = "opens without the torn write, all 99 entries before it identical"
 	// retried: the append gets ErrDiskFull, and the same append succeeds when there is room again.
