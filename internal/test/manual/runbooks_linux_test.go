@@ -234,6 +234,13 @@ func (o *operator) installCertificates(prefix string) {
 func (o *operator) replaceCA() {
 	steps := o.steps("security.md", "Replace the CA", 3)
 	old := o.read(o.workstation + "/certs/ca.crt")
+
+	// A failed attempt must keep the current CA, or the next one would not trust it.
+	o.run("! {\n" + strings.Replace(steps[0], "production.toml", "missing.toml", 1) + "\n}")
+	if o.read(o.workstation+"/certs/ca.crt") != old {
+		o.Fatal("a failure of step 1 has changed ca.crt")
+	}
+
 	o.run(steps[0])
 	fresh := o.read(o.workstation + "/certs/new-ca.crt")
 	if fresh == old || o.read(o.workstation+"/certs/ca.crt") != fresh+old {
