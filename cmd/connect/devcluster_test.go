@@ -127,6 +127,7 @@ func TestDevContinuesWithoutFailedNode(t *testing.T) {
 		t.Errorf("the error does not say how to find the processes:\n%s", out)
 	}
 	dev = f.dev("--watch=false", program)
+	dev.await("other processes are using the data of nodes 1", findProcesses)
 	dev.await("node 1 failed to start", findProcesses, "keeps trying")
 	dev.seen = 0
 	dev.await(readyMessage)
