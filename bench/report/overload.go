@@ -17,22 +17,21 @@ func (r *Report) Overload() string {
 	for _, row := range r.Rows {
 		r.writeOverloadRow(b, row.Name)
 	}
-	b.WriteString("\nRatios are medians of each run's own ratio. ")
-	fmt.Fprintf(b, "Of the requests that were due, the load could not offer %.1f %% in the worst run.\n", 100*r.missed())
+	fmt.Fprintf(b, "\nOf the requests that were due, the load could not offer %.1f %% in the worst run.\n", 100*r.missed())
 	return b.String()
 }
 
 func (r *Report) writeOverloadRow(b *strings.Builder, row string) {
-	var offered, accepted, rejected, p50, p99, rateRatios, p99Ratios, rejectionP99 []float64
+	var offered, accepted, rejected, p50, p99, rejectionP99 []float64
 	for _, run := range r.Runs {
 		o := run.Overload
 		if run.Row != row || o == nil {
 			continue
 		}
 		offered, rejected = append(offered, o.PerSecond+o.RejectedPerSecond), append(rejected, o.RejectedPerSecond)
-		accepted, rateRatios = append(accepted, o.PerSecond), append(rateRatios, o.PerSecond/run.PerSecond)
+		accepted = append(accepted, o.PerSecond)
 		p50, p99 = append(p50, o.Writes.P50), append(p99, o.Writes.P99)
-		p99Ratios, rejectionP99 = append(p99Ratios, o.Writes.P99/run.Writes.P99), append(rejectionP99, o.Rejections.P99)
+		rejectionP99 = append(rejectionP99, o.Rejections.P99)
 	}
 	if len(offered) == 0 {
 		fmt.Fprintf(b, "| %s | – | – | – | – | – | – | – |\n", row)
@@ -44,8 +43,8 @@ func (r *Report) writeOverloadRow(b *strings.Builder, row string) {
 	}
 	peak, _ := r.summary(Connect, row)
 	fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %.0f %% | %.1f | %s |\n", row, peak.cell(), thousands(median(offered)),
-		summary{median(accepted), median(p50), median(p99)}.cell(), thousands(median(rejected)), 100*median(rateRatios),
-		median(p99Ratios), rejection)
+		summary{median(accepted), median(p50), median(p99)}.cell(), thousands(median(rejected)),
+		100*median(accepted)/peak.perSecond, median(p99)/peak.p99, rejection)
 }
 
 // missed returns the fraction of scheduled requests that the load generator failed to send, in the worst run.

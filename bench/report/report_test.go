@@ -164,7 +164,7 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// The accepted rate is compared with the peak throughput of the same run.
+// A ratio is the quotient of the medians in its row.
 func TestOverload(t *testing.T) {
 	r := &report.Report{Repetitions: 2, Seconds: 2, Rows: []trial.Row{{Name: "8,192 commands"}, {Name: "a failed one"}}}
 	add := func(peak, accepted, rejected float64, missed uint64) {
@@ -177,7 +177,7 @@ func TestOverload(t *testing.T) {
 	add(500, 350, 650, 500)
 	text := r.Overload()
 	for _, want := range []string{
-		"| 8,192 commands | 750 (1.0 / 2.0) | 2,000 | 625 (3.0 / 7.0) | 1,380 | 80 % | 3.5 | 12 µs |\n" +
+		"| 8,192 commands | 750 (1.0 / 2.0) | 2,000 | 625 (3.0 / 7.0) | 1,380 | 83 % | 3.5 | 12 µs |\n" +
 			"| a failed one | – | – | – | – | – | – | – |\n",
 		"could not offer 20.0 % in the worst run",
 	} {
