@@ -129,7 +129,7 @@ func TestPacedSnapshotOnSlowDisk(t *testing.T) {
 func TestFailedFsyncOfABatchAbortsTheSnapshot(t *testing.T) {
 	errDisk := errors.New("input/output error")
 	w := pacedWriter(t, func() error { return errDisk })
-	_, writeErr := w.Write(make([]byte, batchBytes))
+	_, writeErr := w.Write(make([]byte, batchBytes+leafChunks*chunkBytes))
 	_, commitErr := w.Commit()
 
 	if err := errors.Join(writeErr, commitErr); !errors.Is(err, errDisk) {

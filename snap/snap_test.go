@@ -340,13 +340,13 @@ func TestClosedStore(t *testing.T) {
 	}
 }
 
-// The last batch replaces none, some or all of the placeholders.
+// The last transaction replaces some or all of the placeholders.
 func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
 	fulltest.Only(t)
 	const chunk, batch = 256 << 10, 4 << 20
 	all := content(1, 4*batch)
-	for _, rest := range []int{0, 1, 3 * chunk} {
-		s, stream := open(t, t.TempDir()), all[:3*batch+rest]
+	for _, size := range []int{2*chunk + 1, 4 * chunk, 5*chunk + 1, 3 * batch, 3*batch + 1, 3*batch + 3*chunk} {
+		s, stream := open(t, t.TempDir()), all[:size]
 		w, err := s.Create(meta(1))
 		if err != nil {
 			t.Fatal(err)
@@ -362,7 +362,7 @@ func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
 		if _, got := load(t, s, m.Group, m.Index); !bytes.Equal(got, stream) {
 			t.Errorf("the stream of %d bytes differs", len(stream))
 		}
-		if m.Size > int64(len(stream)+3*chunk) { // removing the placeholders may copy one leaf
+		if m.Size > int64(len(stream)+chunk) {
 			t.Errorf("a stream of %d bytes needs a file of %d", len(stream), m.Size)
 		}
 	}
