@@ -30,3 +30,16 @@ func TestPressureSharesAByteWithTheDiskLevel(t *testing.T) {
 		}
 	}
 }
+
+// Clients wait for new entries, and a collection of a large heap takes seconds.
+func TestOnlyReplayIsPaced(t *testing.T) {
+	const replayed = 3
+	c, paced := newTestMember(t), 0
+	c.Node.Memory.PaceReplay = func() { paced++ }
+	c.Startup.commitAtStart.Store(c.Applier.Applied() + replayed)
+
+	c.apply(replayed + 2)
+	if paced != replayed {
+		t.Errorf("%d entries were paced, want the %d that were committed at the start", paced, replayed)
+	}
+}
