@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/snap"
+	"go.etcd.io/bbolt"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -346,7 +347,8 @@ func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
 	const chunk, batch = 256 << 10, 4 << 20
 	all := content(1, 4*batch)
 	for _, size := range []int{2*chunk + 1, 4 * chunk, 5*chunk + 1, 3 * batch, 3*batch + 1, 3*batch + 3*chunk} {
-		s, stream := open(t, t.TempDir()), all[:size]
+		dir := t.TempDir()
+		s, stream := open(t, dir), all[:size]
 		w, err := s.Create(meta(1))
 		if err != nil {
 			t.Fatal(err)
@@ -365,5 +367,25 @@ func TestBatchesLeaveNoUnusedChunks(t *testing.T) {
 		if m.Size > int64(len(stream)+chunk) {
 			t.Errorf("a stream of %d bytes needs a file of %d", len(stream), m.Size)
 		}
+		if got, want := countChunks(t, filepath.Join(dir, files(t, dir)[0])), (size+chunk-1)/chunk; got != want {
+			t.Errorf("a stream of %d bytes has %d chunks, want %d", size, got, want)
+		}
 	}
+}
+
+// countChunks returns the number of keys in the chunks bucket of a snapshot file.
+func countChunks(t *testing.T, path string) int {
+	t.Helper()
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+
+	tx, err := db.Begin(false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback()
+	return tx.Bucket([]byte("chunks")).Stats().KeyN
 }

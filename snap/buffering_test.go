@@ -62,3 +62,22 @@ func TestFileDoesNotDependOnFsyncs(t *testing.T) {
 		}
 	}
 }
+
+// Creating the file takes an fsync, which would lengthen the pause of a group that writes a small snapshot.
+func TestSmallSnapshotCreatesItsFileInCommit(t *testing.T) {
+	dir := t.TempDir()
+	w, err := open(t, dir).Create(meta(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.Write(make([]byte, 4<<20-1)); err != nil {
+		t.Fatal(err)
+	}
+
+	if names := files(t, dir); len(names) != 0 {
+		t.Errorf("Write has created %v", names)
+	}
+	if err := w.Abort(); err != nil {
+		t.Error(err)
+	}
+}
