@@ -11,8 +11,9 @@ import (
 type replayPacing struct {
 	sync.Mutex // held during a collection, so that all groups wait
 	sampled    time.Time
-	// allowed is the heap size below which no further collection is awaited. It lets a state that exceeds the limit make progress.
-	allowed int64
+	// live is the smallest live heap since the last wait. The latest one may be too high, because a concurrent collection counts
+	// everything that is allocated meanwhile as live.
+	live int64
 }
 
 // PaceReplay waits for a garbage collection if the heap exceeds the runtime's memory limit. A group calls it before each entry that
@@ -25,9 +26,12 @@ func (m *Monitor) PaceReplay() {
 		return
 	}
 
-	if ofRuntime := debug.SetMemoryLimit(-1); m.measure().total > max(ofRuntime, r.allowed) {
+	u, ofRuntime := m.measure(), debug.SetMemoryLimit(-1)
+	r.live = min(r.live, u.live)
+	canFit := r.live < ofRuntime // otherwise waiting would only make the replay slower
+	if canFit && u.total > max(ofRuntime, r.live+m.share(garbagePercent)) {
 		runtime.GC()
-		r.allowed = m.measure().total + max(m.share(garbagePercent), garbageMin)
+		r.live = m.measure().live
 	}
 	r.sampled = time.Now()
 }

@@ -22,9 +22,11 @@ func TestReplayWaitsForACollectionAboveTheRuntimeLimit(t *testing.T) {
 			{"the runtime has no limit", math.MaxInt64 / percent, 70, 99, 0},
 			{"the heap is below the limit", 90, 70, 89, 0},
 			{"garbage exceeds the limit", 90, 70, 91, 1},
-			{"the state exceeds the limit", 90, 92, 93, 1},
-			{"little was allocated since", 90, 92, 96, 0},
-			{"more was allocated", 90, 92, 98, 1},
+			{"the state nearly reaches the limit", 90, 88, 91, 1},
+			{"little was allocated since", 90, 88, 92, 0},
+			{"the state has outgrown the limit", 90, 92, 94, 1},
+			{"no collection can reach the limit", 90, 92, 120, 0},
+			{"the state has shrunk", 90, 60, 91, 1},
 		} {
 			debug.SetMemoryLimit(step.ofRuntime * percent)
 			before := forcedCollections()
