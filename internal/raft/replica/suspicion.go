@@ -15,8 +15,8 @@ import (
 //
 // All followers get the hint at about the same time, and would split the vote. So they rank each other, and only the best one
 // completes its pre-vote (losesTieBreak). That only drops messages. It ends with noVoteTicks, before raft's own timer can fire, so
-// a failed pre-vote does not delay the ordinary election. A split vote is still possible if a better candidate starts while another
-// fsyncs its vote, and then costs an election timeout as usual.
+// a failed pre-vote does not delay the ordinary election. A split vote is still possible if a candidate completes its pre-vote before
+// a better one's request arrives, for example with five voters and unequal delays. It then costs an election timeout as usual.
 
 // suspicion is the state of an early election. It ends with any message from a leader, or when noVoteTicks reaches 0.
 type suspicion struct {
