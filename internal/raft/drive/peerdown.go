@@ -1,6 +1,10 @@
 package drive
 
-import "github.com/connectraft/connect/internal/raft/replica"
+import (
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/replica"
+)
 
 // PeerDown handles a hint that the process of a peer has died: the groups that it leads start an early election.
 //
@@ -16,15 +20,20 @@ func (n *Node) PeerDown(peer uint64) {
 		return
 	}
 	n.Logger.Info("peer's process is probably down", "peer", peer)
-	n.Process.Each(func(g *Group) { g.Suspect(peer) })
+
+	// All followers see the connections close at the same time. In contrast, they notice a silent leader up to a tick apart.
+	informed := slices.DeleteFunc(slices.Clone(n.Network.Peers()), n.MissedHeartbeats)
+	n.Process.Each(func(g *Group) { g.Suspect(peer, informed...) })
 }
 
 // Suspect starts an early election if peer is the group's leader. A replica that could not lead now only votes.
-func (g *Group) Suspect(peer uint64) {
+// See replica.Replica.Suspect for informed.
+func (g *Group) Suspect(peer uint64, informed ...uint64) {
 	if g.Leader.Load() != peer {
 		return
 	}
 	g.Do(func(r *replica.Replica) {
-		r.Suspect(peer, !g.Removal.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot())
+		mayCampaign := !g.Removal.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot()
+		r.Suspect(peer, mayCampaign, informed...)
 	})
 }

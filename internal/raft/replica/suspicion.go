@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -15,8 +16,11 @@ import (
 //
 // All followers get the hint at about the same time, and would split the vote. So they rank each other, and only the best one
 // completes its pre-vote (losesTieBreak). That only drops messages. It ends with noVoteTicks, before raft's own timer can fire, so
-// a failed pre-vote does not delay the ordinary election. A split vote is still possible if a candidate completes its pre-vote before
-// a better one's request arrives, for example with five voters and unequal delays. It then costs an election timeout as usual.
+// a failed pre-vote does not delay the ordinary election.
+//
+// With five voters, a candidate could have a quorum of pre-votes before a better one's request arrives, and both would campaign. So it
+// first waits for the responses of the voters with a higher priority (defersPreVote). Such a voter responds only if it is not the
+// better candidate. The wait only delays messages, and ends at the next tick. After that, a split vote costs an election timeout.
 
 // suspicion is the state of an early election. It ends with any message from a leader, or when noVoteTicks reaches 0.
 type suspicion struct {
@@ -24,16 +28,27 @@ type suspicion struct {
 	term uint64
 	// hasWithdrawn is set once a better candidate has requested a pre-vote.
 	hasWithdrawn bool
+	// awaited lists the voters whose responses the pre-vote waits for, and deferred the pre-votes that have arrived in the meantime.
+	awaited  []uint64
+	deferred []*pb.Message
 }
 
 // Suspect reports that the process of a peer has probably died. If that peer is the leader, the replica forgets it and grants
-// pre-votes. If mayCampaign is true, it also campaigns.
-func (r *Replica) Suspect(peer uint64, mayCampaign bool) {
+// pre-votes. If mayCampaign is true, it also campaigns. informed lists the peers that are about to get the same hint, and are
+// therefore worth waiting for.
+func (r *Replica) Suspect(peer uint64, mayCampaign bool, informed ...uint64) {
 	status := r.rn.BasicStatus()
 	if status.RaftState != raft.StateFollower || status.Lead == raft.None || status.Lead != peer {
 		return
 	}
+
 	r.suspicion = suspicion{term: status.GetTerm()}
+	for _, id := range informed {
+		if id != peer && isVoter(r.members.state, id) && r.priority(id) > r.priority(r.config.ID) {
+			r.suspicion.awaited = append(r.suspicion.awaited, id)
+		}
+	}
+
 	_ = r.rn.ForgetLeader() // cannot fail without ReadOnlyLeaseBased
 	if mayCampaign {
 		r.campaignEarly()
@@ -77,6 +92,34 @@ func (r *Replica) losesTieBreak(m *pb.Message) bool {
 	}
 	r.campaignEarly() // the sender may have ignored the previous request
 	return true
+}
+
+// defersPreVote reports whether m is a pre-vote for this replica that must wait for an awaited voter, and then keeps it.
+func (r *Replica) defersPreVote(m *pb.Message) bool {
+	s := &r.suspicion
+	if m.GetType() != pb.MsgPreVoteResp {
+		return false
+	}
+
+	s.awaited = slices.DeleteFunc(s.awaited, func(id uint64) bool { return id == m.GetFrom() })
+	if len(s.awaited) == 0 {
+		r.releasePreVotes()
+		return false
+	}
+
+	if !m.GetReject() {
+		s.deferred = append(s.deferred, m)
+	}
+	return !m.GetReject()
+}
+
+// releasePreVotes ends the wait for other voters, and delivers the deferred pre-votes.
+func (r *Replica) releasePreVotes() {
+	deferred := r.suspicion.deferred
+	r.suspicion.awaited, r.suspicion.deferred = nil, nil
+	for _, m := range deferred {
+		_ = r.Step(m.GetFrom(), m) // an error only drops the message
+	}
 }
 
 // priority ranks candidates with equal logs. It hashes the group and the ID, which spreads the new leaders of many groups over the

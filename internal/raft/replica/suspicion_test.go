@@ -1,7 +1,12 @@
 package replica_test
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/replica"
 )
@@ -101,5 +106,116 @@ func TestEarlyElectionWithAReplicaThatCannotCampaign(t *testing.T) {
 		c.cores[3].Tick()  // replica 3 has recovered
 		c.settle()
 		c.wantLeader(3, 3)
+	}
+}
+
+// newClusterWithDeadLeader returns voters whose leader, replica 1, is cut off in term 2, and the IDs of the others. The replicas in
+// behind lack its last entry.
+func newClusterWithDeadLeader(t *testing.T, size uint64, behind ...uint64) (c *cluster, survivors []uint64) {
+	var voters []uint64
+	for id := range size {
+		voters = append(voters, id+1)
+	}
+	c = newCluster(t)
+	for _, id := range voters {
+		c.begin(id, voters...)
+	}
+	c.elect(1)
+
+	for _, id := range behind {
+		c.cut[id] = true
+	}
+	c.propose("command")
+	c.settle()
+	c.cut = map[uint64]bool{1: true}
+	return c, voters[1:]
+}
+
+// hasLeaderOfTerm reports whether a replica leads that term.
+func (c *cluster) hasLeaderOfTerm(term uint64) bool {
+	for _, core := range c.cores {
+		if s := core.Status(); s.Role == raft.StateLeader && s.Term == term {
+			return true
+		}
+	}
+	return false
+}
+
+func TestEarlyElectionHasOneCandidateWhateverTheDelays(t *testing.T) {
+	for seed := range uint64(1000) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		size := 3 + seed%5
+		var behind []uint64
+		for id := uint64(2); id <= size; id++ {
+			if random.IntN(4) == 0 {
+				behind = append(behind, id)
+			}
+		}
+		c, survivors := newClusterWithDeadLeader(t, size, behind...)
+
+		// Each step delivers a hint, or the oldest message of a random link.
+		var inTransit []*pb.Message
+		candidates, uninformed := map[uint64]bool{}, slices.Clone(survivors)
+		c.hold = func(m *pb.Message) bool {
+			if m.GetType() == pb.MsgVote {
+				candidates[m.GetFrom()] = true
+			}
+			if m.GetTo() != 1 {
+				inTransit = append(inTransit, m)
+			}
+			return true
+		}
+		for len(uninformed)+len(inTransit) > 0 {
+			if i := random.IntN(len(uninformed) + len(inTransit)); i < len(uninformed) {
+				c.cores[uninformed[i]].Suspect(1, true, survivors...)
+				uninformed = slices.Delete(uninformed, i, i+1)
+			} else {
+				link := inTransit[i-len(uninformed)]
+				i = slices.IndexFunc(inTransit, func(m *pb.Message) bool { return m.GetFrom() == link.GetFrom() && m.GetTo() == link.GetTo() })
+				must(t, c.cores[link.GetTo()].Step(link.GetFrom(), inTransit[i]))
+				inTransit = slices.Delete(inTransit, i, i+1)
+			}
+			c.settle()
+		}
+
+		if len(candidates) != 1 || !c.hasLeaderOfTerm(3) {
+			t.Fatalf("seed %d: candidates = %v, elected = %t; want one that is elected without a tick", seed, candidates, c.hasLeaderOfTerm(3))
+		}
+	}
+}
+
+func TestEarlyElectionWithASecondDeadVoter(t *testing.T) {
+	for _, isNoticed := range []bool{true, false} {
+		waited := 0
+		for dead := uint64(2); dead <= 5; dead++ {
+			c, informed := newClusterWithDeadLeader(t, 5)
+			c.cut[dead] = true
+			alive := slices.DeleteFunc(slices.Clone(informed), func(id uint64) bool { return id == dead })
+			if isNoticed {
+				informed = alive
+			}
+
+			for _, id := range alive {
+				c.cores[id].Suspect(1, true, informed...)
+			}
+			c.settle()
+			if c.hasLeaderOfTerm(3) {
+				continue
+			}
+
+			waited++
+			for _, id := range alive {
+				c.cores[id].Tick()
+			}
+			c.settle()
+			if !c.hasLeaderOfTerm(3) {
+				t.Errorf("replica %d is dead: no leader after a tick", dead)
+			}
+		}
+
+		// Only the voter with the highest priority can delay the election.
+		if isNoticed && waited != 0 || !isNoticed && waited != 1 {
+			t.Errorf("noticed = %t: %d of 4 elections needed a tick", isNoticed, waited)
+		}
 	}
 }
