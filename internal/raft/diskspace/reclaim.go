@@ -18,6 +18,9 @@ const (
 	earlyPause = 4
 	// earlyTimeout bounds the wait for the snapshot of one group, and the backoff after failed rounds.
 	earlyTimeout = time.Minute
+	// dropPause is the least time between two rounds of dropFallback. A measurement within it starts no round, so it must be well
+	// below measureInterval, or a periodic measurement that is slightly early would double the wait.
+	dropPause = measureInterval / 2
 )
 
 // Reclaim frees disk space whenever it is low, until ctx is done.
@@ -34,7 +37,7 @@ func (m *Manager) Reclaim(ctx context.Context) {
 			return
 		}
 		u := m.last.Load()
-		if time.Since(droppedAt) >= measureInterval {
+		if time.Since(droppedAt) >= dropPause {
 			droppedAt = time.Now()
 			m.options.EachGroup(func(g *Group) { g.dropFallback(u) })
 		}
