@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -207,6 +208,49 @@ func TestRemovalFromGroup1WarnsOfOtherGroups(t *testing.T) {
 			}
 		}))
 	}
+}
+
+func TestRemovalFromGroup1DoesNotWarnOfAChangeThatIsNotAppliedLocally(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		var log bytes.Buffer
+		c := newTestCluster(t, 3, withMachines)
+		c.ready()
+
+		const caller = 2
+		machine := &blockedSum{release: make(chan struct{})}
+		release := sync.OnceFunc(func() { close(machine.release) })
+		defer release()
+		c.stop(caller)
+		c.logTo = slog.NewTextHandler(&log, nil)
+		c.options.Machines = func(uint64) (statemachine.Machine, error) { return machine, nil }
+		c.start(caller)
+		c.logTo = nil
+		withMachines(&c.options)
+		c.ready()
+
+		if err := c.nodes[1].CreateGroup(background(t), 7); err != nil {
+			t.Fatal(err)
+		}
+		c.everywhere(7, true)
+		add, remove := node.Change{Add: []node.Member{c.join(4)}}, node.Change{Remove: []uint64{1}}
+		c.change(caller, add)
+		changeMembers(t, c.nodes[3].Group(7), add)
+		c.everywhere(7, true)
+		c.within("node 3 leads group 7", func() bool { return c.nodes[3].Group(7).TransferLeadership(background(t), 3) == nil })
+
+		c.addTo(3, 7, 1) // blocks the caller's replica
+		changeMembers(t, c.nodes[caller].Group(7), remove)
+		c.change(caller, remove)
+		if _, isMember := c.nodes[caller].Group(7).Member(1); !isMember {
+			t.Error("the caller's replica has applied the removal, want it to lag")
+		}
+
+		release()
+		c.stopAllBut(0)
+		if strings.Contains(log.String(), "member=1 groups=[7]") {
+			t.Errorf("false warning:\n%s", &log)
+		}
+	})
 }
 
 // newPartitionableCluster returns three nodes, and a function that drops all packets of one.
