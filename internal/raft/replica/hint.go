@@ -80,6 +80,9 @@ func (r *Replica) applyHint(m *pb.Message) {
 	if !m.GetReject() && (status.RaftState == raft.StateCandidate || !r.changing()) {
 		return
 	}
+	if status.RaftState == raft.StateCandidate && m.GetTerm() < status.GetTerm() {
+		return // a late rejection of the pre-vote that this replica has won
+	}
 	if m.GetCommit() <= status.GetCommit() || status.Lead != raft.None {
 		return
 	}

@@ -97,7 +97,8 @@ func (r *Replica) losesTieBreak(m *pb.Message) bool {
 // defersPreVote reports whether m is a pre-vote for this replica that must wait for an awaited voter, and then keeps it.
 func (r *Replica) defersPreVote(m *pb.Message) bool {
 	s := &r.suspicion
-	if m.GetType() != pb.MsgPreVoteResp {
+	endsPreVote := m.GetReject() && m.GetTerm() > s.term // another candidate has won its pre-vote
+	if m.GetType() != pb.MsgPreVoteResp || endsPreVote {
 		return false
 	}
 

@@ -219,3 +219,44 @@ func TestEarlyElectionWithASecondDeadVoter(t *testing.T) {
 		}
 	}
 }
+
+// The rejection carries a commit hint, which would end the candidacy.
+func TestLateRejectionDoesNotCancelAnEarlyElection(t *testing.T) {
+	for ahead := uint64(2); ahead <= 5; ahead++ {
+		c, survivors := newClusterWithDeadLeader(t, 5)
+
+		// Only one follower gets the last entry, and learns that the previous one is committed.
+		commit := c.cores[1].Status().Commit
+		c.cut[1] = false
+		c.hold = func(m *pb.Message) bool { return m.GetFrom() == 1 && m.GetTo() != ahead && m.GetCommit() > commit }
+		for _, command := range []string{"committed", "last"} {
+			c.propose(command)
+			c.settle()
+		}
+		c.cut[1] = true
+
+		// It cannot campaign, and its rejections arrive after the pre-votes of the others, but before their votes.
+		var rejections, votes []*pb.Message
+		c.hold = func(m *pb.Message) bool {
+			switch {
+			case m.GetFrom() == ahead:
+				rejections = append(rejections, m)
+			case m.GetType() == pb.MsgVoteResp:
+				votes = append(votes, m)
+			default:
+				return false
+			}
+			return true
+		}
+		for _, id := range survivors {
+			c.cores[id].Suspect(1, id != ahead, survivors...)
+		}
+		c.settle()
+		c.hold, c.network = nil, slices.Concat(rejections, votes)
+		c.settle()
+
+		if !c.hasLeaderOfTerm(3) {
+			t.Errorf("replica %d is ahead: no leader without a tick", ahead)
+		}
+	}
+}
