@@ -85,6 +85,26 @@ func TestAllGroupsFailOverWithinATick(t *testing.T) {
 	}
 }
 
+// A restarted node withholds its votes, so a candidate that waited for it would wait until its next tick.
+func TestFailoverDoesNotWaitForARestartedNode(t *testing.T) {
+	for offset := range uint64(4) { // one of the followers outranks the others
+		t.Run(fmt.Sprint("follower ", offset), virtually(func(t *testing.T) {
+			c := newFailoverCluster(t, 5, func(*node.Options) {})
+			leader := c.leader()
+			restarted, survivor := (leader+offset)%5+1, (leader+(offset+1)%4)%5+1
+			c.stop(restarted)
+			c.start(restarted)
+			time.Sleep(4 * failoverTick)
+
+			start := time.Now()
+			c.stop(leader)
+			if took := timeUntilWrite(t, c.groups[survivor], start); took >= failoverTick/2 {
+				t.Errorf("first write took %v, want less than half a tick", took)
+			}
+		}))
+	}
+}
+
 func TestFastFailoverConditions(t *testing.T) {
 	for name, test := range map[string]struct {
 		level              node.ReadLevel

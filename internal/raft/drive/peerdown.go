@@ -22,8 +22,14 @@ func (n *Node) PeerDown(peer uint64) {
 	n.Logger.Info("peer's process is probably down", "peer", peer)
 
 	// All followers see the connections close at the same time. In contrast, they notice a silent leader up to a tick apart.
-	informed := slices.DeleteFunc(slices.Clone(n.Network.Peers()), n.MissedHeartbeats)
+	informed := slices.DeleteFunc(slices.Clone(n.Network.Peers()), n.mayIgnorePreVotes)
 	n.Process.Each(func(g *Group) { g.Suspect(peer, informed...) })
+}
+
+// mayIgnorePreVotes reports whether a connected peer has stopped responding, or still withholds its votes after its start.
+func (n *Node) mayIgnorePreVotes(peer uint64) bool {
+	_, age := n.Peers.Run(peer)
+	return n.MissedHeartbeats(peer) || age <= int64(n.ElectionTicks)
 }
 
 // Suspect starts an early election if peer is the group's leader. A replica that could not lead now only votes.
