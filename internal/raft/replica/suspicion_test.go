@@ -260,3 +260,30 @@ func TestLateRejectionDoesNotCancelAnEarlyElection(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectionFromALaterTermReleasesNoPreVotes(t *testing.T) {
+	const candidate = 2
+	waited := 0
+	for rival := uint64(3); rival <= 5; rival++ {
+		c, survivors := newClusterWithDeadLeader(t, 5)
+		c.cut[rival] = true
+		for _, id := range survivors {
+			c.cores[id].Suspect(1, id == candidate, rival)
+		}
+		c.settle()
+		if c.hasLeaderOfTerm(3) {
+			continue // the rival has a lower priority
+		}
+
+		waited++
+		must(t, c.cores[candidate].Step(rival, &pb.Message{Type: pb.MsgPreVoteResp.Enum(), From: &rival, To: new(uint64(candidate)),
+			Term: new(uint64(3)), Reject: new(true)}))
+		c.settle()
+		if role := c.cores[candidate].Status().Role; role != raft.StateFollower {
+			t.Errorf("replica %d campaigns in term 3: the other's role = %v, want a follower", rival, role)
+		}
+	}
+	if waited == 0 {
+		t.Error("the candidate never waited for its rival")
+	}
+}
