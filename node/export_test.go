@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -255,3 +256,6 @@ func ReplaceSnapshot(g *Group) error {
 
 // Replicas returns how many replicas the members of a group have in it.
 func Replicas(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().ConfState)) }
+
+// UsesNewestFormat reports whether the applied state of g has the format level of this release.
+func UsesNewestFormat(g *Group) bool { return g.drive.Uses(rollout.NewestFormat) }

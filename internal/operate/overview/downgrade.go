@@ -2,18 +2,16 @@ package overview
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
-// Downgrade returns a line on whether Connect can still be downgraded, followed by a warning for each feature that upgrade.hold
-// delays. It returns nil if no member reports its formats.
-func Downgrade(rows []Row) []string {
+// Downgrade returns a line on whether Connect can still be downgraded. It returns "" if no member
+// that has reported its formats is upgraded.
+func Downgrade(rows []Row) string {
 	var used, supported rollout.Format
 	var isHeld bool
 	var unknown []uint64
-	var warnings []string
 	for _, r := range rows {
 		if !r.member {
 			continue
@@ -22,36 +20,23 @@ func Downgrade(rows []Row) []string {
 			unknown = append(unknown, r.ID)
 			continue
 		}
-		used, supported = max(used, rollout.Format(r.Formats.Used)), max(supported, rollout.Format(r.Formats.Supported))
+		used = max(used, rollout.Format(r.Formats.Used))
+		supported = max(supported, rollout.Format(r.Formats.Supported))
 		isHeld = isHeld || r.Formats.Hold
-		for _, limitation := range r.Formats.Limitations {
-			warnings = append(warnings, "warning: until connect upgrade finalize, "+limitation)
-		}
 	}
 
-	// A new cluster without a hold uses the level of 0.4 although it never ran that release, so the release is not named. The
-	// start of the line stays, because scripts look for it before they downgrade.
-	possible := "downgrade: possible"
-	if isHeld || used >= rollout.Format05 {
-		possible += fmt.Sprint(" to Connect ", used)
-	}
-
-	var line string
+	// Scripts look for the start of this line before they downgrade.
+	const possible = "downgrade: possible to Connect " + rollout.PreviousRelease
 	switch {
-	case used == 0:
-		return nil
-	case used >= supported:
-		line = fmt.Sprintf("downgrade: not possible below Connect %v, which the data needs", used)
+	case supported < rollout.NewestFormat:
+		return ""
+	case used >= rollout.NewestFormat:
+		return fmt.Sprintf("downgrade: not possible below Connect %v, which the data needs", used)
 	case len(unknown) > 0:
-		line = fmt.Sprintf("%s, unless a member without a report (%s) has newer data", possible, IDs(unknown))
-	case isHeld && used < rollout.Format05:
-		line = fmt.Sprintf("%s, until a request needs a newer format (upgrade.hold preserves only a downgrade to %v)",
-			possible, rollout.Format05)
+		return fmt.Sprintf("%s, unless a member without a report (%s) has newer data", possible,
+			IDs(unknown))
 	case isHeld:
-		line = possible + ", until connect upgrade finalize"
-	default:
-		line = possible + ", until a request needs a newer format (see upgrade.hold)"
+		return possible + ", until connect upgrade finalize"
 	}
-	slices.Sort(warnings)
-	return append([]string{line}, slices.Compact(warnings)...)
+	return possible + ", until all members are upgraded (see upgrade.hold)"
 }

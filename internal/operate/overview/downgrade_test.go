@@ -1,31 +1,34 @@
 package overview
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 func TestDowngrade(t *testing.T) {
-	level := func(used int) *admin.Formats { return &admin.Formats{Used: used, Supported: 6} }
-	held := &admin.Formats{Used: 4, Supported: 6, Hold: true, Limitations: []string{"sessions have no owner"}}
+	level := func(used int) *admin.Formats { return &admin.Formats{Used: used, Supported: 14} }
+	held := &admin.Formats{Used: 6, Supported: 14, Hold: true}
+	previous := &admin.Formats{Used: 7, Supported: 6} // a Store on release 0.13
+	const possible = "downgrade: possible to Connect 0.13, "
+
 	for _, test := range []struct {
 		first, second *admin.Formats
 		want          string
 	}{
 		{nil, level(0), ""},
-		{level(4), level(5), "downgrade: possible to Connect 0.5, until a request needs a newer format (see upgrade.hold)"},
-		{level(4), level(4), "downgrade: possible, until a request needs a newer format (see upgrade.hold)"},
-		{level(4), level(0), "downgrade: possible, unless a member without a report (2) has newer data"},
-		{nil, level(6), "downgrade: not possible below Connect 0.6, which the data needs"},
-		{level(5), &admin.Formats{Used: 4, Supported: 6, Hold: true}, "downgrade: possible to Connect 0.5, until connect upgrade finalize"},
-		{held, held, "downgrade: possible to Connect 0.4, until a request needs a newer format " +
-			"(upgrade.hold preserves only a downgrade to 0.5)\n" +
-			"warning: until connect upgrade finalize, sessions have no owner"},
+		{previous, previous, ""},
+		{previous, level(6), possible + "until all members are upgraded (see upgrade.hold)"},
+		{level(6), level(0), possible + "unless a member without a report (2) has newer data"},
+		{level(6), held, possible + "until connect upgrade finalize"},
+		{nil, level(14), "downgrade: not possible below Connect 0.14, which the data needs"},
 	} {
-		rows := []Row{{ID: 1, member: true, Formats: test.first}, {ID: 2, member: true, Formats: test.second}, {ID: 3, Formats: level(6)}}
-		if got := strings.Join(Downgrade(rows), "\n"); got != test.want {
+		rows := []Row{
+			{ID: 1, member: true, Formats: test.first},
+			{ID: 2, member: true, Formats: test.second},
+			{ID: 3, Formats: level(14)},
+		}
+		if got := Downgrade(rows); got != test.want {
 			t.Errorf("got %q, want %q", got, test.want)
 		}
 	}

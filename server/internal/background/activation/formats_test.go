@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
@@ -35,53 +35,44 @@ func wantFormat(t *testing.T, c *servertest.Cluster, want int) {
 	}
 }
 
-// login opens a session for a user, which needs format level 5 to record its owner.
-func login(t *testing.T, c *servertest.Cluster) {
-	t.Helper()
-	_, err := c.Servers[0].Node().Group(1).OpenSession(idempotency.WithUser(t.Context(), "ann"))
-	must(t, err)
-}
-
 func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 	for _, storage := range []string{"memory", "disk"} {
 		nettest.Virtual(t, func(t *testing.T) {
 			service := board.Service(storage, 1, 1)
-			c := servertest.Start(t, service, 3)
-			wantFormat(t, c, 4)
-			deploy(c, 2, service, hold)
-			wantFormat(t, c, 4)
-			login(t, c)
+			c := servertest.Start(t, service, 3, hold)
+			must(t, c.Servers[0].Node().CreateGroup(t.Context(), 2))
+			deploy(c, 0, service, noHold)
+			deploy(c, 1, service, noHold)
+			wantFormat(t, c, 6)
+
 			c.Kill(2)
 			settle()
-			if !formatsAt(t, c.Members[0].Admin).Hold {
-				t.Error("the hold of a member that is down no longer applies")
+			if got := formatsAt(t, c.Members[0].Admin); !got.Hold || got.Used != 6 {
+				t.Errorf("the hold of a member that is down no longer applies: %+v", got)
 			}
-			login(t, c)
 			deploy(c, 2, service, hold)
-			wantFormat(t, c, 5)
-
-			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":6}`)
 			wantFormat(t, c, 6)
+
+			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":14}`)
+			wantFormat(t, c, 14)
 			for i, s := range c.Servers {
 				_, err := s.Node().Group(1).Snapshot(t.Context())
 				must(t, err)
 				deploy(c, i, service, hold)
 			}
-			wantFormat(t, c, 6)
+			wantFormat(t, c, 14)
 		})
 	}
 }
 
-func TestNewClusterIgnoresTheHold(t *testing.T) {
-	for _, nodes := range []int{1, 3} {
+func noHold(c *config.Config) { c.Upgrade.Hold = false }
+
+func TestNewClusterHasTheNewestFormat(t *testing.T) {
+	for _, shards := range []int{0, 4} {
 		nettest.Virtual(t, func(t *testing.T) {
 			service := board.Service("memory", 1, 1)
-			c := servertest.Start(t, service, nodes, hold)
-			settle()
-			for i := range c.Servers {
-				deploy(c, i, service, hold)
-			}
-			wantFormat(t, c, 6)
+			c := servertest.Start(t, service, 3, func(c *config.Config) { c.Shards.Count = shards })
+			wantFormat(t, c, 14)
 		})
 	}
 }
