@@ -71,8 +71,7 @@ func eventOf(e drive.Notification) Event {
 		Stood: e.Paused, Detail: e.Detail}
 }
 
-// SendPermitMessage sends a peer a message that coordinates blocking snapshots. Messages may be lost, and
-// earlier releases ignore them.
+// SendPermitMessage sends a peer a message that coordinates blocking snapshots. Messages may be lost.
 func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Op: opPermit, Permit: &note}); err != nil {
 		s.log.Debug("failed to send snapshot permit message", "to", to, "error", err)

@@ -147,15 +147,6 @@ func TestSnapshotToAnOldPeer(t *testing.T) {
 	}
 }
 
-// The handshake reply must advertise feature 1. Without it, followers of earlier releases send no snapshots on behalf of their leader.
-func TestHandshakeAdvertisesFollowerSnapshots(t *testing.T) {
-	n := startNode(t, 2)
-	reason, rest := readReply(t, dialRaw(t, n, helloTo(n, 1, 2).bytes())) // no text, then the features
-	if reason != 0 || len(rest) != 4 || rest[0]&(1<<1) == 0 {
-		t.Errorf("handshake reply: reason = %d, features = %x; want 0 and feature 1", reason, rest)
-	}
-}
-
 // openStream starts a transfer of size bytes, acting as node 1.
 func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	t.Helper()

@@ -14,10 +14,10 @@ const (
 // Tick returns a new tick.
 func Tick() []byte { return []byte{tickFormat} }
 
-// SuspendingTick returns a tick after which no timer fires until the next ordinary tick. Release 0.4 cannot apply it.
+// SuspendingTick returns a tick after which no timer fires until the next ordinary tick.
 func SuspendingTick() []byte { return []byte{tickFormat, tickSuspends} }
 
-// CleanupTick returns a tick that runs only the cleanups of feeds, and no code of the service. It needs rollout.Format06.
+// CleanupTick returns a tick that runs only the cleanups of feeds, and no code of the service.
 func CleanupTick() []byte { return []byte{tickFormat, tickCleans} }
 
 // IndexPausingTick returns a tick that fires timers, but after which no index is built until the next ordinary tick. It is only for

@@ -325,8 +325,7 @@ func (c *Changer) propose(step ConfStep) error {
 const transferAttemptsMax = 8
 
 // transfer moves leadership from a leader that is to be removed to a remaining voter. The leader chooses it, because only the
-// leader has the apply backlogs. If it runs an earlier release, or half of the attempts have failed, the voters are tried in turn, by
-// log length.
+// leader has the apply backlogs. Once half of the attempts have failed, the voters are tried in turn, by log length.
 func (c *Changer) transfer() error {
 	leader := c.Report.Leader
 	targets := slices.DeleteFunc(slices.Clone(c.Report.Progress), func(p Progress) bool {

@@ -40,7 +40,7 @@ type GroupRequest struct {
 	// Confirm makes InspectLeader fail on a deposed leader.
 	Confirm    bool
 	Transferee uint64
-	// Candidates, if set, makes the leader choose one of them instead of Transferee. Releases up to 0.7 ignore it.
+	// Candidates, if set, makes the leader choose one of them instead of Transferee.
 	Candidates []uint64
 }
 

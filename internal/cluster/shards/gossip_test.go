@@ -57,7 +57,7 @@ func TestShardMapPrefersVersionThenTerm(t *testing.T) {
 	n, g := d.Node, gossip{node: d.Node}
 	n.Shards.Count = 1
 	receive := func(from uint64, s placement.Shard) {
-		f.must(n.HandleLivenessFrame(from, drive.KindHeartbeat, binary.LittleEndian.AppendUint64(nil, 1), nil))
+		f.must(n.HandleLivenessFrame(from, drive.KindHeartbeat, append(binary.LittleEndian.AppendUint64(nil, 1), make([]byte, 2*8+1)...), nil))
 		if err := g.HandleGossip(from, encodeGossip(&placement.Report{Replicas: []placement.Replica{{Shard: s}}})); err != nil {
 			t.Fatal(err)
 		}

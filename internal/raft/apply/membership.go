@@ -36,7 +36,7 @@ type Membership struct {
 	// Removed has the ids of former members, in the order of their removal. Only the last removedMax are kept.
 	Removed []uint64
 	// AddressHint is the ID and the advertised peer address of a member that has no stored Address, or the zero value. Unlike
-	// Member.Address, it never overrides a node's options. It may be outdated or missing, because releases up to 0.8 drop it.
+	// Member.Address, it never overrides a node's options. It may be outdated or missing, as in the data of releases up to 0.8.
 	//
 	// In an encoded list of members, the hint comes first and the member itself follows later. Every release keeps only the last
 	// element for an ID, and no release up to 0.8 writes an ID twice.
@@ -176,8 +176,7 @@ func ParseMembers(src []byte) ([]Member, error) {
 	return members, checkEnd(&d, "members")
 }
 
-// appendTo encodes the membership. The removed members follow the present ones, with only their ids. An earlier release drops
-// all members that are not in the configuration, so it reads the same membership without them.
+// appendTo encodes the membership. The removed members follow the present ones, with only their ids.
 func (d *Membership) appendTo(dst []byte) []byte {
 	members := slices.Clip(d.Members)
 	if d.AddressHint.ID != 0 {

@@ -124,7 +124,6 @@ type says int
 const (
 	itsTime says = iota
 	nothing      // it is down
-	noTime       // it lives, and is of a version that does not tell
 )
 
 // next is the replicated time of the next entry, as how far it is ahead of the right time.
@@ -151,9 +150,6 @@ func TestTimeOfNewEntries(t *testing.T) {
 		"two of five are wrong, and heard first":     {0, []member{{wrong: hour}, {wrong: day}, {says: nothing}, {says: nothing}}, 0},
 		"the leader of five is wrong, two are heard": {day, []member{{}, {}, {says: nothing}, {says: nothing}}, 0},
 		"a little off":                               {300 * time.Millisecond, []member{{}, {}}, 300 * time.Millisecond},
-		"of old versions":                            {hour, []member{{says: noTime}, {says: noTime}}, hour},
-		"one of an old version, one is not":          {hour, []member{{says: noTime}, {}}, 0},
-		"two of an old version, one is slow":         {0, []member{{says: noTime}, {says: noTime}, {wrong: -day}, {}}, 0},
 		"all others have always been down":           {hour, []member{{says: nothing}, {says: nothing}}, hour},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -180,8 +176,6 @@ func hear(c *clocks.Clock, m *machine, members []member) {
 		switch id := uint64(i + 2); other.says {
 		case itsTime:
 			c.Hear(id, began.Add(m.now+other.wrong).UnixNano())
-		case noTime:
-			c.Hear(id, 0)
 		}
 	}
 }

@@ -17,7 +17,6 @@ const firmTicks = 3
 type members struct {
 	others []uint64 // as of the last tick
 	heard  map[uint64]sample
-	mute   map[uint64]bool // members that send no time; majorities are counted without them
 	// waitedTicks counts the ticks since the start in which no other member was heard. Until one is heard, or the
 	// wait times out, the node trusts no clock, and replicated time continues from where it was.
 	waitedTicks int
@@ -62,19 +61,12 @@ func (m *members) markStale() {
 	}
 }
 
-// Hear records the wall clock time in a message that has just arrived from another member. wall is 0 if the member
-// sends no time, as nodes of earlier releases do.
+// Hear records the wall clock time in a message that has just arrived from another member.
 func (c *Clock) Hear(member uint64, wall int64) {
 	now := c.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.members.waitedTicks = waitOver
-	if wall == 0 {
-		delete(c.members.heard, member)
-		c.members.mute[member] = true
-		return
-	}
-	delete(c.members.mute, member)
 	ahead := wall - now.Mono
 	s := sample{ahead: ahead, least: ahead, at: now.Mono}
 	if before, known := c.members.heard[member]; known && !before.stale {
@@ -160,25 +152,19 @@ func (c *Clock) judge(now Moment) (v Verdict, firm bool) {
 func (m *members) setOthers(others []uint64) {
 	m.others = append(m.others[:0], others...)
 	maps.DeleteFunc(m.heard, func(id uint64, _ sample) bool { return !slices.Contains(others, id) })
-	maps.DeleteFunc(m.mute, func(id uint64, _ bool) bool { return !slices.Contains(others, id) })
 }
 
 // clocks returns sample.ahead of the other members, with stale samples in a separate list, and the size of a majority
 // of all members including this one.
 func (m *members) clocks() (ahead, stale []int64, majority int) {
-	members := 1
 	for _, id := range m.others {
-		if m.mute[id] {
-			continue
-		}
-		members++
 		if s, known := m.heard[id]; known && s.stale {
 			stale = append(stale, s.ahead)
 		} else if known {
 			ahead = append(ahead, s.ahead)
 		}
 	}
-	return ahead, stale, members/2 + 1
+	return ahead, stale, (len(m.others)+1)/2 + 1
 }
 
 func (m *members) isNews(wrong bool) bool {

@@ -43,9 +43,8 @@ const (
 	emptyTag = "~empty="
 )
 
-// Handshake encodes the ID for the peer handshake. In every release, peers connect only if their strings are equal.
-// A derived ID therefore uses the encoding of earlier releases, and a node that has no UUID yet uses a unique
-// string.
+// Handshake encodes the ID for the peer handshake. Peers connect only if their strings are equal.
+// A derived ID omits the UUID, and a node that has no UUID yet uses a unique string.
 func (c ID) Handshake(incarnation uint64) string {
 	text := c.Generation.Identity(c.Name)
 	switch {

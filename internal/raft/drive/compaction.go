@@ -9,7 +9,7 @@ import (
 // Compacting a state file loads the disk, so the leader leases that right to one member at a time. The lease lasts one election timeout
 // from the member's request. It affects only latency, and a new leader need not know its holder.
 //
-// These values of PermitMessage.Kind are part of the peer protocol. Releases up to 0.5 ignore them.
+// These values of PermitMessage.Kind are part of the peer protocol.
 const (
 	compactionRequest = "ask-compaction"
 	compactionGrant   = "permit-compaction"

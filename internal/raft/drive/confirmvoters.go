@@ -21,8 +21,7 @@ import (
 //
 // Two replicas cannot bootstrap with different voters. Only the cluster's voters decide, and each publishes its proposal before it
 // queries the others, so the one that publishes last sees the other's. A proposal changes only with the cluster's committed
-// membership, and is then queried again. Releases up to 0.4 report no proposals, so while a voter runs such a release, this replica
-// can only adopt.
+// membership, and is then queried again.
 //
 // Responses from the proposed voters and a majority of the cluster are not sufficient, because a response is not a promise. Of five
 // nodes, 1 and 2 may bootstrap with voters {1, 2, 3}, commit writes, and become unreachable. Node 3 has not started the group and has

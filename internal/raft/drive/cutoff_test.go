@@ -24,7 +24,7 @@ func newSilenceTest(t *testing.T) *silenceTest {
 
 func (s *silenceTest) receiveHeartbeats() {
 	for _, id := range []uint64{2, 3} {
-		if err := s.Node.handleHeartbeat(id, make([]byte, 8)); err != nil {
+		if err := s.Node.handleHeartbeat(id, make([]byte, 3*8+1)); err != nil {
 			s.t.Fatal(err)
 		}
 	}

@@ -15,8 +15,7 @@ import (
 //	queries: u64 id │ uvarint queries │ query × queries
 //	query:   u8 type │ uvarint age in ns │ uvarint length │ bytes
 //
-// The reply has the same format as for forwarded commands. Release 0.1 does not support this frame; see
-// View.readForwardTarget.
+// The reply has the same format as for forwarded commands.
 //
 // Dispatchers use the same frame. They send a local read as a linearizable one, and repeat it until the response has reached
 // Level.Index. If the leader waited for that index instead, it would delay all other reads of the frame.

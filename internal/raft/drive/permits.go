@@ -32,8 +32,7 @@ type PermitMessage struct {
 	SnapshotIndex uint64 `json:"since,omitempty"`
 	// Duration is the sender's estimate of the pause for writing the state, in nanoseconds.
 	Duration int64 `json:"lasts,omitempty"`
-	// CopyDuration is its estimate of the pause for a copy. Releases up to 0.12 cannot copy, and would skip their permits if they
-	// received it as Duration.
+	// CopyDuration is its estimate of the pause for a copy.
 	CopyDuration int64 `json:"copy,omitempty"`
 }
 

@@ -3,7 +3,7 @@ package drive
 // Followers cannot reject entries, so a leader with a larger disk could fill theirs, until not even a delete commits. A leader
 // therefore also rejects a command that can commit only with a follower that would reject it as the leader.
 
-// heartbeatExhausted is the bit for Disk.Exhausted within heartbeatDiskMask. Releases up to 0.5 interpret it as a full disk.
+// heartbeatExhausted is the bit for Disk.Exhausted within heartbeatDiskMask.
 const heartbeatExhausted = 1 << 4
 
 // quorumLacksSpace reports whether the followers' disks rule out c. System commands are accepted, because they may be needed to

@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"encoding/binary"
 	"testing"
 	"time"
 
@@ -55,10 +54,9 @@ func (w *wire) SendRaft(to, _ uint64, messages []*pb.Message) {
 func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 	// The duration of each fsync, in ticks. Fsyncs run back to back, and SyncTimeout is 10 ticks.
 	const (
-		fast    = 1
-		hung    = 1000
-		down    = -1 // the node is silent
-		earlier = -2 // the node's release does not report fsync times
+		fast = 1
+		hung = 1000
+		down = -1 // the node is silent
 	)
 	for name, test := range map[string]struct {
 		syncs      [3]int // fsync durations of the leader and nodes 2 and 3
@@ -66,7 +64,6 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 		at         int    // the expected tick of the transfer
 	}{
 		"the others are healthy":       {[3]int{hung, fast, fast}, 2, 11},
-		"the others do not report":     {[3]int{hung, earlier, earlier}, 2, 11},
 		"all are slow":                 {syncs: [3]int{13, 13, 13}},
 		"all are very slow":            {syncs: [3]int{70, 70, 70}},
 		"all hang":                     {syncs: [3]int{hung, hung, hung}},
@@ -98,12 +95,10 @@ func TestLeaderTransfersOnlyToFasterDisk(t *testing.T) {
 				now++
 				syncing := func(i int) time.Duration { return time.Duration(now%test.syncs[i]) * c.Node.Tick }
 				for i := 1; i < len(heartbeats); i++ {
-					heartbeat := binary.LittleEndian.AppendUint64(nil, 1)
 					if test.syncs[i] == down {
 						continue
-					} else if test.syncs[i] != earlier {
-						heartbeat = heartbeats[i](syncing(i))
 					}
+					heartbeat := heartbeats[i](syncing(i))
 					if err := c.Node.handleHeartbeat(uint64(i+1), heartbeat); err != nil {
 						t.Fatal(err)
 					}

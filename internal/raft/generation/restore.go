@@ -9,7 +9,7 @@ import (
 )
 
 // RestoreName is the file of a restored data directory that identifies the WAL which the restore has written. It is outside the WAL's
-// directory, which another volume may hide. Releases up to 0.9 neither write nor read it.
+// directory, which another volume may hide. Restores up to release 0.9 lack it.
 const RestoreName = "generation.restore"
 
 // WriteRestore durably records the incarnation of the WAL that a restore has written for generation g.

@@ -6,7 +6,7 @@ import (
 )
 
 // A new leader responds to no write until it has applied its backlog, so followers report theirs. They use the RejectHint of responses
-// that reject nothing, which raft and earlier releases neither set nor read. A report affects only the choice of a transfer's target.
+// that reject nothing, which raft neither sets nor reads. A report affects only the choice of a transfer's target.
 
 // SetBacklog sets the time that this replica needs to apply its committed entries.
 func (r *Replica) SetBacklog(ticks uint64) { r.backlog = ticks }

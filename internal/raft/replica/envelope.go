@@ -9,7 +9,7 @@ import (
 )
 
 // Envelope holds what the leader adds to a command that uses the session table or the key table: who sent the command, and what
-// all replicas must evict from that table. Releases up to 0.4 cannot apply a command that has an Envelope.
+// all replicas must evict from that table.
 type Envelope struct {
 	User idempotency.User
 	// Victim is the user whose keys or sessions are evicted. For a keyed write, Key.KeepFrom refers to the keys of this user.
@@ -18,7 +18,7 @@ type Envelope struct {
 	KeepSessions uint32
 	// MayExceed is set if a keyed write is applied even though recent keys fill the table.
 	MayExceed bool
-	// Retention, if set, replaces Key.KeepFrom. Releases up to 0.5 cannot apply it.
+	// Retention, if set, replaces Key.KeepFrom. It raises the group to format level 6.
 	Retention *Retention
 }
 

@@ -67,7 +67,7 @@ func (r *Replica) attachCommittedPosition(m *pb.Message) {
 // and the leader of an earlier term may lack it. Late messages from that leader must be rejected as outdated.
 func (r *Replica) applyHint(m *pb.Message) {
 	var term *uint64
-	var theirs uint64 // the sender's term; 0 = unknown: earlier releases do not send it
+	var theirs uint64 // the sender's term; 0 = unknown
 	switch m.GetType() {
 	case pb.MsgPreVote:
 		term, theirs = m.RejectHint, m.GetTerm()-1 // a pre-vote is for the next term

@@ -13,7 +13,7 @@ import (
 
 // history has the first known entry of each of the newest terms in the log, in order. It still tells the terms of
 // compacted entries. A leader sends it in the context of a MsgSnap, so that a follower can compare its committed
-// entries with those that the snapshot replaces; see compareWithLeader. Nodes of earlier releases send none.
+// entries with those that the snapshot replaces; see compareWithLeader.
 //
 //	uvarint index │ uvarint term │ the same for each further term
 type history []position

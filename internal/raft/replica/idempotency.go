@@ -6,8 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
-// A write with an idempotency key is encoded as a system command, so that earlier releases stop at it instead of applying it
-// without deduplication. The data of that system command is:
+// A write with an idempotency key is encoded as a system command. The data of that system command is:
 //
 //	u8 SystemKeyedWrite │ ID, 16 bytes │ Fingerprint, 16 bytes │ u64 KeepFrom │ the write
 //

@@ -61,8 +61,8 @@ var mutants = []struct {
 	{"a write's term is checked only at admission", "../../../server/TestClientHistories", []mutanttest.Edit{
 		{"../drive/call.go", "Check(c *Call, command bool) error {", "Check(c *Call, command bool) error {\n" +
 			"if c.Term != 0 && (c.hasStaleTerm() || !g.IsLeader()) { return &NotLeaderError{} }"},
-		{"../drive/call.go", " || c.Term != 0 }", " }"},
-		{"../drive/call.go", "if p.(*Call).hasStaleTerm() {", "if false {"}}},
+		{"../drive/call.go", " || c.Term != 0 ||", " ||"},
+		{"../drive/call.go", "if c.hasStaleTerm() {", "if false {"}}},
 	{"a follower retries throttled writes out of order", "../../../server/TestClientHistories",
 		[]mutanttest.Edit{{"../drive/forward.go", "case c.Retry && retryable:",
 			"case c.Retry && retryable, repliedError(reply) == ErrOverloaded:"}}},

@@ -9,7 +9,7 @@ import (
 // watched exempts followers that serve watches from the delay of the commit index (see deferred). Their watchers see an entry only
 // after the follower has learned that it is committed.
 //
-// Such a follower marks each MsgAppResp with a context, which raft and earlier releases ignore. The mark only makes the leader send
+// Such a follower marks each MsgAppResp with a context, which raft ignores. The mark only makes the leader send
 // a message sooner, as plain raft does. A lost or outdated mark therefore affects latency, but not safety or liveness.
 type watched struct {
 	// on is set while this replica has watchers.

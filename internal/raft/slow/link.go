@@ -36,7 +36,7 @@ func (l *Link) AppendTimestamps(b []byte, now time.Duration) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, uint64(now)), uint64(echo))
 }
 
-// Receive records the timestamps of a heartbeat. A peer sends none if it has just restarted, or runs an earlier release.
+// Receive records the timestamps of a heartbeat. A peer sends none if it has just restarted.
 func (l *Link) Receive(timestamps []byte, now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

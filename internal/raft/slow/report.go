@@ -62,8 +62,7 @@ func (r *Report) Append(b []byte) []byte {
 	return binary.AppendUvarint(b, flags)
 }
 
-// ParseReport reads a report from the beginning of b. It returns nil if there is none: the peer has just started, or runs an
-// earlier release.
+// ParseReport reads a report from the beginning of b. It returns nil if there is none, because the peer has just started.
 func ParseReport(b []byte) (_ *Report, rest []byte) {
 	d := codec.NewReader(b)
 	sync, late, flags := d.Uvarint(), d.Uvarint(), d.Uvarint()

@@ -28,7 +28,7 @@
 //	journal: for each change: uvarint table ID │ bytes sort key │ bytes key and element, which are empty for a delete
 //	digests: uvarint transaction ID │ uvarint boundsSum │ for each nonempty table: bytes bucket │ uvarint count │ uvarint sum
 //
-// The format is 1, plus 1 while the file has a journal, plus 2 once it has digests. Release 0.5 accepts only format 1.
+// The format is 1, plus 1 while the file has a journal, plus 2 once it has digests.
 //
 // Fixed-size integers are big endian, and "bytes" is a uvarint length followed by that many bytes. position is a
 // value.MapField.Position. A snapshot consists of each table's prefix, map header and entries, followed by the suffix, so it can be

@@ -33,9 +33,9 @@ const (
 )
 
 const (
-	presentEntry, nextEntry       = 2, 3
-	presentSnapshot, nextSnapshot = 1, 4 // differs from nextEntry, so that refusesNext can tell the errors apart
-	// newestSnapshot is the newest format that the present release reads. The simulated service never needs it.
+	presentEntry, nextEntry = 2, 3
+	nextSnapshot            = 4 // differs from nextEntry, so that refusesNext can tell the errors apart
+	// newestSnapshot is the newest format that the present release reads.
 	newestSnapshot = 2
 )
 
@@ -61,16 +61,16 @@ func reformat(data []byte, from, to byte) []byte {
 	return data
 }
 
-// toNextSnapshot puts one more block in front of the others.
+// toNextSnapshot puts a header in front of a snapshot.
 func toNextSnapshot(body []byte) []byte {
-	return slices.Concat([]byte{nextSnapshot, 0, 0, 0, 0}, body[1:])
+	return slices.Concat([]byte{nextSnapshot, 0, 0, 0, 0}, body)
 }
 
 func toPresentSnapshot(body []byte) []byte {
 	if body[0] != nextSnapshot {
 		return body
 	}
-	return slices.Concat([]byte{presentSnapshot}, body[5:])
+	return body[5:]
 }
 
 // writeNext converts a leader's new entries to the next format, if its release writes that. Only the

@@ -9,7 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // formatsAt returns the formats that the node at the given admin address reports.
@@ -68,9 +70,15 @@ func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 func noHold(c *config.Config) { c.Upgrade.Hold = false }
 
 func TestNewClusterHasTheNewestFormat(t *testing.T) {
+	type state struct{ Last string }
+	set := statemachine.Write("set", func(s *state, _ statemachine.Meta, key string) (bool, error) {
+		s.Last = key
+		return true, nil
+	}).Key()
+	service := server.Typed(func() *state { return new(state) }, set)
+
 	for _, shards := range []int{0, 4} {
 		nettest.Virtual(t, func(t *testing.T) {
-			service := board.Service("memory", 1, 1)
 			c := servertest.Start(t, service, 3, func(c *config.Config) { c.Shards.Count = shards })
 			wantFormat(t, c, 14)
 		})
