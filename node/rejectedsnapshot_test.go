@@ -61,8 +61,9 @@ func (c *testCluster) startStrict(id uint64, machine *strictSum) (kinds []node.E
 
 func (c *testCluster) wantRestoreWarning(id uint64, when string, want bool) {
 	c.t.Helper()
-	text := private.Of(c.nodes[id]).RestoreWarning()
-	if (text != "") != want || strings.Contains(text, "unlucky total") != want {
+	text := private.Of(c.nodes[id]).RestoreWarning().Text
+	hasPhrase := strings.HasPrefix(text, "Restore rejected an intact snapshot") // 0.13 searches for it
+	if (text != "") != want || hasPhrase != want || strings.Contains(text, "unlucky total") != want {
 		c.t.Errorf("%s: RestoreWarning() = %q, want a warning with the error = %t", when, text, want)
 	}
 }

@@ -57,9 +57,9 @@ func (c *testCluster) wantWALWarning(after time.Duration, want bool) {
 	time.Sleep(after)
 	synctest.Wait()
 	for id, n := range c.nodes {
-		warning := private.Of(n).WALVolumeWarning()
-		if n.DiskShortage() != node.DiskOK || (warning != "") != want {
-			c.t.Errorf("node %d: shortage = %v, warning = %q; want no shortage, and a warning = %t", id, n.DiskShortage(), warning, want)
+		warning := private.Of(n).IsWALVolumeLow()
+		if n.DiskShortage() != node.DiskOK || warning != want {
+			c.t.Errorf("node %d: shortage = %v, warning = %t; want no shortage, and a warning = %t", id, n.DiskShortage(), warning, want)
 		}
 	}
 }

@@ -74,6 +74,9 @@ func (s *site) checkUnlisted(ids string) {
 	if got, _, _ := strings.Cut(command, " before"); got != ids {
 		s.t.Errorf("want the unlisted groups %q:\n%s", ids, status)
 	}
+	if ids != "" && !strings.Contains(status, "neither served nor backed up") {
+		s.t.Errorf("the warning lacks the phrase that 0.13 searches for:\n%s", status)
+	}
 }
 
 // This follows "Several groups" in docs/migrating.md.

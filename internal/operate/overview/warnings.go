@@ -3,34 +3,39 @@ package overview
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/connectraft/connect/internal/system/warnings"
 )
 
-// Warning is a warning about the state, with the members that report it. It does not affect their health.
+// Warning is a warning with the members that report it. It does not affect their health.
 type Warning struct {
-	Text    string   `json:"text"`
+	warnings.Warning
 	Members []uint64 `json:"members"`
 }
 
 // Warnings merges the members' warnings, and sorts them by their text.
 func Warnings(rows []Row) (list []Warning) {
-	members := map[string][]uint64{}
+	byText := map[string]Warning{}
 	for _, r := range rows {
-		for _, text := range r.Warnings {
-			members[text] = append(members[text], r.ID)
+		for _, w := range r.WarningDetails {
+			w.Text = Line(w.Text)
+			byText[w.Text] = Warning{w, append(byText[w.Text].Members, r.ID)}
 		}
 	}
 
-	for _, text := range slices.Sorted(maps.Keys(members)) {
-		list = append(list, Warning{Text: Line(text), Members: members[text]})
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		list = append(list, byText[text])
 	}
 	return list
 }
 
+// warn adds a warning that results from a comparison of the members.
+func (r *Row) warn(w warnings.Warning) {
+	r.WarningDetails = append(slices.Clip(r.WarningDetails), w)
+	r.Warnings = warnings.Texts(r.WarningDetails)
+}
+
 // hasChangedReplay reports whether the row is that of a member which warns that a replay has changed a result.
 func (r Row) hasChangedReplay() bool {
-	isChangedReplay := func(text string) bool { return strings.HasPrefix(text, warnings.ChangedReplay) }
-	return r.member && slices.ContainsFunc(r.Warnings, isChangedReplay)
+	return r.member && warnings.ChangedReplay.IsIn(r.WarningDetails)
 }

@@ -22,8 +22,8 @@ func (m *Machine) warnOfLosses() int {
 	}
 
 	losses, work := inner.Losses()
-	for _, text := range losses {
-		m.warnings.Add(text, "group", m.group)
+	for _, w := range losses {
+		m.warnings.Add(w, "group", m.group)
 	}
 	return work
 }

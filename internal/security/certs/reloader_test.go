@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 func newTestReloader(t *testing.T, s certDir) (*Reloader, *bytes.Buffer) {
@@ -189,7 +191,7 @@ func TestExpiryWarningsOfTheStatus(t *testing.T) {
 		k, _ := newTestReloader(t, s)
 		check := func(now time.Time, want ...string) {
 			t.Helper()
-			if got := k.Set().ExpiryWarnings(now); !slices.EqualFunc(got, want, strings.HasPrefix) {
+			if got := warnings.Texts(k.Set().ExpiryWarnings(now)); !slices.EqualFunc(got, want, strings.HasPrefix) {
 				t.Errorf("ExpiryWarnings(%v) = %q, want %q", now, got, want)
 			}
 		}
@@ -202,12 +204,12 @@ func TestExpiryWarningsOfTheStatus(t *testing.T) {
 
 		start := k.Set().Expires().Add(-expirySoon)
 		check(start.Add(-time.Second))
-		check(start, "the node certificate expires on 2004-12-30;")
+		check(start, "the node certificate expires on 2004-12-30.")
 
 		time.Sleep(authorityValidity - expirySoon) // virtual time
 		renew(48 * time.Hour)
-		check(time.Now(), "the CA expires on 2009-12-29;", "the node certificate expires on 2009-12-01;")
+		check(time.Now(), "the CA expires on 2009-12-29.", "the node certificate expires on 2009-12-01.")
 		renew(holderValidity)
-		check(time.Now(), "the CA expires on 2009-12-29;")
+		check(time.Now(), "the CA expires on 2009-12-29.")
 	})
 }

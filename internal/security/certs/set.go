@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 // Files are where the certificates of a process are. All are in PEM.
@@ -68,15 +69,15 @@ func (s *Set) Expires() time.Time { return s.own.Leaf.NotAfter }
 func (s *Set) CAExpires() time.Time { return s.caEnds }
 
 // ExpiryWarnings returns a node's status warnings for a certificate or CA that expires soon.
-func (s *Set) ExpiryWarnings(now time.Time) (texts []string) {
+func (s *Set) ExpiryWarnings(now time.Time) (list []warnings.Warning) {
 	if s.needsNewCA(now) {
-		texts = append(texts, "the CA expires on "+s.CAExpires().Format(time.DateOnly)+`; see "Replace the CA" in docs/security.md`)
+		list = append(list, warnings.CAExpiry.New("the CA expires on "+s.CAExpires().Format(time.DateOnly)))
 	}
 	if s.needsRenewal(now) {
-		texts = append(texts, "the node certificate expires on "+s.Expires().Format(time.DateOnly)+
-			`; see "Rotate certificates" in docs/security.md`)
+		date := s.Expires().Format(time.DateOnly)
+		list = append(list, warnings.CertificateExpiry.New("the node certificate expires on "+date))
 	}
-	return texts
+	return list
 }
 
 // needsNewCA reports whether the CA expires soon.

@@ -1,5 +1,5 @@
-// Package warnings collects a node's warnings about its state. They come from checks that can be wrong, so they affect neither
-// health nor exit codes.
+// Package warnings defines the warnings of a node's status, and collects them. They come from checks
+// that can be wrong, so they affect neither health nor exit codes.
 package warnings
 
 import (
@@ -8,9 +8,47 @@ import (
 	"sync"
 )
 
-// ChangedReplay starts the warning that a replay has changed a result. The status identifies that warning by this text, which
-// members of earlier releases also send, so it must not change.
-const ChangedReplay = "a replay has changed the result"
+// Scope states which backups a warning affects.
+type Scope string
+
+const (
+	None      Scope = ""           // no backup
+	Source    Scope = "source"     // a backup from the member that reports the warning
+	AnyMember Scope = "any-member" // a backup from any member
+)
+
+// Kind is a row of the table in kinds.go.
+type Kind struct {
+	Name   string
+	scope  Scope
+	remedy string // the section of the manual that has it
+}
+
+// Warning is one occurrence of a [Kind]. The zero value means that there is no warning.
+type Warning struct {
+	Kind  string `json:"kind,omitempty"` // Kind.Name
+	Scope Scope  `json:"backup_scope,omitempty"`
+	Text  string `json:"text"`
+}
+
+// New returns a warning whose text is problem, followed by a reference to the remedy. Equal texts are
+// merged across groups and members, so problem must not have details such as a log index.
+func (k Kind) New(problem string) Warning {
+	return Warning{Kind: k.Name, Scope: k.scope, Text: problem + ". See " + k.remedy}
+}
+
+// IsIn reports whether list has a warning of this kind.
+func (k Kind) IsIn(list []Warning) bool {
+	return slices.ContainsFunc(list, func(w Warning) bool { return w.Kind == k.Name })
+}
+
+// Texts returns the text of each warning.
+func Texts(list []Warning) (texts []string) {
+	for _, w := range list {
+		texts = append(texts, w.Text)
+	}
+	return texts
+}
 
 // countMax limits the warnings of one node. Further ones are dropped.
 const countMax = 32
@@ -20,28 +58,27 @@ type List struct {
 	// Logger must be set before Add is called.
 	Logger *slog.Logger
 
-	mu    sync.Mutex
-	texts []string
+	mu  sync.Mutex
+	all []Warning
 }
 
-// Add reports a warning. text ends with the section of the manual that has the remedy. Equal texts are merged across groups and
-// members, so details such as a log index belong in attrs, which are only logged.
-func (l *List) Add(text string, attrs ...any) {
+// Add reports a warning. attrs are only logged.
+func (l *List) Add(w Warning, attrs ...any) {
 	l.mu.Lock()
-	isNew := len(l.texts) < countMax && !slices.Contains(l.texts, text)
+	isNew := len(l.all) < countMax && !slices.Contains(l.all, w)
 	if isNew {
-		l.texts = append(l.texts, text)
+		l.all = append(l.all, w)
 	}
 	l.mu.Unlock()
 
 	if isNew {
-		l.Logger.Warn("state warning", append([]any{"warning", text}, attrs...)...)
+		l.Logger.Warn("state warning", append([]any{"warning", w.Text}, attrs...)...)
 	}
 }
 
 // All returns the warnings, oldest first.
-func (l *List) All() []string {
+func (l *List) All() []Warning {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.texts)
+	return slices.Clone(l.all)
 }

@@ -127,16 +127,18 @@ func (d *dev) reportDown() {
 
 // reportWarnings prints each warning about the state once, and also that effects are paused.
 func (d *dev) reportWarnings(rows []overview.Row) {
-	list := overview.Warnings(rows)
-	if slices.ContainsFunc(rows, hasPausedEffects) {
-		list = append(list, overview.Warning{Text: "effects are paused after a restore or recovery until you run connect effects resume"})
+	for _, w := range overview.Warnings(rows) {
+		d.warnOnce(w.Text)
 	}
+	if slices.ContainsFunc(rows, hasPausedEffects) {
+		d.warnOnce("effects are paused after a restore or recovery until you run connect effects resume")
+	}
+}
 
-	for _, w := range list {
-		if !slices.Contains(d.health.warned, w.Text) {
-			d.health.warned = append(d.health.warned, w.Text)
-			d.logf("warning: %s", w.Text)
-		}
+func (d *dev) warnOnce(text string) {
+	if !slices.Contains(d.health.warned, text) {
+		d.health.warned = append(d.health.warned, text)
+		d.logf("warning: %s", text)
 	}
 }
 

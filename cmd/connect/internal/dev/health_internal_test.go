@@ -6,12 +6,14 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 func TestWarningIsPrintedOncePerBinary(t *testing.T) {
 	var out strings.Builder
 	d := &dev{out: &out}
-	rows := []overview.Row{{ID: 1, Warnings: []string{"shared"}}, {ID: 2, Warnings: []string{"shared"}}}
+	shared := []warnings.Warning{{Text: "shared"}}
+	rows := []overview.Row{{ID: 1, WarningDetails: shared}, {ID: 2, WarningDetails: shared}}
 
 	for range 2 {
 		d.reportWarnings(rows[:1])
