@@ -258,4 +258,4 @@ func ReplaceSnapshot(g *Group) error {
 func Replicas(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().ConfState)) }
 
 // UsesNewestFormat reports whether the applied state of g has the format level of this release.
-func UsesNewestFormat(g *Group) bool { return g.drive.Uses(rollout.NewestFormat) }
+func UsesNewestFormat(g *Group) bool { return g.drive.Format() == rollout.NewestFormat }

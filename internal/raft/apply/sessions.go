@@ -104,7 +104,7 @@ func newSessions() *sessions {
 
 // open creates a session and returns its id. It evicts a session if the table has limit sessions or more.
 func (t *sessions) open(clock int64, limit int, owner idempotency.User) uint64 {
-	if owner != 0 { // every release that supports owners also supports the higher limit
+	if owner != 0 { // a session with an owner has always had the higher limit
 		limit = t.limits.extended
 	}
 	if len(t.byID) >= limit {

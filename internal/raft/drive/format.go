@@ -10,25 +10,33 @@ import (
 // activation ahead of other commands, so a new cluster has the level before its first write. While
 // the gate is closed, commands proceed at the group's current level.
 
-// Uses reports whether the applied state has reached format level f.
-func (g *Group) Uses(f rollout.Format) bool { return f <= g.Applier.format.Level() }
-
-// publishFormat makes the format level of the state visible to other goroutines.
-func (a *Applier) publishFormat() {
-	a.format.Record(a.state.Format())
-	a.group.Node.Formats.Used.Record(a.state.Format())
-}
+// Format returns the format level of the applied state, or 0 below rollout.Format06.
+func (g *Group) Format() rollout.Format { return rollout.Format(g.Applier.format.Load()) }
 
 // mayActivateFormat reports whether the group lacks the newest format level, and may activate it.
 func (g *Group) mayActivateFormat() bool {
-	if g.Uses(rollout.NewestFormat) || !g.Node.Formats.Allows(rollout.NewestFormat) {
+	n := g.Node
+	if g.Format() == rollout.NewestFormat || n.Disk.LogIsFull() {
 		return false
 	}
+	isAllowed := n.Formats.Allows(rollout.NewestFormat)
 
-	// Only the first command of group 1 can create the shards.
-	shards, _ := g.Node.Catalog().Sharding()
-	awaitsShards := g.ID == apply.FirstGroup && shards != g.Node.Shards.Count
-	return !awaitsShards && !g.Node.Disk.LogIsFull()
+	if g.ID == apply.FirstGroup {
+		shards, _ := n.Catalog().Sharding()
+		return isAllowed && shards == n.Shards.Count // only its first command can create the shards
+	}
+	if !g.CreatedAtRuntime {
+		return isAllowed
+	}
+
+	// Group 1 lists the members of shards and created groups. Once it has the level, a downgrade is
+	// ruled out. Before that, the gate knows all members only if the local replica is up to date.
+	first := n.first.Load()
+	if first == nil {
+		return false
+	}
+	isUpToDate := first.CaughtUp.Load() && !first.Stopped()
+	return first.Format() == rollout.NewestFormat || (isAllowed && isUpToDate)
 }
 
 // activateFormat queues the activation, unless it is pending or not allowed. A replica without a

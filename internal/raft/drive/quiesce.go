@@ -23,7 +23,7 @@ import (
 //	quiesce: { uvarint group │ uvarint term │ uvarint index } × groups
 //	wake:    { uvarint group } × groups
 //	beat:    u64 run of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent fsync, ns │
-//	         u8 Disk.rejectionLevel and memory pressure │ slow.Report (older nodes neither send nor read some fields at the end)
+//	         u8 Disk.rejectionLevel and memory pressure │ slow.Report
 //
 // Waking. A group wakes on a node when
 //   - it gets a command, a read, a wake frame, or a raft message other than a late heartbeat response;
