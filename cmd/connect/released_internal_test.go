@@ -10,12 +10,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// released lists every released command and flag, one per line. Flags include their shorthand and type.
+// released lists the commands and flags of the latest release, one per line. Flags include their
+// shorthand and type.
 //
 //go:embed testdata/released.txt
 var released string
 
-// Scripts written for a release must keep working: no command or flag is removed, and no flag changes its type.
+// Scripts for the latest release must keep working: no command or flag is removed or changes its type.
 func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
 	have := map[string]bool{}
 	var list func(*cobra.Command)
