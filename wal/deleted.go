@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Deletion describes segments that were deleted or moved while the log was open. The log keeps reading and writing them
+// deletion describes segments that were deleted or moved while the log was open. The log keeps reading and writing them
 // through its open files, but the next Open will not find them.
-type Deletion struct {
+type deletion struct {
 	// File is the path of the newest deleted segment, or "" if no segment was deleted.
 	File string
 	// Active is true if File is the active segment. New appends are then not durable.
@@ -27,7 +27,7 @@ type Deletion struct {
 // Deleted normally compares only file names, because some file systems have no stable inode numbers. After it has found
 // a segment missing, it also compares inodes. A copy that was moved back from another file system is therefore still
 // reported: the log continues to write to the deleted original.
-func (l *privateLog) Deleted() (d Deletion, err error) {
+func (l *privateLog) Deleted() (d deletion, err error) {
 	before := l.public().chain()
 	names, err := l.o.FS.List(l.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -44,7 +44,7 @@ func (l *privateLog) Deleted() (d Deletion, err error) {
 			continue
 		}
 		l.hadDeletion.Store(true)
-		d = Deletion{File: path, Active: s == before[len(before)-1]}
+		d = deletion{File: path, Active: s == before[len(before)-1]}
 		for _, g := range l.public().sortedGroups() {
 			if !d.Active && g.hasEntryUpTo(s.id) {
 				d.Groups = append(d.Groups, g.id)

@@ -64,7 +64,8 @@ type CorruptionError struct {
 	Resume uint64 `json:"resume"`
 	// OpenEnd is true if entries after Floor may be missing too.
 	OpenEnd bool `json:"open_end,omitempty"`
-	// Rejoined is the term passed to Log.Rejoin. It is 0 if Rejoin was not called, or if more data was lost afterwards.
+	// Rejoined is the last term in which the group may have acknowledged the lost entries, if the
+	// log records that it resumed replication while fenced and has lost nothing since. Otherwise 0.
 	Rejoined uint64 `json:"rejoined,omitempty"`
 	// Expected and Found describe the corruption at File and Offset.
 	Expected string `json:"expected"`

@@ -1,12 +1,15 @@
 package recovery
 
 import (
+	"errors"
 	"io"
 	"os"
+	"path/filepath"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -14,11 +17,20 @@ import (
 
 // readRecords returns the records of the on-disk state in dir, or none if the state is incomplete or has a custom format.
 func readRecords(dir string) (records []statemachine.Record, err error) {
-	if !diskstate.Exists(dir) {
-		return bolt.Records(dir)
+	if diskstate.Exists(dir) {
+		err = diskstate.ReadCommit(dir, func(c *diskstate.Commit) error {
+			records = c.Records
+			return nil
+		})
+		return records, err
 	}
-	err = diskstate.ReadCommit(dir, func(c *diskstate.Commit) error {
-		records = c.Records
+
+	path := filepath.Join(dir, boltfile.BucketsFile)
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	err = boltfile.View(path, func(tx *bbolt.Tx) error {
+		records = boltfile.Records(tx)
 		return nil
 	})
 	return records, err
