@@ -39,11 +39,11 @@ type mockState struct {
 	term, leader uint64
 	isSilent     bool          // the node sends nothing
 	isStuck      bool          // the node responds only to probes
-	isOld        bool          // the node does not support leader probes
 	delay        time.Duration // latency of reads and writes
 	probeDelay   time.Duration
 	dropsReplies bool     // the node applies requests, but responds only to probes
 	executing    []uint64 // for wire.View
+	hint         string   // the leader hint in the reply to a cluster probe
 }
 
 const balancerAddress = "balancer:1"
@@ -126,10 +126,8 @@ func (m *mockCluster) respond(id uint64, state mockState, request wire.Frame) []
 		time.Sleep(state.probeDelay)
 		reply.Payload = wire.AppendView(nil,
 			wire.View{Group: request.Bound, Term: state.term, Leader: state.leader, Node: id, Address: m.addresses[id-1], Executing: state.executing})
-		if state.isOld {
-			reply = wire.Frame{Status: wire.NoGroup}
-		}
 	case request.IsWatchProbe():
+		reply.Leader = state.hint
 	case state.isStuck, request.Kind == wire.CancelWatch:
 		return nil
 	case state.leader == 0:
@@ -283,6 +281,29 @@ func TestWatchFailsOverToHealthyNode(t *testing.T) {
 	}
 }
 
+// The replies to a watch name no leader, so the hint must come from a probe.
+func TestWatchMovesToTheLeaderOfItsOnlyAddress(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.nodes[2].hint = m.addresses[0]
+
+		var servedBy string
+		c := m.open(m.addresses[1])
+		for event, err := range c.Stream(t.Context(), statemachine.Request{IsRead: true}, false) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if servedBy += string(event.Answer); len(servedBy) == 2 {
+				break
+			}
+			m.change(func() { m.nodes[2].isSilent = true })
+		}
+		if servedBy != "21" {
+			t.Errorf("the watch was served by the nodes %s, want 2 and then 1", servedBy)
+		}
+	})
+}
+
 // The write in flight is not resent, but later writes do not wait for it.
 func TestWriteWithoutSessionIsNotResent(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
@@ -314,8 +335,6 @@ func TestSlowRequestIsNotDuplicated(t *testing.T) {
 	}{
 		"leader":                     {delay: 8 * time.Second},
 		"outdated witness":           {delay: 8 * time.Second, prepare: func(m *mockCluster) { m.nodes[1].term, m.nodes[3].term, m.nodes[2].leader = 2, 2, 2 }},
-		"leader of an old release":   {delay: 2 * time.Second, prepare: func(m *mockCluster) { m.nodes[1].isOld = true }},
-		"witnesses of old releases":  {delay: 2 * time.Second, prepare: func(m *mockCluster) { m.nodes[2].isOld, m.nodes[3].isOld = true, true }},
 		"leader behind a balancer":   {delay: 8 * time.Second, backends: []int{1, 2}},
 		"follower behind a balancer": {delay: 8 * time.Second, backends: []int{2, 1}},
 	} {
@@ -412,24 +431,17 @@ func TestRedialsBalancerWhenNodeHasNoLeader(t *testing.T) {
 }
 
 func TestSearchForAWitnessContinuesBehindABalancer(t *testing.T) {
-	for name, backends := range map[string][]int{
-		"client affinity":    {1, 1, 1, 1, 1, 1, 1, 3},
-		"an earlier release": {1, 2, 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			nettest.Virtual(t, func(t *testing.T) {
-				m := newMockCluster(t)
-				m.backends, m.nodes[2].isOld = backends, true
-				c := m.open(balancerAddress)
-				mustCall(t, c, command("before"))
-				time.Sleep(time.Second)
-				m.change(func() { m.nodes[1], m.nodes[3] = mockState{term: 1, isStuck: true}, mockState{term: 2, leader: 3} })
-				start := time.Now()
-				mustCall(t, c, command("x"))
-				wantWithin(t, start, 4*time.Second)
-			})
-		})
-	}
+	nettest.Virtual(t, func(t *testing.T) {
+		m := newMockCluster(t)
+		m.backends = []int{1, 1, 1, 1, 1, 1, 1, 3} // client affinity
+		c := m.open(balancerAddress)
+		mustCall(t, c, command("before"))
+		time.Sleep(time.Second)
+		m.change(func() { m.nodes[1], m.nodes[3] = mockState{term: 1, isStuck: true}, mockState{term: 2, leader: 3} })
+		start := time.Now()
+		mustCall(t, c, command("x"))
+		wantWithin(t, start, 4*time.Second)
+	})
 }
 
 func TestNewClientDoesNotWaitForADeadMachine(t *testing.T) {

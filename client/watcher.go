@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -95,14 +94,23 @@ func (c *connection) watch(ctx context.Context, request wire.Frame) (*watcher, e
 	if err := c.lockWithRoom(ctx); err != nil {
 		return nil, err
 	}
-	s.id, s.bytes = c.appendLocked(&request)
 	if c.mu.watchers == nil {
 		c.mu.watchers = map[uint64]*watcher{}
+		c.mu.out = wire.AppendFrame(c.mu.out, wire.CanWatch(clusterProbeID)) // for leaderHint
 	}
+	s.id, s.bytes = c.appendLocked(&request)
 	c.mu.watchers[s.id] = s
 	c.mu.Unlock()
 	c.kickWriter()
 	return s, nil
+}
+
+// leaderHint returns the leader of group 1 according to the node, or "". A watch can move there if
+// no configured address works. Its own replies name no leader.
+func (c *connection) leaderHint() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.leader
 }
 
 // deliverLocked passes a reply to its watcher, if any.
@@ -128,51 +136,6 @@ func (c *connection) deliverLocked(reply *wire.Frame) error {
 		s.put(notice)
 	}
 	return nil
-}
-
-// watchProbe is the request that checks whether a node supports watches. All watchers on a connection share it.
-type watchProbe struct {
-	replies chan wire.Frame // the watcher that receives the reply stores it and closes done
-	done    chan struct{}
-	reply   wire.Frame
-}
-
-var errWatchUnsupported = errors.New("the node's version does not support watches; upgrade the node")
-
-// probeWatchSupport returns the node's reply to the probe. Only the first call on a connection sends the request.
-func (c *connection) probeWatchSupport(ctx context.Context) (wire.Frame, error) {
-	if err := c.lockWithRoom(ctx); err != nil {
-		return wire.Frame{}, err
-	}
-	q := c.mu.watchProbe
-	if q == nil {
-		q = &watchProbe{replies: make(chan wire.Frame, 1), done: make(chan struct{})}
-		request := wire.CanWatch(0)
-		id, bytes := c.appendLocked(&request)
-		c.mu.watchProbe, c.mu.waiting[id] = q, unanswered{reply: q.replies, bytes: bytes, group: 1, isRepeatable: true}
-		c.kickWriter()
-	}
-	c.mu.Unlock()
-	select {
-	case reply := <-q.replies:
-		if reply.Kind == moved { // the next watch must probe again
-			c.mu.Lock()
-			c.mu.watchProbe = nil
-			c.mu.Unlock()
-		}
-		q.reply = reply
-		close(q.done)
-	case <-q.done:
-	case <-ctx.Done():
-		return wire.Frame{}, context.Cause(ctx)
-	}
-	switch q.reply.Kind {
-	case lost:
-		return wire.Frame{}, c.reason()
-	case moved:
-		return wire.Frame{}, movedTo(q.reply.Leader)
-	}
-	return q.reply, nil
 }
 
 func signal(c chan struct{}) {

@@ -19,10 +19,7 @@ const (
 	missPause = time.Minute
 )
 
-var (
-	errMissed    = errors.New("the connection leads to the monitored node, or to an earlier release")
-	errNoWitness = errors.New("the address has no usable witness")
-)
+var errMissed = errors.New("the connection has not returned the view of another node")
 
 // queryView returns a witness's view of the monitored group. node is the member ID of the monitored node, or 0 if it is unknown.
 func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wire.View, error) {
@@ -54,8 +51,6 @@ func (p *peer) queryView(ctx context.Context, m *leaderMonitor, node uint64) (wi
 		pause = switchPeriod
 	}
 	switch {
-	case !ok && !isSpare: // an earlier release
-		return wire.View{}, errNoWitness
 	case ok && view.Node != node:
 		p.misses.Store(0)
 		return view, nil

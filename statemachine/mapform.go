@@ -9,7 +9,7 @@ import (
 )
 
 // Replicas compare their states only if the types have the same value.Form, which includes unexported fields. These types give Map and
-// Timers their forms of earlier releases, so that the comparison continues during a rolling upgrade. They must not change, and are
+// Timers the same forms in every release, so that the comparison continues during a rolling upgrade. They must not change, and are
 // never allocated. They also make a Map comparable exactly if its elements are.
 type (
 	mapForm[K cmp.Ordered, V any] struct {

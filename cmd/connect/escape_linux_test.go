@@ -23,7 +23,7 @@ func TestErrorsAreEscaped(t *testing.T) {
 	}
 }
 
-// connect replay escapes control characters in a service binary's output, because binaries built with earlier releases do not.
+// connect replay escapes control characters in a service binary's output.
 func TestReplayIsEscaped(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "program")
 	if err := proctest.WriteScript(program, `echo "$2"; echo "$2" >&2`); err != nil {

@@ -86,7 +86,7 @@ func (c *cluster) compareCatalog(ctx context.Context, byID map[uint64]*groupRow)
 		return
 	}
 	list, err := c.GroupsAt(ctx, c.CatalogAt)
-	if err != nil || list.Catalog == nil { // an older node does not tell
+	if err != nil {
 		return
 	}
 	maps.DeleteFunc(byID, func(id uint64, r *groupRow) bool {

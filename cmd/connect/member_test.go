@@ -292,20 +292,6 @@ func TestRemovedNodesAreNotGoneBy(t *testing.T) {
 	}
 }
 
-// A leader that was deposed, and does not know it yet, finds nothing to do in members that are out of date.
-func TestDoneByOutdatedMembersIsNotDone(t *testing.T) {
-	t.Parallel()
-	f := newFake(t, 3, 1)
-	f.set(func() {
-		f.groups[1].Version = 5
-		f.nodes[1].own = map[uint64]*admin.Membership{1: {Group: 1, Version: 4, Voters: f.groups[1].Voters[:2]}}
-	})
-	expect(t, 0, "member", "remove", "3", "--admin="+f.address(1)+","+f.address(2)+","+f.address(3))
-	if voters := f.voters(1); voters != "[1 2]" {
-		t.Errorf("the voters are %s", voters)
-	}
-}
-
 // The members that the command sees lack one of the two learners that it is to promote. The answer to its request has both.
 func TestMemberThatWasNotSeenIsChangedToo(t *testing.T) {
 	t.Parallel()

@@ -36,10 +36,8 @@ Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage err
 		if err != nil {
 			return err
 		}
-		flags := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10)}
-		if user != "" { // binaries of earlier releases lack the flag
-			flags = append(flags, "-replay-user", user)
-		}
+		flags := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10),
+			"-group", strconv.FormatUint(group, 10), "-replay-user", user}
 		run := exec.CommandContext(c.Context(), binary, slices.Concat(flags, []string{"--"}, args[2:])...)
 		run.Stdout, run.Stderr = c.OutOrStdout(), c.ErrOrStderr()
 		if len(args) > 2 && !cli.IsTerminal(os.Stdout) {

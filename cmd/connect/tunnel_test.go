@@ -162,10 +162,6 @@ func TestRequestsForOneMemberBehindALoadBalancer(t *testing.T) {
 	if r := expect(t, 0, "drain", "1", roundRobin); strings.Contains(r.stderr, "quorum") {
 		t.Errorf("drain in a healthy cluster: %s", r.stderr)
 	}
-	expect(t, 3, "drain", "2", balancer(func(r *http.Request) uint64 {
-		r.Header.Del("Connect-Member") // release 0.9 ignores it
-		return map[string]uint64{"GET": 2, "POST": 1}[r.Method]
-	}))
 
 	expect(t, 0, "log", "level", "debug", "3", roundRobin)
 	f.set(func() {

@@ -1,6 +1,6 @@
 package admin
 
-// Files reports file system problems in the data directory of a running node. Older releases omit it.
+// Files reports file system problems in the data directory of a running node.
 type Files struct {
 	// LogDeleted is set if the active WAL segment was deleted or moved. The node is not ready, but still serves backups.
 	LogDeleted bool `json:"log_deleted,omitempty"`

@@ -3,7 +3,7 @@ package admin
 import "time"
 
 // Recent holds a node's metrics and events for the last few minutes. It is included only in the response to GET
-// /v1/status?recent=true, and older releases omit it.
+// /v1/status?recent=true.
 type Recent struct {
 	TimeSeries TimeSeries     `json:"figures"`
 	Stages     []Stage        `json:"stages,omitempty"` // write latency over the last minute, in pipeline order
@@ -24,7 +24,7 @@ type TimeSeries struct {
 	ReadP50       []float64 `json:"read_p50"`
 	ReadP99       []float64 `json:"read_p99"`
 	Sync          []float64 `json:"sync"` // mean WAL fsync latency
-	// Updates is the number of updates sent to watchers per second. It is nil for releases without watches.
+	// Updates is the number of updates sent to watchers per second.
 	Updates []float64 `json:"answers,omitempty"`
 }
 
@@ -58,5 +58,5 @@ type GroupBrief struct {
 	Applied   uint64             `json:"applied,omitempty"`
 	Problem   string             `json:"trouble,omitempty"`   // why the replica is not ready, or another problem
 	Transfers []SnapshotTransfer `json:"transfers,omitempty"` // as in Group
-	Voters    []uint64           `json:"voters,omitempty"`    // member IDs; releases up to 0.11 omit it
+	Voters    []uint64           `json:"voters,omitempty"`    // member IDs
 }

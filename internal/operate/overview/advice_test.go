@@ -256,6 +256,7 @@ func TestNext(t *testing.T) {
 		{"a member is partitioned, and reports an earlier rejection of a node", func(a []overview.Response) {
 			isolate(a[2:])
 			a[2].Status.NotReady += "; this node refuses others (2)"
+			a[2].Status.NotReadyCode = errcode.RejectsPeers
 		}, []string{"Member 3 is running but receives no messages from the leader", "connect status --wait"}},
 		{"a member is catching up, and another is dead", func(a []overview.Response) {
 			setDown(a, 3)

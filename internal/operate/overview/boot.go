@@ -10,7 +10,7 @@ import (
 const CannotStart Situation = "cannot-start"
 
 func (r *Row) cannotStart() bool {
-	return r.cause == causeStarting && r.hasCode(errcode.StartupBlocked)
+	return r.cause == causeStarting && r.code == errcode.StartupBlocked
 }
 
 func (r *Row) cannotStartAdvice(adminArg string) *Advice {

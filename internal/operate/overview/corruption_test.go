@@ -5,17 +5,16 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 func TestAdviceForCorruptedMembers(t *testing.T) {
 	t.Parallel()
-	const (
-		hole      = "group 1: the log is damaged, asking the other members (no answer from 1): wal: damage"
-		snapshots = "group 1: the log begins at index 9 and its snapshots are lost, asking the other members for one"
-	)
-	corrupt := func(a *overview.Response, reason string) {
-		a.Status.State, a.Status.NotReady = admin.StateNotReady, reason
-		a.Status.Groups[0] = admin.Group{Group: 1, Role: "follower", NotReady: reason}
+	const hole, snapshots = errcode.LogCorrupted, errcode.SnapshotsLost
+	corrupt := func(a *overview.Response, code errcode.Code) {
+		const reason = "waiting for the other members"
+		a.Status.State, a.Status.NotReady, a.Status.NotReadyCode = admin.StateNotReady, reason, code
+		a.Status.Groups[0] = admin.Group{Group: 1, Role: "follower", NotReady: reason, NotReadyCode: code}
 	}
 	for name, test := range map[string]struct {
 		change func(a []overview.Response)

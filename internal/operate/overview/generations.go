@@ -73,7 +73,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered without the other members, "+
 			"so each side may have the only copy of some writes. First keep a copy of every data directory. Then choose the side to "+
 			"keep: see \"A member of a later generation\" in docs/incidents.md.", r.ID)}
-	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):
+	case r.isPartitioned && r.newDir && r.code == errcode.RejectsPeers:
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
 			"have changed. It may have the only copy of some writes. If they run on the wrong directories, restart them on the "+
 			"right ones. Only if they were deliberately restored again without it, %s", r.ID, rejoinEmpty)}

@@ -59,7 +59,7 @@ func otherGroupsAdvice(rows []Row) []Advice {
 
 // isStarting reports whether the member has yet to open its data or to replay its log.
 func (r *Row) isStarting() bool {
-	return r.cause == causeStarting || r.hasCode(errcode.Replaying)
+	return r.cause == causeStarting || r.code == errcode.Replaying
 }
 
 // isUnknown reports whether the member's status is unavailable although the member may be running.

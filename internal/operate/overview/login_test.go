@@ -32,7 +32,7 @@ func TestAdviceForAccessErrors(t *testing.T) {
 		{"no member responds", func(a []overview.Response) { setDown(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
 		{"down member, possibly stale config", func(a []overview.Response) { setDown(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
 		{"the token is rejected, and a member is down", func(a []overview.Response) {
-			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
+			fail(a, &admin.Error{Kind: admin.KindDenied, Code: errcode.WrongPassword}, 1, 2)
 			setDown(a, 3)
 		}, []string{"availability is unknown", "Locked out"}, "recover"},
 		{"one member has a different CA, and another is down", func(a []overview.Response) {
@@ -41,7 +41,7 @@ func TestAdviceForAccessErrors(t *testing.T) {
 			leaderless(a)
 		}, []string{"[ca-differs] Member 1", "[member-down] Member 2"}, "recover"},
 		{"a member does not trust the operator's CA", func(a []overview.Response) {
-			fail(a, &admin.Error{Kind: admin.KindForbidden, Message: otherCA}, 3)
+			fail(a, &admin.Error{Kind: admin.KindForbidden, Code: errcode.UntrustedCA}, 3)
 		}, []string{"[ca-differs] Member 3"}, "token"},
 		{"only the operator trusts both CAs", func(a []overview.Response) {
 			isolate(a[2:])

@@ -9,7 +9,7 @@ import (
 const GroupLost Situation = "group-lost"
 
 // markLostGroups marks the leader of group 1 as unhealthy if its catalog has groups that no node has joined. A member that has not
-// responded, or that runs an earlier release, may have any group.
+// responded may have any group.
 func markLostGroups(rows []Row, group uint64) {
 	i := slices.IndexFunc(rows, func(r Row) bool { return r.serves && r.Healthy })
 	if i < 0 || group != firstGroup {

@@ -14,7 +14,7 @@ func TestGroupWithoutAMember(t *testing.T) {
 		want     string // the suggested command
 	}{
 		{"no member has two groups", [3][]uint64{{5, 20, 21}, {20, 21}, {5, 20, 21}}, nil, "connect group remove 20 21 --admin 127.0.0.1:7201"},
-		{"one member has the group, or runs an earlier release", [3][]uint64{{20}, {20}, nil}, nil, ""},
+		{"one member has the group", [3][]uint64{{20}, {20}, nil}, nil, ""},
 		{"a member that is down may have the group", [3][]uint64{{20}, {20}, {20}}, []int{3}, ""},
 	} {
 		responses := three()

@@ -86,7 +86,7 @@ func formatFraction(done, all int64) string {
 
 // needsRepair reports whether a group is waiting for a peer to supply log entries or a snapshot, with no transfer in progress.
 func needsRepair(g *admin.Group) bool {
-	isCorrupted := errcode.LogCorrupted.Matches(g.NotReadyCode, g.NotReady) || errcode.SnapshotsLost.Matches(g.NotReadyCode, g.NotReady)
+	isCorrupted := g.NotReadyCode == errcode.LogCorrupted || g.NotReadyCode == errcode.SnapshotsLost
 	return isCorrupted && len(g.Transfers) == 0
 }
 
@@ -143,7 +143,7 @@ func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, admin
 			"Otherwise waiting does not help: stop all nodes, keep a copy of their data directories, and recover from them or restore a backup. "+
 			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted))})}
 	}
-	if slices.ContainsFunc(rows, func(r Row) bool { return r.hasCode(errcode.SegmentsRenamed) }) {
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.code == errcode.SegmentsRenamed }) {
 		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum: %d of the %d voters have lost all or part of their log (%s), "+
 			"and another program seems to have renamed or compressed the log files. Do not recover yet. Stop these nodes, "+
 			"copy their data directories, decompress the segment files and restore their original names, and start the nodes: "+

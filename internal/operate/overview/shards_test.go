@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
@@ -62,7 +63,7 @@ func TestAdviceInShardedClusters(t *testing.T) {
 		}, []string{"Otherwise restart the member"}, []string{"repair member 6"}},
 		{"panic on all replicas", func(responses []Response) {
 			for _, a := range responses[:3] {
-				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine"}
+				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine", Cause: applyerror.Panic}
 			}
 		}, []string{"would replay the log and panic again"}, []string{"Restart the node"}},
 		{"all replicas short of space", func(responses []Response) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/system/errcode"
@@ -11,12 +12,16 @@ import (
 
 const popPanics = `panic in the state machine: command "pop", index 9, main.go:11: no jobs`
 
-// halt makes members report that a group has stopped, as an older release does.
+// halt makes members report that a group has stopped.
 func halt(responses []overview.Response, group uint64, reason string, ids ...int) {
 	for _, id := range ids {
 		s := responses[id-1].Status
 		s.State, s.NotReady = admin.StateNotReady, "node: group failed: "+reason
 		s.Summary.Failed, s.Summary.NotReady = 1, 1
+		s.Stop = &admin.Stop{Group: group, Reason: reason, Code: errcode.Other}
+		if reason == popPanics {
+			s.Stop.Cause, s.Stop.Code = applyerror.Panic, ""
+		}
 		if g := &s.Groups[0]; group == g.Group {
 			g.Role, g.Failed, g.NotReady = "failed", reason, s.NotReady
 		}
@@ -42,27 +47,14 @@ func TestStoppedService(t *testing.T) {
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}}},
 		{"on one member, another is down", func(a []overview.Response) { isolate(a); halt(a, 1, popPanics, 1); setDown(a, 3) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}, {"Member 3 is unreachable"}}},
-		{"in another group", func(a []overview.Response) {
-			halt(a, 7, popPanics, 1, 2, 3)
-			for i := range a {
-				a[i].Status.Stop = &admin.Stop{Group: 7, Reason: popPanics}
-			}
-		}, "the cluster is available", [][]string{{"group 7 has stopped on members 1 2 3", replays}}},
-		{"in another group of an older release", func(a []overview.Response) { halt(a, 7, popPanics, 1, 2, 3) },
-			"the cluster is available", [][]string{{"members 1 2 3", popPanics, replays}}},
+		{"in another group", func(a []overview.Response) { halt(a, 7, popPanics, 1, 2, 3) },
+			"the cluster is available", [][]string{{"group 7 has stopped on members 1 2 3", popPanics, replays}}},
 		{"fatal error", func(a []overview.Response) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
 			"the service has stopped", [][]string{{"no room", "external to the program"}}},
 		{"outdated binary", func(a []overview.Response) {
 			halt(a, 1, `statemachine: this program does not know the command "pop" at index 9`, 3)
+			a[2].Status.Stop.Code = errcode.IncompatibleBinary
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
-		{"error code takes precedence over the message", func(a []overview.Response) {
-			halt(a, 1, "replica: the leader lacks entries", 3)
-			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: a[2].Status.Groups[0].Failed, Code: errcode.IncompatibleBinary}
-		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
-		{"on releases with and without codes", func(a []overview.Response) {
-			halt(a, 1, "no room", 1, 2, 3)
-			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: "no room", Code: errcode.Other}
-		}, "the service has stopped", [][]string{{"members 1 2 3: no room"}}},
 		{"terminal escape sequences", func(a []overview.Response) { halt(a, 1, "a\n\x1b[2J", 3) },
 			"the cluster is available", [][]string{{`a\n\x1b[2J`}}},
 	} {

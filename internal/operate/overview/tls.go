@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/dial"
@@ -57,11 +58,10 @@ func (r *Row) tlsAdvice() *Advice {
 		"file and the certificates of both sides (docs/security.md).", r.ID)}
 }
 
-// untrustedPeer returns a peer that the node cannot connect to because of a CA mismatch, or 0. Peer errors have no code,
-// because the peer handshake transmits the reason for rejecting a certificate only as text.
+// untrustedPeer returns a peer that the node cannot connect to because of a CA mismatch, or 0. Peer errors have no code.
 func untrustedPeer(s *admin.Status) uint64 {
 	for _, p := range s.Peers {
-		if !p.Connected && errcode.UntrustedCA.Matches("", p.LastError) {
+		if !p.Connected && strings.Contains(p.LastError, errcode.UntrustedCAText) {
 			return p.ID
 		}
 	}

@@ -14,7 +14,7 @@ func TestWarningsNameMembersWithDifferentUsers(t *testing.T) {
 		want         []string // the members of each warning
 	}{
 		"equal users":                {[3]string{"a", "a", "a"}, nil},
-		"an older release":           {[3]string{"a", "", "a"}, nil},
+		"an unreachable member":      {[3]string{"a", "", "a"}, nil},
 		"one member differs":         {[3]string{"a", "b", "a"}, []string{"1 3", "2"}},
 		"two differ, one is unknown": {[3]string{"", "a", "b"}, []string{"2", "3"}},
 	} {

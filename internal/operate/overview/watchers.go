@@ -9,7 +9,7 @@ import (
 // nearLimit is the fraction of a watch limit that triggers a warning. It matches the ConnectSubscribersNearLimit alert.
 const nearLimit = 0.8
 
-// Watchers holds watch statistics, summed over the members that report them.
+// Watchers holds watch statistics, summed over the members that respond.
 type Watchers struct {
 	Count int   `json:"count"`
 	Reads int   `json:"reads"` // a read watched on two members counts twice

@@ -53,7 +53,5 @@ func TestChangesThatAffectClients(t *testing.T) {
 			t.Errorf("case %d: %+v, want %q and %q", i, got, test.breaking, test.warning)
 		}
 	}
-	if got := checkClients(takes[int](), new(Binary)); got != nil {
-		t.Errorf("checkClients with a binary of release 0.3 = %+v, want nil", got)
-	}
+
 }

@@ -53,7 +53,7 @@ const (
 	// CloseSession forgets a session.
 	CloseSession Kind = 5
 	// Watch asks for the answer to a query now, and each time it changes. Each reply with status OK is a Notice; a reply
-	// with another status is the last. Ask CanWatch first.
+	// with another status is the last.
 	Watch Kind = 6
 	// CancelWatch ends the Follow request that has the same id. It has no reply.
 	CancelWatch Kind = 7

@@ -9,7 +9,7 @@ import (
 )
 
 // tracePrefix starts the payload of a trace frame, which carries the span context of the next request on the connection. A trace
-// frame has the form of a probe with ID 0, so it needs no negotiation: an older node replies to it, and the client discards the reply.
+// frame has the form of a probe with ID 0, but gets no reply.
 const tracePrefix = "trace"
 
 func appendTraceFrame(dst []byte, c trace.SpanContext) []byte {

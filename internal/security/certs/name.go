@@ -137,7 +137,7 @@ func pathsToRoots(chain []*x509.Certificate, roots Roots) ([][]*x509.Certificate
 func verify(chain []*x509.Certificate, roots Roots) error {
 	_, err := pathsToRoots(chain, roots)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return errcode.UntrustedCA.Errorf("the certificate is not signed by a CA that is trusted here")
+		return errcode.UntrustedCA.Errorf(errcode.UntrustedCAText)
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return cmp.Or(checkValidity(chain[0], time.Now()), errcode.CAExpired.Errorf("a CA of the certificate has expired"))

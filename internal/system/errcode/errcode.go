@@ -5,7 +5,6 @@ package errcode
 import (
 	"errors"
 	"fmt"
-	"strings"
 )
 
 // Code identifies the cause of an error. The values are part of the admin API and never change.
@@ -29,38 +28,15 @@ const (
 	Replaying          Code = "replaying"
 )
 
-// These codes are never sent. The client detects TLS mismatches itself, and current nodes report the others through admin.Stop.
+// These codes are never sent. The client detects TLS mismatches itself.
 const (
 	TLSDisabled Code = "tls_disabled"
 	TLSRequired Code = "tls_required"
-	GroupFailed Code = "group_failed"
-	Panic       Code = "panic"
 )
 
-// legacyTexts holds the substring that identifies each code in the messages of older releases, which report no codes. Current
-// messages must keep these substrings, because the CLIs of those releases match them.
-var legacyTexts = map[Code]string{
-	StartupBlocked:     "cannot start yet: ",
-	WrongPassword:      "WRONGPASS",
-	UntrustedCA:        "not signed by a CA that is trusted here",
-	LogCorrupted:       "the log is damaged, asking",
-	SnapshotsLost:      "its snapshots are lost, asking",
-	SegmentsRenamed:    "files that look like segments",
-	RejectsPeers:       "this node refuses others",
-	AheadOfLeader:      "replica: the leader lacks entries",
-	IncompatibleBinary: "statemachine: this program ",
-	GroupFailed:        "group failed: ",
-	Panic:              "panic in the state machine",
-}
-
-// Matches reports whether a reported error has code c. The message is consulted only if no code was reported.
-func (c Code) Matches(reported Code, message string) bool {
-	if reported != "" {
-		return reported == c
-	}
-	text, ok := legacyTexts[c]
-	return ok && strings.Contains(message, text)
-}
+// UntrustedCAText is the message of an error with the code UntrustedCA. It must not change, because
+// the peer handshake transmits the reason for rejecting a certificate only as text.
+const UntrustedCAText = "the certificate is not signed by a CA that is trusted here"
 
 // Errorf is like [fmt.Errorf], and attaches c to the error without changing its message.
 func (c Code) Errorf(format string, args ...any) error {

@@ -22,7 +22,7 @@ func TestFollowWaitsFivePeriodsForALaggingSource(t *testing.T) {
 		{10 * time.Second, 5 * time.Second, 5},
 		{2 * time.Second, 5 * time.Second, 2},
 		{time.Second, 5 * time.Second, 1},
-		{time.Second, 500 * time.Millisecond, 5}, // a member of release 0.11
+		{time.Second, 500 * time.Millisecond, 5}, // the member responds within the period
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := &remote.Cluster{Command: new(cobra.Command)}

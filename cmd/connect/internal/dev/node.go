@@ -141,7 +141,7 @@ type process struct {
 func (n *devNode) start() *process {
 	args := append([]string{"-config", n.dev.file, "-id", strconv.FormatUint(n.ID, 10), "-data", dataOf(n.ID)}, n.dev.serviceFlags...)
 	p := &process{log: logOf(n.ID), exited: make(chan struct{}), command: exec.Command(*n.binary.Load(), args...)}
-	// Make the node fail fast, since supervise retries and reports failed starts. Earlier releases would reject the -wait flag.
+	// Make the node fail fast, since supervise retries and reports failed starts.
 	p.command.Env = append(os.Environ(), "CONNECT_START_WAIT=0")
 	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err == nil {

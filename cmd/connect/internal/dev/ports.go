@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
@@ -71,13 +70,6 @@ func (d *dev) readdress(ctx context.Context, at *devNode) {
 	status, err := at.status(ctx)
 	if err != nil {
 		return // reportHealth reports unavailable members
-	}
-	isStale := func(m admin.Member) bool {
-		now, _ := d.cfg.Member(m.ID)
-		return m.Peer == now.Peer && m.Client != now.Client
-	}
-	if len(status.Groups) > 0 && slices.ContainsFunc(status.Groups[0].Membership.Voters, isStale) {
-		d.logf("the nodes still redirect clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
 	}
 	request := func(m *admin.Membership) (admin.ChangeRequest, error) {
 		return admin.ChangeRequest{Readdress: d.movedMembers(m)}, nil

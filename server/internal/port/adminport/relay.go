@@ -122,7 +122,7 @@ func (a *Port) relayTo(r *http.Request, m node.Member, req listing.Request) (lis
 	}
 	switch err := json.NewDecoder(io.LimitReader(response.Body, relayBytesMax)).Decode(&body); {
 	case response.StatusCode == http.StatusNotFound:
-		return failure(admin.NotDone, "its release does not support inspection, or it no longer stores the group")
+		return failure(admin.NotDone, "it no longer stores the group")
 	case err != nil:
 		return failure(admin.Unknown, fmt.Errorf("invalid response with status %s: %w", response.Status, err))
 	case body.Error != nil:

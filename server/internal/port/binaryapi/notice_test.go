@@ -63,7 +63,7 @@ func TestOnlyClientsThatAskGetRejectionNotices(t *testing.T) {
 	_, _ = appendID.Call(t.Context(), &slow, operation{Cost: time.Second})
 
 	for bound, want := range map[uint64][]wire.Status{
-		0:  {wire.OK, wire.OK, wire.Overloaded, wire.Overloaded}, // releases up to 0.11
+		0:  {wire.OK, wire.OK, wire.Overloaded, wire.Overloaded}, // the client has not asked for notices
 		17: {wire.OK, wire.RejectionNotice, wire.RejectionNotice, wire.OK, wire.Overloaded, wire.Overloaded},
 	} {
 		nettest.Virtual(t, func(t *testing.T) {
