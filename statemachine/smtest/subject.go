@@ -106,7 +106,7 @@ func (s *subject) run(test func(*check) error) {
 	// This runs last, because many mistakes also cause a difference on disk, and the checks above explain them better.
 	for _, c := range onDisk {
 		err := c.orRareDifference(c.checkDiskStorage())
-		if !errors.Is(err, backing.ErrModifiedScanned) { // no test of release 0.6 uses Scan, so that can always fail
+		if !errors.Is(err, backing.ErrModifiedScanned) { // a modification during Scan always fails the test
 			err = c.advise("disk storage", err)
 		}
 		if err != nil {
