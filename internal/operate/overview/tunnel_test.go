@@ -17,6 +17,7 @@ func TestUnreachableMembersAreNoOutage(t *testing.T) {
 		for _, isLearner := range []bool{false, true} {
 			responses := shardedResponses(5)
 			reached := &responses[3]
+			reached.Status.UUID = "uuid"
 			for _, i := range []int{0, 1, 2, 4} {
 				responses[i].Status, responses[i].Err = nil, err
 				reached.Status.Peers = append(reached.Status.Peers, admin.Peer{ID: responses[i].Member.ID, Connected: true})
