@@ -1,4 +1,5 @@
-// Package deploy_test tests the systemd unit, the Dockerfiles and the Helm chart.
+// Package deploy_test tests the systemd unit, the Dockerfiles and the Helm chart of
+// example/deploy.
 package deploy_test
 
 import (
@@ -11,6 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
+const unitFile = "../../../example/deploy/kv.service"
+
 func read(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(name)
@@ -22,7 +25,7 @@ func read(t *testing.T, name string) string {
 
 // TestSystemdAlwaysRestarts checks that no setting lets systemd leave a node down permanently.
 func TestSystemdAlwaysRestarts(t *testing.T) {
-	unit, service, _ := strings.Cut(read(t, "kv.service"), "[Service]")
+	unit, service, _ := strings.Cut(read(t, unitFile), "[Service]")
 	if !strings.Contains(unit, "\nStartLimitIntervalSec=0\n") || !strings.Contains(service, "\nRestart=always\n") ||
 		strings.Contains(service, "\nRestartPreventExitStatus=") {
 		t.Error("want StartLimitIntervalSec=0, Restart=always and no RestartPreventExitStatus")
@@ -46,7 +49,7 @@ func TestSystemd(t *testing.T) {
 	}
 
 	// systemd-analyze requires the binary to exist.
-	unit := strings.Replace(read(t, "kv.service"), "/usr/local/bin/kv", "/bin/sh", 1)
+	unit := strings.Replace(read(t, unitFile), "/usr/local/bin/kv", "/bin/sh", 1)
 	if out, err := verify(unit); strings.Contains(out, "kv.service") {
 		t.Errorf("%v: %s", err, out)
 	}

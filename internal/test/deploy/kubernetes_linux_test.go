@@ -22,8 +22,8 @@ import (
 var kubernetes = flag.Bool("kubernetes", false, "test the Helm chart; needs root, and the programs that scripts/prove.sh installs")
 
 const (
-	guide        = "../../docs/kubernetes.md#Run a cluster"
-	restoreGuide = "../../docs/kubernetes.md#Restore"
+	guide        = "../../../docs/kubernetes.md#Run a cluster"
+	restoreGuide = "../../../docs/kubernetes.md#Restore"
 )
 
 func TestKubernetes(t *testing.T) {
@@ -48,7 +48,7 @@ func TestKubernetes(t *testing.T) {
 
 // runIsolated runs the steps that may download modules, and then repeats the test in namespaces without an external network.
 func runIsolated(t *testing.T) {
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func runIsolated(t *testing.T) {
 	t.Setenv("CONNECT_TEST_ISOLATED_DIR", dir)
 	t.Setenv("ROOT", root)
 	t.Setenv("CHART", root+"/example/deploy/chart")
-	t.Setenv("PATH", dir+":"+root+"/example/deploy/testdata:"+os.Getenv("PATH"))
+	t.Setenv("PATH", dir+":"+root+"/internal/test/deploy/testdata:"+os.Getenv("PATH"))
 	(&cluster{dir: dir}).build(t, `
 		type busybox curl etcd helm ip kube-apiserver kube-controller-manager kubectl openssl weed
 		CGO_ENABLED=0 go build -C "$ROOT" -trimpath -o "$PWD" ./cmd/connect
@@ -123,7 +123,7 @@ func (c *cluster) testReusedValues(t *testing.T) {
 		{"0.6", "image=x,scaleGuard=false", 0},
 	}
 	commits := make(map[string]string)
-	for _, release := range releasetest.List(t, "../..") {
+	for _, release := range releasetest.List(t, "../../..") {
 		if _, isAfter06 := commits["0.6"]; isAfter06 {
 			tests = append(tests, upgrade{release.Version, "image=x", 1})
 		}
@@ -255,7 +255,7 @@ func (c *cluster) testShards(t *testing.T) {
 	c.build(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
 	c.run(t, guidetest.Blocks(t, guide, "sh", "queue", "bank")[1])
 	c.startObjectStore(t)
-	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/example/deploy/testdata/bank.yaml"`)
+	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/internal/test/deploy/testdata/bank.yaml"`)
 	c.checkGuards(t)
 	c.checkMetrics(t)
 	c.exec(t, "bank-1", "touch /cache/file; [ $(id -u) = 1234 ]")

@@ -73,7 +73,7 @@ func startCluster(t *testing.T, dir string) *cluster {
 			statefulset,deployment,replicaset,job,endpoint,disruption,serviceaccount,garbagecollector,pvc-protection \
 			&>logs/kube-controller-manager &
 		kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
-		kubectl apply -f "$ROOT/example/deploy/testdata/podmonitor.yaml"`)
+		kubectl apply -f "$ROOT/internal/test/deploy/testdata/podmonitor.yaml"`)
 	c.startKubelet(t)
 	return c
 }
