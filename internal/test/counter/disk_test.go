@@ -1,4 +1,4 @@
-package main_test
+package counter_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package main_test
+package counter_test
 
 import (
 	"bufio"
@@ -21,7 +21,7 @@ const smallSnapshots = "[snapshot]\nentries = 500\n"
 func TestThreeFiveThree(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	o := proctest.NewOperator(t, "../../cmd/connect")
+	o := proctest.NewOperator(t, "../../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots)
 	c.StartAll()
 	c.Ready()
@@ -91,7 +91,7 @@ func stop(t *testing.T, c *proctest.Cluster, n *proctest.Node) {
 func TestKilledInTheMiddleOfAChange(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
-	o, binary := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
+	o, binary := proctest.NewOperator(t, "../../../cmd/connect"), proctest.Self(t)
 	for name, victim := range map[string]func(leader, asked, joins *proctest.Node) *proctest.Node{
 		"the leader": func(leader, _, _ *proctest.Node) *proctest.Node { return leader },
 		"the node that is asked": func(_, asked, _ *proctest.Node) *proctest.Node {
@@ -178,7 +178,7 @@ func admins(nodes []*proctest.Node) []string {
 func TestLostDirectory(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
-	o := proctest.NewOperator(t, "../../cmd/connect")
+	o := proctest.NewOperator(t, "../../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, smallSnapshots+"[raft]\nreplace_after = \"never\"\n")
 	c.StartAll()
 	c.Ready()

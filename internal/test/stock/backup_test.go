@@ -1,4 +1,4 @@
-package main_test
+package stock_test
 
 import (
 	"maps"
@@ -15,7 +15,7 @@ import (
 func TestRestoreStateOnDisk(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
-	o := proctest.NewOperator(t, "../../cmd/connect")
+	o := proctest.NewOperator(t, "../../../cmd/connect")
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
 	c.Ready()

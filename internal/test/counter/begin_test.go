@@ -1,4 +1,4 @@
-package main_test
+package counter_test
 
 import (
 	"bytes"
@@ -81,7 +81,7 @@ func beginsNothing(t *testing.T, c *proctest.Cluster, nodes, others []*proctest.
 // one that lives, and are mended by it.
 func TestFirstNodesAfterOthersHaveJoined(t *testing.T) {
 	proctest.Long(t)
-	o, binary := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
+	o, binary := proctest.NewOperator(t, "../../../cmd/connect"), proctest.Self(t)
 	for name, test := range map[string]func(*testing.T, proctest.Operator, string){
 		"all were replaced and are installed anew":     replacedNodesBeginNothing,
 		"the last one in the file loses its directory": lastFirstNodeRejoins,

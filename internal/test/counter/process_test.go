@@ -1,4 +1,4 @@
-package main
+package counter_test
 
 import (
 	"bytes"
@@ -19,11 +19,6 @@ import (
 	"github.com/connectraft/connect/internal/test/resptest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
-
-func TestMain(m *testing.M) {
-	proctest.RunMainIfChild(main)
-	proctest.Main(m)
-}
 
 // command is the program with arguments; nothing of this process's environment configures it.
 func command(t *testing.T, args ...string) (*exec.Cmd, *bytes.Buffer) {

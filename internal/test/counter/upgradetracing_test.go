@@ -1,4 +1,4 @@
-package main_test
+package counter_test
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
-	counter "github.com/connectraft/connect/example/counter"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -35,7 +34,7 @@ func TestUpgradeWithTracing(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.AwaitLeader()
-	s, err := server.Open(cfg, counter.NewService().WithTracing(provider), nil)
+	s, err := server.Open(cfg, newService().WithTracing(provider), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

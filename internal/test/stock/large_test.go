@@ -1,4 +1,4 @@
-package main_test
+package stock_test
 
 import (
 	"bytes"
@@ -87,7 +87,7 @@ func changeRandomItems(t *testing.T, n *proctest.Node, length time.Duration) (ch
 
 // TestLargeStateJoins logs how long a new node takes to receive a large state while clients write.
 func TestLargeStateJoins(t *testing.T) {
-	o := proctest.NewOperator(t, "../../cmd/connect")
+	o := proctest.NewOperator(t, "../../../cmd/connect")
 	// Use a long tick, because the transfer saturates the disk, and a node with a slow WAL cannot vote in time.
 	c, n := newLargeNode(t, "[raft]\ntick = \"500ms\"\n")
 	c.Start(n)

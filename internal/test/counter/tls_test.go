@@ -1,4 +1,4 @@
-package main_test
+package counter_test
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ type secureCluster struct {
 // startSecure starts three nodes that require client certificates on every port.
 func startSecure(t *testing.T) *secureCluster {
 	t.Helper()
-	c := &secureCluster{proctest.New(t, proctest.Self(t), 3, ""), t, proctest.Build(t, "../../cmd/connect")}
+	c := &secureCluster{proctest.New(t, proctest.Self(t), 3, ""), t, proctest.Build(t, "../../../cmd/connect")}
 	table, err := c.connect("cert", "--dir", c.file("certs"))
 	if err != nil {
 		t.Fatalf("%v: %s", err, table)

@@ -1,4 +1,4 @@
-package main_test
+package stock_test
 
 import (
 	"bytes"
@@ -164,7 +164,7 @@ func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 // A new member receives the state as a snapshot, and the snapshot files are deleted afterwards.
 func TestNewMember(t *testing.T) {
 	t.Parallel()
-	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
+	o, program := proctest.NewOperator(t, "../../../cmd/connect"), proctest.Self(t)
 	// An unused snapshot is deleted after several election timeouts, so a short tick shortens the test.
 	tick := fmt.Sprintf("[raft]\ntick = %q\n", disktest.Tick(40*time.Millisecond))
 	c := proctest.New(t, program, 1, smallBudget+tick)

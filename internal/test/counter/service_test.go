@@ -1,0 +1,37 @@
+// Package counter_test runs the service of example/counter as real processes. The tests kill them,
+// corrupt their disks, change their membership, and upgrade them from the previous release.
+package counter_test
+
+import (
+	"encoding/binary"
+	"io"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+func TestMain(m *testing.M) {
+	proctest.RunMainIfChild(func() { server.Main(newService()) })
+	proctest.Main(m)
+}
+
+// newService returns a service with the commands and the snapshot format of example/counter, so
+// that both can be members of one cluster.
+func newService() server.Service {
+	return server.RESP(new(counter), server.Write("incr", 1), server.Read("get", 1))
+}
+
+type counter struct{ n int64 }
+
+func (c *counter) Apply(statemachine.Meta, server.Command) (int64, error) {
+	c.n++
+	return c.n, nil
+}
+
+func (c *counter) Query(server.Command) (int64, error) { return c.n, nil }
+
+func (c *counter) Snapshot(w io.Writer) error { return binary.Write(w, binary.BigEndian, c.n) }
+
+func (c *counter) Restore(r io.Reader) error { return binary.Read(r, binary.BigEndian, &c.n) }
