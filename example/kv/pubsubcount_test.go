@@ -38,14 +38,17 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 	awaitSubscribers(t, c, leader, 2)
 }
 
-// TestUpgradeCountsNoSubscriberOnAnOlderNode checks that PUBSUB NUMSUB works while one node runs an earlier release, and that the
-// request for subscriber counts does not disrupt that node.
-func TestUpgradeCountsNoSubscriberOnAnOlderNode(t *testing.T) {
+// TestUpgradeCountsSubscribers runs PUBSUB NUMSUB while one node has the previous release.
+func TestUpgradeCountsSubscribers(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.StartAll()
 	c.Ready()
 	restartWith(t, c, proctest.Self(t), c.Nodes[:2]...)
-	dialNode(t, c.Nodes[0]).exchange(`subscribe a = ["subscribe"`)
-	awaitSubscribers(t, c, c.Nodes[1], 1)
-	afterSelect(t, c.Nodes[2], 0, "set k one")
+
+	for _, n := range c.Nodes[1:] {
+		dialNode(t, n).exchange(`subscribe a = ["subscribe"`)
+	}
+	for _, n := range c.Nodes {
+		awaitSubscribers(t, c, n, 2)
+	}
 }

@@ -1,21 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var released = flag.String("released", "", "path of a kv binary from an earlier release, for the upgrade tests")
+var released = flag.String("released", "", "path of a kv binary of the previous release, for the upgrade tests")
 
 func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 	t.Helper()
@@ -28,29 +23,6 @@ func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
 		n.Program = *released
 	}
 	return c, proctest.NewOperator(t, "../../cmd/connect")
-}
-
-// releaseHasDatabases reports whether the -released binary has separate databases, as releases 0.3 and later do.
-func releaseHasDatabases(t *testing.T) bool { return releaseContains(t, "partdb") }
-
-// releaseContains reports whether the -released binary contains text.
-func releaseContains(t *testing.T, text string) bool {
-	t.Helper()
-	program, err := os.ReadFile(*released)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return bytes.Contains(program, []byte(text))
-}
-
-// clusterWithoutDatabases is like releasedCluster, but skips the test if the earlier release has separate databases.
-func clusterWithoutDatabases(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
-	t.Helper()
-	c, o := releasedCluster(t)
-	if releaseHasDatabases(t) {
-		t.Skip("this release has databases: see TestUpgradeKeepsDatabases")
-	}
-	return c, o
 }
 
 func setProgram(c *proctest.Cluster, n *proctest.Node, program string) {
@@ -84,13 +56,10 @@ func checkKeyPerDatabase(t *testing.T, c *proctest.Cluster, want map[int]string)
 	}
 }
 
-// TestUpgradeKeepsDatabases upgrades, downgrades and restores a cluster from an earlier release that has databases. Each SELECT index
-// must keep its keys, whether it refers to a database or a group.
+// TestUpgradeKeepsDatabases upgrades, downgrades and restores a cluster from the previous
+// release. Each SELECT index must keep its keys, whether it refers to a database or a group.
 func TestUpgradeKeepsDatabases(t *testing.T) {
 	c, o := releasedCluster(t)
-	if !releaseHasDatabases(t) {
-		t.Skip("this release has no databases: see TestUpgradeKeepsSelectSemantics")
-	}
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 15, "set k first")
@@ -105,25 +74,6 @@ func TestUpgradeKeepsDatabases(t *testing.T) {
 		checkKeyPerDatabase(t, c, want)
 	}
 	upgradeDowngradeAndRestore(t, c, o, step)
-}
-
-// TestUpgradeKeepsSelectSemantics takes a cluster through an upgrade, a downgrade and a restore. The meaning of SELECT must never change.
-func TestUpgradeKeepsSelectSemantics(t *testing.T) {
-	c, o := clusterWithoutDatabases(t)
-	c.StartAll()
-	c.Ready()
-	o.Run("group create 2 --admin", c.Nodes[0].Admin)
-	afterSelect(t, c.Nodes[0], 2, "set k group")
-	// The first group has had no write so far.
-	upgradeDowngradeAndRestore(t, c, o, func(n *proctest.Node, value string) {
-		t.Helper()
-		afterSelect(t, n, 1, "set k "+value)
-		checkKeyPerDatabase(t, c, map[int]string{0: `"` + value + `"`, 1: `"` + value + `"`, 2: `"group"`})
-		dialNode(t, n).exchange("select 3 = (error) NOGROUP")
-		if value == "up0" || value == "up1" { // a member still runs the earlier release
-			dialNode(t, n).exchange("partdb 0 = (error) UPGRADING")
-		}
-	})
 }
 
 // upgradeDowngradeAndRestore upgrades the nodes one after the other, downgrades them, and restores a backup of the upgraded cluster.
@@ -154,80 +104,15 @@ func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.O
 	step(c.Nodes[0], "restored")
 }
 
-// TestUpgradeAndPartDB runs PARTDB on a cluster that an earlier release bootstrapped, while clients are connected.
-func TestUpgradeAndPartDB(t *testing.T) {
-	c, o := clusterWithoutDatabases(t)
-	c.StartAll()
-	c.Ready()
-	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	afterSelect(t, first, 0, "set k old")
-	restartWith(t, c, proctest.Self(t), first)
-	queued := dialNode(t, first).exchange("select 1 = OK", "multi = OK", "set queued x = QUEUED") // encoded while older nodes run
-	restartWith(t, c, proctest.Self(t), second, third)
-	o.Run("group create 2 --admin", first.Admin)
-	afterSelect(t, first, 2, "set k group")
-	wipeAndRejoin := func() {
-		c.LoseDirectory(third)
-		c.Start(third)
-		c.AwaitRejoin(third, 2)
-		c.Ready()
-	}
-	wipeAndRejoin()
-	checkKeyPerDatabase(t, c, map[int]string{0: `"old"`, 1: `"old"`})
-
-	dialNode(t, first).exchange("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
-		"These numbers select groups: 2")
-	queued.exchange("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
-	separated := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
-	checkKeyPerDatabase(t, c, separated)
-	wipeAndRejoin()
-	checkKeyPerDatabase(t, c, separated)
-
-	// The old release stops the group when it replays the log, and fails to start from the snapshots.
-	c.Kill(first)
-	setProgram(c, first, *released)
-	c.Start(first)
-	first.AwaitNotReady("databases.part")
-	c.Kill(first)
-	for range 2 {
-		setProgram(c, first, proctest.Self(t))
-		c.Start(first)
-		c.Ready()
-		afterSelect(t, first, 5, "incr n", "get n")
-		o.Run("snapshot", fmt.Sprint(first.ID), "--admin", first.Admin)
-		c.Kill(first)
-	}
-	setProgram(c, first, *released)
-	c.Start(first)
-	if code := c.Wait(first); code != 1 {
-		t.Errorf("the old release exited with code %d, want 1", code)
-	}
-	setProgram(c, first, proctest.Self(t))
-	c.StartAll()
-	c.Ready()
-	checkKeyPerDatabase(t, c, separated)
-}
-
-// TestUpgradeOfAMixedBootstrap starts empty nodes with old and new binaries. Releases up to 0.3 cannot agree on a UUID, so the
-// cluster bootstraps only once all nodes restart with the new binary. With later releases, the restart may interrupt the bootstrap.
+// TestUpgradeOfAMixedBootstrap bootstraps a cluster from old and new binaries.
 func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
-	for _, n := range c.Nodes[:2] {
-		c.Await("the node has contacted the older node", func() bool {
-			return slices.ContainsFunc(n.Report().Peers, func(p admin.Peer) bool {
-				return p.ID == 3 && (p.Connected || strings.Contains(p.LastError, "rejected by node"))
-			})
-		})
-	}
-	for _, n := range c.Nodes {
-		c.Kill(n)
-		setProgram(c, n, proctest.Self(t))
-	}
-	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 1, "set k one")
+
+	restartWith(t, c, proctest.Self(t), c.Nodes[2])
 	checkKeyPerDatabase(t, c, map[int]string{0: "(nil)", 1: `"one"`})
 }
 
@@ -235,9 +120,6 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 // cluster may overwrite such a backup.
 func TestUpgradeRestoresPreUpgradeBackup(t *testing.T) {
 	c, o := releasedCluster(t)
-	if !releaseContains(t, "/v1/backup") {
-		t.Skip("this release has no backups")
-	}
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 0, "set k old")
@@ -253,27 +135,4 @@ func TestUpgradeRestoresPreUpgradeBackup(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	checkKeyPerDatabase(t, c, map[int]string{0: `"old"`})
-}
-
-// TestUpgradeWhileAnOlderMemberIsDown checks that databases are not separated until every member has announced support, even in a
-// cluster without writes.
-func TestUpgradeWhileAnOlderMemberIsDown(t *testing.T) {
-	c, _ := clusterWithoutDatabases(t)
-	c.StartAll()
-	c.Ready()
-	for _, n := range c.Nodes {
-		afterSelect(t, n, 0, "get k")
-	}
-	for _, n := range c.Nodes {
-		c.Kill(n)
-	}
-	for _, n := range c.Nodes[:2] {
-		setProgram(c, n, proctest.Self(t))
-		c.Start(n)
-	}
-	afterSelect(t, c.Nodes[0], 1, "set k one")
-	dialNode(t, c.Nodes[0]).exchange("partdb 0 = (error) UPGRADING")
-	c.Start(c.Nodes[2])
-	c.Ready()
-	checkKeyPerDatabase(t, c, map[int]string{0: `"one"`, 1: `"one"`})
 }

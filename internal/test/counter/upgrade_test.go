@@ -1,7 +1,6 @@
 package counter_test
 
 import (
-	"bytes"
 	"flag"
 	"os"
 	"path/filepath"
@@ -11,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-var released = flag.String("released", "", "path of a counter binary from an earlier release, for the upgrade tests")
+var released = flag.String("released", "", "path of a counter binary of the previous release, for the upgrade tests")
 
 // releasedCluster starts three nodes with the earlier release's binary, given by -released.
 func releasedCluster(t *testing.T) *proctest.Cluster {
@@ -54,8 +53,8 @@ func TestUpgradeAndDowngrade(t *testing.T) {
 	l.end(t, c.Nodes)
 }
 
-// TestUpgradeWithAnEmptyDisk upgrades a cluster under load while a member has lost its directory, which the old release does not
-// repair automatically. The member rejoins as soon as it is upgraded, whichever version the others run.
+// TestUpgradeWithAnEmptyDisk upgrades a cluster under load while a member has lost its directory.
+// The member may rejoin only once it is upgraded, and must do so whichever version the others run.
 func TestUpgradeWithAnEmptyDisk(t *testing.T) {
 	t.Parallel()
 	for emptyIndex, name := range []string{"upgraded first", "upgraded second", "upgraded last"} {
@@ -66,17 +65,9 @@ func TestUpgradeWithAnEmptyDisk(t *testing.T) {
 	}
 }
 
-// withoutRejoin returns a cluster file with which a node of the earlier release does not rejoin automatically. Releases before 0.3
-// never rejoin, and reject the replace_after key.
+// withoutRejoin returns a cluster file with which a node does not rejoin automatically.
 func withoutRejoin(t *testing.T, c *proctest.Cluster) string {
 	t.Helper()
-	program, err := os.ReadFile(*released)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Contains(program, []byte("replace_after")) {
-		return c.Config
-	}
 	text, err := os.ReadFile(c.Config)
 	if err != nil {
 		t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
-// TestUpgradeWithAKilledLeader kills the leader of a cluster that is partly upgraded, under load. Only upgraded nodes start an early
-// election, so each combination of the leader's and the followers' versions takes a different path.
+// TestUpgradeWithAKilledLeader kills the leader of a cluster that is partly upgraded, under load.
+// The election must succeed with each combination of the leader's and the followers' versions.
 func TestUpgradeWithAKilledLeader(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -47,10 +47,8 @@ func TestUpgradeWithTracing(t *testing.T) {
 		_, err := s.Call(ctx, statemachine.Request{Command: client.Command("incr")})
 		return err == nil && slices.ContainsFunc(recorder.Ended(), func(s sdk.ReadOnlySpan) bool { return s.Name() == "forward" })
 	})
-	// Releases up to 0.3 log this for a probe, which is a separate connection without frames.
-	const probe = `reason="malformed hello" detail="node id 3, lane 3,`
 	for _, n := range c.Nodes[:2] {
-		if log := logOf(t, n); strings.Contains(strings.ReplaceAll(log, probe, ""), "malformed") {
+		if log := logOf(t, n); strings.Contains(log, "malformed") {
 			t.Errorf("node %d has rejected a frame:\n%s", n.ID, log)
 		}
 	}
