@@ -42,8 +42,10 @@ func TestSecondPassRunsEveryExpensiveTest(t *testing.T) {
 	command := exec.CommandContext(t.Context(), "bash", "-ec", `source steps.sh
 		mkdir -p "$1/internal/test" && cp -R ../internal/test/{env,full}test "$1/internal/test"
 		cd "$1" && go mod init github.com/connectraft/connect
+		mkdir example && printf '%s\n' 'package example' 'import "testing"' \
+			'func TestAdvice(*testing.T) {} // smtest.Vet' >example/example_test.go
 		CONNECT_TESTS= go test -vet=off -v ./... >first
-		go test -vet=off -v $(expensive_tests first)`, "bash", dir)
+		go test -vet=off -v $(second_pass_tests first)`, "bash", dir)
 	out, err := command.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -54,7 +56,7 @@ func TestSecondPassRunsEveryExpensiveTest(t *testing.T) {
 		got = append(got, match[1])
 	}
 	slices.Sort(got)
-	want := []string{"PASS: TestDirect", "PASS: TestHelper", "PASS: TestReduced", "PASS: TestSubtest"}
+	want := []string{"PASS: TestAdvice", "PASS: TestDirect", "PASS: TestHelper", "PASS: TestReduced", "PASS: TestSubtest"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q:\n%s", got, want, out)
 	}
@@ -69,7 +71,7 @@ func TestStepFailsIfItChecksNothing(t *testing.T) {
 		source steps.sh
 		eval "$(sed -n '/^formatted()/,/^}/p; /^second_pass()/,/^}/p' ../.ci/run)"
 		go() { echo "$OUTPUT"; }
-		expensive_tests() { :; }
+		second_pass_tests() { :; }
 		cd "$1" && eval "$2" && summary`
 	const passed = "=== RUN   TestA\n--- PASS: TestA (0.00s)\n"
 	skipped := func(reason string) string {

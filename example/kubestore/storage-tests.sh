@@ -19,7 +19,7 @@ sed -i "s,$package/testserver,$(go list -m)/testserver," "$work/$package"/*_test
 sed -i '/waitTimeout =/s/100/3000/' "$work/$package/compact_test.go"
 cp go.mod go.sum "$work"
 go mod edit -replace "k8s.io/apiserver=$work/k8s.io/apiserver" "$work/go.mod"
-go test -c -trimpath -vet=off -mod=mod -modfile "$work/go.mod" -o "$logs/etcd3.test" "$package"
+GOGC=400 go test -c -trimpath -vet=off -mod=mod -modfile "$work/go.mod" -o "$logs/etcd3.test" "$package"
 
 cd "$logs"
 ./etcd3.test -test.list "${1:-.}" | grep '^Test' | sort -r >tests # the watch tests take longest
