@@ -1,4 +1,4 @@
-package main
+package counter_test
 
 import (
 	"os"
@@ -27,7 +27,7 @@ func read(t *testing.T, path string) string {
 }
 
 func TestTheCounterIsShort(t *testing.T) {
-	if n := len(codeLines(read(t, "main.go"))); n > 18 {
+	if n := len(codeLines(read(t, "../../../example/counter/main.go"))); n > 18 {
 		t.Errorf("%d lines of code, want at most 18", n)
 	}
 }
