@@ -40,7 +40,7 @@ func TestPubSubCountsWhileTheLeaderIsKilled(t *testing.T) {
 
 // TestUpgradeCountsSubscribers runs PUBSUB NUMSUB while one node has the previous release.
 func TestUpgradeCountsSubscribers(t *testing.T) {
-	c, _ := releasedCluster(t)
+	c, _ := releasedCluster(t, "")
 	c.StartAll()
 	c.Ready()
 	restartWith(t, c, proctest.Self(t), c.Nodes[:2]...)

@@ -12,13 +12,16 @@ import (
 
 var released = flag.String("released", "", "path of a kv binary of the previous release, for the upgrade tests")
 
-func releasedCluster(t *testing.T) (*proctest.Cluster, *proctest.Operator) {
+// hold keeps a downgrade possible after all members are upgraded.
+const hold = "[upgrade]\nhold = true\n"
+
+func releasedCluster(t *testing.T, config string) (*proctest.Cluster, *proctest.Operator) {
 	t.Helper()
 	if *released == "" {
 		t.Skip("needs a build of a release: see .ci/run")
 	}
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 3, "")
+	c := proctest.New(t, proctest.Self(t), 3, config)
 	for _, n := range c.Nodes {
 		n.Program = *released
 	}
@@ -59,7 +62,7 @@ func checkKeyPerDatabase(t *testing.T, c *proctest.Cluster, want map[int]string)
 // TestUpgradeKeepsDatabases upgrades, downgrades and restores a cluster from the previous
 // release. Each SELECT index must keep its keys, whether it refers to a database or a group.
 func TestUpgradeKeepsDatabases(t *testing.T) {
-	c, o := releasedCluster(t)
+	c, o := releasedCluster(t, hold)
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 15, "set k first")
@@ -106,7 +109,7 @@ func upgradeDowngradeAndRestore(t *testing.T, c *proctest.Cluster, o *proctest.O
 
 // TestUpgradeOfAMixedBootstrap bootstraps a cluster from old and new binaries.
 func TestUpgradeOfAMixedBootstrap(t *testing.T) {
-	c, _ := releasedCluster(t)
+	c, _ := releasedCluster(t, "")
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
 	c.StartAll()
 	c.Ready()
@@ -119,7 +122,7 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 // TestUpgradeRestoresPreUpgradeBackup restores a backup taken before the upgrade. It also checks that a backup of the upgraded
 // cluster may overwrite such a backup.
 func TestUpgradeRestoresPreUpgradeBackup(t *testing.T) {
-	c, o := releasedCluster(t)
+	c, o := releasedCluster(t, "")
 	c.StartAll()
 	c.Ready()
 	afterSelect(t, c.Nodes[0], 0, "set k old")

@@ -12,13 +12,16 @@ import (
 
 var released = flag.String("released", "", "path of a counter binary of the previous release, for the upgrade tests")
 
+// hold keeps a downgrade possible after all members are upgraded.
+const hold = "[upgrade]\nhold = true\n"
+
 // releasedCluster starts three nodes with the earlier release's binary, given by -released.
-func releasedCluster(t *testing.T) *proctest.Cluster {
+func releasedCluster(t *testing.T, config string) *proctest.Cluster {
 	t.Helper()
 	if *released == "" {
 		t.Skip("needs a build of a release: see .ci/run")
 	}
-	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n")
+	c := proctest.New(t, proctest.Self(t), 3, "[snapshot]\nentries = 200\n"+config)
 	for _, n := range c.Nodes {
 		n.Program = *released
 	}
@@ -31,7 +34,7 @@ func releasedCluster(t *testing.T) *proctest.Cluster {
 // load is continuous, both versions exchange snapshots, and one client keeps its session.
 func TestUpgradeAndDowngrade(t *testing.T) {
 	t.Parallel()
-	c := releasedCluster(t)
+	c := releasedCluster(t, hold)
 	l := startLoad(8, c.Nodes)
 	l.progressed(t, c)
 	session := openSession(t, c.Nodes)
@@ -81,7 +84,7 @@ func withoutRejoin(t *testing.T, c *proctest.Cluster) string {
 
 // upgradeWithAnEmptyDisk upgrades the nodes in order. The node at emptyIndex has lost its directory.
 func upgradeWithAnEmptyDisk(t *testing.T, emptyIndex int) {
-	c := releasedCluster(t)
+	c := releasedCluster(t, hold)
 	l := startLoad(4, c.Nodes)
 	l.progressed(t, c)
 	empty := c.Nodes[emptyIndex]

@@ -25,7 +25,7 @@ func TestUpgradeWithAKilledLeader(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			c := releasedCluster(t)
+			c := releasedCluster(t, "")
 			victim, survivors := c.Nodes[0], c.Nodes[1:]
 			upgraded := survivors[:test.upgradedFollowers:test.upgradedFollowers]
 			if test.isLeaderUpgraded {

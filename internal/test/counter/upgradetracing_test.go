@@ -19,7 +19,7 @@ import (
 // TestUpgradeWithTracing sends traced writes to nodes of an earlier release, from a client and through an upgraded follower.
 func TestUpgradeWithTracing(t *testing.T) {
 	t.Parallel()
-	c, recorder := releasedCluster(t), tracetest.NewSpanRecorder()
+	c, recorder := releasedCluster(t, ""), tracetest.NewSpanRecorder()
 	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(recorder), sdk.WithSampler(sdk.AlwaysSample()))
 	ctx, _ := provider.Tracer("test").Start(t.Context(), "caller")
 	ctx, cancel := context.WithTimeout(ctx, waittest.Max)
