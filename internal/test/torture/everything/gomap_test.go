@@ -38,7 +38,8 @@ func TestEverythingWithGoMap(t *testing.T) {
 		})
 		r.requireCopy(n)
 	}
-	r.step("switch two nodes to disk", (*run).switchToDisk)
+	r.step("switch a node to disk", (*run).switchAfterShutdown)
+	r.step("switch another node to disk", (*run).switchAfterCrash)
 	r.requireCopy(r.randomMemberWith(inMemory))
 	r.step("kill all nodes", (*run).killAll)
 	r.step("wipe a disk", func(r *run) { r.rejoin(r.randomMember()) })

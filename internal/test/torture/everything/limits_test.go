@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // changeLimits makes every member admit only one command per group, and lifts that limit again. Rejected writes must not be applied.
@@ -28,14 +26,12 @@ func (r *run) changeLimits() {
 	}
 }
 
-// requireLimitsDuringUpgrade checks that connect limits shows the only upgraded member, and either shows or names the others.
-func (r *run) requireLimitsDuringUpgrade(upgraded *proctest.Node) {
-	r.await("connect limits accounts for every member", func() bool {
+// requireLimits checks that connect limits shows every member, whichever release it runs.
+func (r *run) requireLimits() {
+	r.await("connect limits shows every member", func() bool {
 		_, output := r.operator.Try("limits", r.connectFlags())
 		for _, n := range r.members {
-			isShown := strings.Contains(output, fmt.Sprintf("member %d: snapshot.rate=", n.ID))
-			isNamed := strings.Contains(output, fmt.Sprintf("member %d runs Connect 0.10 or earlier", n.ID))
-			if !isShown && (n == upgraded || !isNamed) {
+			if !strings.Contains(output, fmt.Sprintf("member %d: snapshot.rate=", n.ID)) {
 				return false
 			}
 		}

@@ -22,18 +22,17 @@ func (r *run) storage(n *proctest.Node) string {
 	return inMemory
 }
 
-// switchToDisk converts two members in place, one after a shutdown and one after a crash. The other two nodes stay in memory, so any
-// three members are a mixed cluster, and one of them can run out of memory.
-func (r *run) switchToDisk() {
-	order := r.random.Perm(len(r.members))
-	for i, stop := range []func(...*proctest.Node){r.terminate, r.kill} {
-		n := r.members[order[i]]
-		r.t.Logf("  switching node %d", n.ID)
-		stop(n)
-		r.diskNodes = append(r.diskNodes, n)
-		r.start(n)
-		r.settle()
-	}
+// The tests convert two members to disk in place, one after a shutdown and one after a crash. The
+// other two nodes stay in memory, so any three members are a mixed cluster, and one of them can run
+// out of memory.
+func (r *run) switchAfterShutdown() { r.switchToDisk(r.terminate) }
+func (r *run) switchAfterCrash()    { r.switchToDisk(r.kill) }
+
+func (r *run) switchToDisk(stop func(...*proctest.Node)) {
+	n := r.randomMemberWith(inMemory)
+	stop(n)
+	r.diskNodes = append(r.diskNodes, n)
+	r.start(n)
 }
 
 // requireStorage checks that all groups of a disk node have and report a state file, and that no group of a memory node does.
@@ -51,7 +50,7 @@ func (r *run) requireStorage(n *proctest.Node) {
 }
 
 // rejoinWithStateFiles moves all members to disk, so that every leader can send its file, and wipes one of them. That member is killed
-// once it has installed the first file. This step must run after the upgrade is finalized, because older files may lack digests.
+// once it has installed the first file.
 func (r *run) rejoinWithStateFiles() {
 	n, diskNodes := r.randomMemberWith(onDisk), slices.Clone(r.diskNodes)
 	converted := slices.DeleteFunc(slices.Clone(r.members), func(n *proctest.Node) bool { return r.storage(n) == onDisk })

@@ -1,8 +1,9 @@
 // Package ledger is the service for TestEverything. A write sets a timer, the timer starts an effect, and the effect has a result.
 // The service counts each of these steps and deduplicates nothing, so a step that Connect repeats or loses shows in the state.
 //
-// This package and v1 are also built against the latest release, with the tag "released". Code that needs a newer Connect belongs
-// in upgraded.go.
+// This package, v1 and writer are also built against the latest release, with the tag "released".
+// Code that needs a newer Connect belongs in upgraded.go. Package releasetest opens the data of each
+// release's v2 with this one, so every change must be compatible with that data.
 package ledger
 
 import (
