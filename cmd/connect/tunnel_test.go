@@ -121,6 +121,7 @@ func TestStatusAndBackupSeeBothClusters(t *testing.T) {
 func TestOneForwardedPortIsNoOutage(t *testing.T) {
 	t.Parallel()
 	f, closed := newFake(t, 3, 1), porttest.Address(t)
+	f.set(func() { f.uuid = "uuid" })
 	f.advertise(func(uint64) string { return closed })
 
 	tunnel := "--admin=" + f.address(2)
