@@ -37,7 +37,7 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 			return own
 		}
 		wrong := exchange(&divergence.Checksums{})
-		wrong.Responses[0].Sum++
+		wrong.Packed[len(wrong.Packed)-1]++ // in the checksum of the response
 		exchange(wrong)
 		if !strings.Contains(g.describeDivergences(), "node 3") {
 			t.Fatal("different responses are not reported")

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// An exchange carries hundreds of response checksums, which are expensive to decode as JSON objects. If the receiver has set
-// Checksums.AcceptsPacked, they are sent in Checksums.Packed instead, each as
+// An exchange carries hundreds of response checksums, which are expensive to decode as JSON
+// objects. So they are sent in Checksums.Packed, each as
 //
 //	uvarint First - previous First │ uvarint Last - First │ uvarint Nth << 1 | Replayed │ u32 Sum, little endian
 
@@ -43,19 +43,4 @@ func (c *Checksums) unpack() error {
 	}
 	c.Packed = nil
 	return nil
-}
-
-// exchange calls Host.Exchange. It packs the request if the peer has accepted that format since its last restart.
-func (g *Group) exchange(peer uint64, before comparison, own *Checksums) (*Checksums, error) {
-	if run, ok := g.detector.acceptsPacked[peer]; ok && run == before.pair.run {
-		own = own.packed()
-	}
-	other, err := g.host.Exchange(peer, before.comparedUpTo, own)
-	if err != nil || other == nil {
-		return nil, err
-	}
-	if other.AcceptsPacked {
-		g.detector.acceptsPacked[peer] = before.pair.run
-	}
-	return other, other.unpack()
 }
