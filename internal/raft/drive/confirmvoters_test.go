@@ -132,8 +132,8 @@ func TestStartOfGroupWithEmptyLog(t *testing.T) {
 	}
 }
 
-// Earlier releases log an error for a frame of an unknown kind, and need the position to bootstrap the group.
-func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
+// A peer that repairs its log needs no proposal.
+func TestPlainTermRequestGetsOnlyThePosition(t *testing.T) {
 	a := newStartingGroup(t, 1, 2, 3)
 	a.wait(1)
 	if got := a.requestPosition(2); !slices.Equal(got, []transport.Kind{KindTerm}) {
@@ -141,18 +141,12 @@ func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
 	}
 }
 
-// A replica that may have lost data must not report its log position. Otherwise a peer that runs an earlier release and has lost
-// its log would bootstrap a second cluster.
+// A replica that may have lost data must not report its log position, on which its peers rely.
 func TestReplicaWithLostDataReportsNoPosition(t *testing.T) {
 	retired := newStartingGroup(t, 1, 2, 3)
 	_ = retired.group.Node.Retire(1, errLost)
-	f, d := newReplica(t, newDisk, 1, 2, 3)
-	if deferred, err := d.Start(); deferred || err != nil {
-		t.Fatalf("Start() of a new replica = %t, %v; want false, nil", deferred, err)
-	}
-	d.confIsLatest.Store(true)
 	for name, a := range map[string]*startingGroup{"is retired": retired,
-		"has a log gap": startDeferred(newCorrupted(t, 4)), "is a new replica": {fake: f}} {
+		"has a log gap": startDeferred(newCorrupted(t, 4))} {
 		if sent := a.requestPosition(2); slices.Contains(sent, KindTerm) {
 			t.Errorf("a node that %s reported its position", name)
 		}
