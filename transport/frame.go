@@ -37,7 +37,7 @@ const (
 	frameResume   = 7 // from the receiver: u64 offset at which the body is to begin
 )
 
-// The kinds of a frameSnapshot. A sender uses snapshotResumable only if the receiver has featureResume.
+// The kinds of a frameSnapshot. A sender uses snapshotResumable if it can seek in the body.
 const (
 	snapshotPlain     Kind = 0
 	snapshotResumable Kind = 1 // the sender waits for a frameResume before it sends the body

@@ -29,7 +29,7 @@ type peer struct {
 	sentFrames, sentBytes         atomic.Uint64
 	receivedFrames, receivedBytes atomic.Uint64
 	drops, damaged                atomic.Uint64
-	dialledBy, refusedBy          atomic.Uint64 // see PeerStats
+	dialledBy                     atomic.Uint64 // see PeerStats
 	// urgentOnlyPings counts the pings on the urgent lane since it connected, or the bulk lane last made progress.
 	urgentOnlyPings atomic.Int64
 
@@ -301,7 +301,6 @@ func (p *peer) stats() PeerStats {
 		Drops:          p.drops.Load(),
 		Damaged:        p.damaged.Load(),
 		DialledBy:      p.dialledBy.Load(),
-		RefusedBy:      p.refusedBy.Load(),
 		Stalled:        p.urgentOnlyPings.Load() > stalledAfterPings,
 	}
 	for _, l := range p.lanes {

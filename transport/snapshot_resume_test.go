@@ -113,40 +113,6 @@ func readFrame(t *testing.T, conn net.Conn) (frameType, kind byte, payload []byt
 	}
 }
 
-// A peer of the first release advertises no features in its handshake, so the body is sent immediately.
-func TestSnapshotToAnOldPeer(t *testing.T) {
-	body := randomBody(600 << 10)
-	address := rawPeer(t, 2, func(conn net.Conn, lane byte) {
-		if lane != 2 {
-			return
-		}
-		conn.SetDeadline(time.Now().Add(patience))
-		if frameType, kind, payload := readFrame(t, conn); frameType != typeSnapshot || kind != 0 ||
-			binary.LittleEndian.Uint64(payload) != uint64(len(body)) {
-			t.Errorf("first frame has type %d, kind %d; want a non-resumable snapshot", frameType, kind)
-		}
-		var got []byte
-		for len(got) < len(body) {
-			frameType, _, payload := readFrame(t, conn)
-			if frameType != typeChunk {
-				t.Errorf("frame type = %d, want a chunk", frameType)
-				return
-			}
-			got = append(got, payload...)
-		}
-		if !bytes.Equal(got, body) {
-			t.Error("the body differs")
-		}
-		conn.Write(rawFrame(typeResult, 0, 0, nil))
-	})
-	sender := startNode(t, 1)
-	sender.SetPeer(2, address)
-	err := sender.SendSnapshot(t.Context(), 2, 4, snapshotMessage(), int64(len(body)), bytes.NewReader(body))
-	if err != nil {
-		t.Error(err)
-	}
-}
-
 // openStream starts a transfer of size bytes, acting as node 1.
 func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	t.Helper()
@@ -162,8 +128,8 @@ func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	return conn
 }
 
-// A sender of the first release cannot resume, although the handler already has part of the snapshot.
-func TestSnapshotFromAnOldPeer(t *testing.T) {
+// A sender that cannot seek does not resume, although the handler already has part of the snapshot.
+func TestPlainSnapshotWireFormat(t *testing.T) {
 	body := randomBody(200 << 10)
 	receiver := startNode(t, 2, func(o *transport.Options) {
 		o.Handler.(*recorder).onSnapshot = resuming(1000, body)

@@ -29,8 +29,6 @@ type PeerStats struct {
 	LastError   string
 	LastErrorAt time.Time
 
-	// DialledBy is the peer's incarnation on the last inbound connection. RefusedBy is its incarnation on the last
-	// outbound connection that its [Admitter] rejected. Each is zero if there was no such connection. Different values
-	// indicate that two nodes use the same ID.
-	DialledBy, RefusedBy uint64
+	// DialledBy is the peer's incarnation on the last inbound connection, or zero if there was none.
+	DialledBy uint64
 }
