@@ -30,7 +30,7 @@ type Group struct {
 	cached      []*raftpb.Entry
 	cachedFirst uint64
 	// fenced is set if the group has lost entries that it may have acknowledged, up to floor. With openEnd it
-	// may have acknowledged entries above floor too. rejoinedTerm is the term given to Log.Rejoin, or 0 if the
+	// may have acknowledged entries above floor too. rejoinedTerm is CorruptionError.Rejoined, or 0 if the
 	// group has not rejoined or has lost something since. damage describes the fence.
 	fenced, openEnd     bool
 	floor, rejoinedTerm uint64
