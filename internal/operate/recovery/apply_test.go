@@ -345,7 +345,7 @@ func TestLostSessionIsRejectedAfterRecovery(t *testing.T) {
 		t.Fatalf("new session ID = %d, want 1", s.ID())
 	}
 	writeInLostSession := func(sequence uint64, command string) error {
-		_, err := private.Of(g).GoSession("", 1, sequence, sequence-1, []byte(command)).Wait(t.Context())
+		_, err := private.Of(g).GoSession(nil, "", 1, sequence, sequence-1, []byte(command)).Wait(t.Context())
 		return err
 	}
 	one.must(writeInLostSession(1, "a"))
