@@ -55,8 +55,14 @@ func (s *Server) admit(group uint64, r statemachine.Request) (backend.Request, e
 		in.Kind = commands.Read
 	}
 	if d := private.Of(r).Declaration(); d != nil {
-		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
+		switch spec := s.backend.Commands[d.Name]; {
+		case spec == nil || spec.Declaration == nil:
+		case spec.Declaration == d:
 			in.Spec = spec
+		default:
+			if err := spec.Declaration.CheckLayouts(d.Layouts()); err != nil {
+				return backend.Request{}, asRejection(err)
+			}
 		}
 	}
 	request, err := s.backend.Admit(in, nil)

@@ -250,10 +250,26 @@ func FuzzCompare(f *testing.F) {
 	})
 }
 
-func TestCompareCopyFindsMovedFields(t *testing.T) {
-	type original struct {
-		UserID, OwnerID, Count int
-	}
+func TestFindMove(t *testing.T) {
+	type (
+		order struct{ UserID, OwnerID, Count int }
+		money struct {
+			Cents    int
+			Currency string
+		}
+		repriced struct {
+			OldPrice int
+			Price    money
+		}
+		widened struct {
+			OldPrice int32
+			Price    int64
+		}
+		counted struct {
+			Price time.Duration
+			Count int
+		}
+	)
 	layoutOf := func(v any) value.Layout {
 		codec, err := value.Of(reflect.TypeOf(v))
 		if err != nil {
@@ -261,19 +277,25 @@ func TestCompareCopyFindsMovedFields(t *testing.T) {
 		}
 		return codec.Layout()
 	}
-	for copied, want := range map[any]bool{
-		struct{ UserId, OwnerId, Total int }{}:          false,
-		struct{ UserID, OwnerID, Count, Limit int32 }{}: false,
-		struct{ UserID, Count int32 }{}:                 true,
-		struct{ OwnerId int }{}:                         true,
-		struct{ OwnerId, UserId, Count int }{}:          true,
+	for _, test := range []struct {
+		copied, original any
+		isMove           bool
+	}{
+		{struct{ UserId, OwnerId, Total int }{}, order{}, false},
+		{struct{ UserID, OwnerID, Count, Limit int32 }{}, order{}, false},
+		{struct{ UserID, Count int32 }{}, order{}, true},
+		{struct{ OwnerId int }{}, order{}, true},
+		{struct{ OwnerId, UserId, Count int }{}, order{}, true},
+		{map[string][]struct{ OwnerID, UserID int }{}, map[string][]order{}, true},
+		{struct{ Count int32 }{}, counted{}, true},
+		{struct{ Price int }{}, repriced{}, false},
+		{repriced{}, struct{ Price int }{}, false},
+		{struct{ Price int32 }{}, widened{}, false},
+		{struct{ UserID, OwnerID int }{}, struct{ OldUserID, OwnerID, UserID int }{}, false},
 	} {
-		got := false
-		for _, d := range value.CompareCopy(layoutOf(copied), layoutOf(original{})) {
-			got = got || d.IsMove
-		}
-		if got != want {
-			t.Errorf("%T: found a moved field: %v, want %v", copied, got, want)
+		move := value.FindMove(layoutOf(test.copied), layoutOf(test.original))
+		if (move != nil) != test.isMove {
+			t.Errorf("%T for %T: got %+v, want a move: %v", test.copied, test.original, move, test.isMove)
 		}
 	}
 }

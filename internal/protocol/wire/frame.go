@@ -87,6 +87,7 @@ type Frame struct {
 	Leader  string // of a reply: where to ask next time
 	Payload []byte
 	Span    trace.Span // of a request in a client, or nil; see AppendRequest
+	Layouts string     // of a typed request in a client, or ""; not encoded, but sent in a LayoutsFrame
 }
 
 const (

@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"bytes"
-
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/system/spans"
@@ -27,9 +25,7 @@ func AppendRequest(dst []byte, f *Frame) []byte {
 }
 
 // IsTrace reports whether f is a trace frame.
-func (f *Frame) IsTrace() bool {
-	return f.Group == ProbeGroup && f.Kind == Read && bytes.HasPrefix(f.Payload, []byte(tracePrefix))
-}
+func (f *Frame) IsTrace() bool { return f.isProbe(tracePrefix) }
 
 // SpanContext returns the content of a trace frame.
 func (f *Frame) SpanContext() trace.SpanContext {

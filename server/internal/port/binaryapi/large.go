@@ -13,7 +13,13 @@ const (
 // without affecting the connection's other requests.
 func (c *connection) readLarge(length int64, limit int) (f wire.Frame, err error) {
 	memory := c.backend.Memory
+	mayBeLayouts := length <= wire.LayoutsBytesMax && c.isLoggedIn()
 	switch {
+	case length > int64(limit) && mayBeLayouts: // limits.command does not apply to those
+		if f, err = wire.ReadFrame(c.in, wire.LayoutsBytesMax); !f.IsLayouts() {
+			f = wire.Frame{ID: f.ID, Kind: frameTooLarge}
+		}
+		return f, err
 	case length > int64(limit):
 		f.Kind = frameTooLarge
 	case !memory.TryAcquire(length):
