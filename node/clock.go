@@ -34,6 +34,15 @@ func (g *privateGroup) TimeOffset() time.Duration {
 	return time.Duration(max(g.drive.ReplicatedTime(now)-now.Trusted(), 0))
 }
 
+// OldestKeyAge returns the age of the group's oldest idempotency key, or 0 if it has none.
+func (g *privateGroup) OldestKeyAge() time.Duration {
+	created := g.drive.Applier.OldestKey()
+	if created == 0 {
+		return 0
+	}
+	return g.Now().Sub(time.Unix(0, created))
+}
+
 // ClockOffsets returns each peer's clock offset, keyed by member ID. A positive offset means that the peer's clock
 // is ahead. Offsets are not corrected for network latency. Peers that have not sent a message yet are omitted.
 func (n *Node) ClockOffsets() map[uint64]time.Duration {

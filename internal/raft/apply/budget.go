@@ -1,5 +1,10 @@
 package apply
 
+import (
+	"cmp"
+	"math"
+)
+
 // Usage is the approximate memory of sessions or of idempotency keys, in bytes, including their responses.
 type Usage struct {
 	// Recent covers active sessions, or keys younger than keyAgeMin. Old covers the rest, which is evicted first.
@@ -38,7 +43,8 @@ func (s *State) TableUsage() TableUsage {
 // Recent data can take the whole limit, and old data gets what remains. Within each class, a group can use what the others leave, and
 // always has an equal share. The sum can therefore reach twice the limit, until the groups above their share have evicted.
 type Budget struct {
-	// Limit is the bytes for the sessions of all replicas, and again for their keys.
+	// Limit is the bytes for the sessions of all replicas, and again for their keys. It is 0 on a
+	// node without a memory limit; see Totals.
 	Limit int64
 	// Groups is the number of replicas, and at least 1.
 	Groups int64
@@ -50,17 +56,27 @@ type Budget struct {
 // burst would evict the old keys of all users. It is additional memory, so it never causes a rejection.
 const oldKeysDivisor = 16
 
+// Without a memory limit, keys get keyBytesDefault, or groupKeyBytes per group if that is more.
+const (
+	keyBytesDefault = 256 << 20
+	groupKeyBytes   = 64 << 20
+)
+
+// Totals returns the bytes for the sessions and for the keys of all replicas.
+func (b Budget) Totals() (sessions, keys int64) {
+	return cmp.Or(b.Limit, math.MaxInt64), cmp.Or(b.Limit, max(keyBytesDefault, b.Groups*groupKeyBytes))
+}
+
 // Limits returns the limits of a group with the given usage.
 func (b Budget) Limits(own TableUsage) TableUsage {
-	keys := b.tableLimits(own.Keys, b.Others.Keys, b.Limit/oldKeysDivisor)
-	keys.Recent = min(keys.Recent, keyTableBytes)
-	keys.Old = min(keys.Old, max(keyTableBytes-own.Keys.Recent, keyTableBytes/oldKeysDivisor))
-	return TableUsage{Sessions: b.tableLimits(own.Sessions, b.Others.Sessions, 0), Keys: keys}
+	sessions, keys := b.Totals()
+	return TableUsage{
+		Sessions: b.tableLimits(sessions, own.Sessions, b.Others.Sessions, 0),
+		Keys:     b.tableLimits(keys, own.Keys, b.Others.Keys, keys/oldKeysDivisor),
+	}
 }
 
-func (b Budget) tableLimits(own, others Usage, oldMin int64) Usage {
-	old := max(b.Limit-own.Recent-others.Recent, oldMin)
-	return Usage{Recent: max(b.Limit-others.Recent, b.equalShare()), Old: max(old-others.Old, old/b.Groups)}
+func (b Budget) tableLimits(total int64, own, others Usage, oldMin int64) Usage {
+	old := max(total-own.Recent-others.Recent, oldMin)
+	return Usage{Recent: max(total-others.Recent, total/b.Groups), Old: max(old-others.Old, old/b.Groups)}
 }
-
-func (b Budget) equalShare() int64 { return b.Limit / b.Groups }

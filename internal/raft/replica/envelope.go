@@ -30,24 +30,45 @@ type Retention struct {
 	Keys uint32
 	// RecentKeys is the number of recent keys beyond which a keyed write is rejected, unless MayExceed is set.
 	RecentKeys uint32
+	// Responses is the number of keys with responses beyond which old ones lose their response. It is
+	// enforced before Keys. A value other than Unlimited requires format level 14.
+	Responses uint32
 }
 
 // Unlimited disables a field of Retention.
 const Unlimited = math.MaxUint32
 
+// KeepAll is the Retention without any limit.
+var KeepAll = Retention{Sessions: Unlimited, Keys: Unlimited, RecentKeys: Unlimited, Responses: Unlimited}
+
 // A command with an Envelope is encoded as a system command. The data of that system command is:
 //
 //	u8 systemEnvelope │ u64 User │ u64 Victim │ u32 KeepSessions │ u8 MayExceed │ the command │ Key.Canonical, if it has a key
 //
-// With a Retention, the type is systemRetention, and its three fields precede the command, as a u32 each.
+// With a Retention, the type is systemRetention, and its first three fields precede the command, as a u32 each.
+// If it limits Responses, the type is systemResponses, and that field follows as a fourth.
 const (
 	systemEnvelope     = 7
 	systemRetention    = 9
+	systemResponses    = 10
 	envelopeHeaderSize = 1 + 8 + 8 + 4 + 1
 	retentionSize      = 3 * 4
 )
 
-func isEnvelope(kind byte) bool { return kind == systemEnvelope || kind == systemRetention }
+func isEnvelope(kind byte) bool {
+	return kind == systemEnvelope || kind == systemRetention || kind == systemResponses
+}
+
+// kind returns the type of the system command, and the size of its Retention.
+func (e *Envelope) kind() (kind byte, size int) {
+	switch {
+	case e.Retention == nil:
+		return systemEnvelope, 0
+	case e.Retention.Responses == Unlimited:
+		return systemRetention, retentionSize
+	}
+	return systemResponses, retentionSize + 4
+}
 
 // Preparer is a Proposal that the leader completes before it proposes a system command, a session command or a keyed write.
 type Preparer interface {
@@ -57,10 +78,8 @@ type Preparer interface {
 
 // envelopeDataSize returns the size of the data of the system command.
 func (c Command) envelopeDataSize() int {
-	size := envelopeHeaderSize
-	if c.Envelope.Retention != nil {
-		size += retentionSize
-	}
+	_, size := c.Envelope.kind()
+	size += envelopeHeaderSize
 	if c.Key != nil {
 		size += len(c.Key.Canonical)
 	}
@@ -70,10 +89,8 @@ func (c Command) envelopeDataSize() int {
 
 // appendEnvelope implements AppendCommand for a command with an Envelope.
 func appendEnvelope(dst []byte, c Command) []byte {
-	e, kind, mayExceed := c.Envelope, byte(systemEnvelope), byte(0)
-	if e.Retention != nil {
-		kind = systemRetention
-	}
+	e, mayExceed := c.Envelope, byte(0)
+	kind, _ := e.kind()
 	if e.MayExceed {
 		mayExceed = 1
 	}
@@ -86,6 +103,9 @@ func appendEnvelope(dst []byte, c Command) []byte {
 			dst = binary.LittleEndian.AppendUint32(dst, count)
 		}
 	}
+	if kind == systemResponses {
+		dst = binary.LittleEndian.AppendUint32(dst, e.Retention.Responses)
+	}
 	c.Envelope = nil
 	dst = AppendCommand(dst, c)
 	if c.Key != nil {
@@ -94,12 +114,15 @@ func appendEnvelope(dst []byte, c Command) []byte {
 	return dst
 }
 
-// parseEnvelope decodes the data of a system command of type systemEnvelope or systemRetention. Envelopes cannot be nested.
+// parseEnvelope decodes the data of a system command for which isEnvelope is true. Envelopes cannot be nested.
 func parseEnvelope(data []byte) (Command, error) {
 	d := codec.NewReader(data[1:])
 	e := &Envelope{User: idempotency.User(d.U64()), Victim: idempotency.User(d.U64()), KeepSessions: d.U32(), MayExceed: d.U8() == 1}
-	if data[0] == systemRetention {
-		e.Retention = &Retention{Sessions: d.U32(), Keys: d.U32(), RecentKeys: d.U32()}
+	if data[0] != systemEnvelope {
+		e.Retention = &Retention{Sessions: d.U32(), Keys: d.U32(), RecentKeys: d.U32(), Responses: Unlimited}
+	}
+	if data[0] == systemResponses {
+		e.Retention.Responses = d.U32()
 	}
 	c, canonical, err := parseCommand(d.Rest(), false)
 	if err != nil {

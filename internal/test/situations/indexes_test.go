@@ -34,6 +34,9 @@ func tableService() server.Service {
 			s.Count++
 			return s.Count, s.Rows.Put(s.Count, s.Count)
 		}),
+		statemachine.Write("pad", func(*state, statemachine.Meta, struct{}) (string, error) {
+			return strings.Repeat("x", 65_000), nil
+		}),
 		statemachine.Write("clear", func(s *state, _ statemachine.Meta, _ struct{}) (int, error) {
 			s.Rows.DeleteFunc(func(int, int) bool { return true })
 			return 0, nil

@@ -35,6 +35,7 @@ func table() []row {
 		bootRows(),
 		lowDiskRows(),
 		memoryRows(),
+		keyRows(),
 
 		backlogRows(),
 		conflictRows(),
