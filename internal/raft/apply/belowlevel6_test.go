@@ -12,7 +12,7 @@ import (
 
 // Level 6 changes which session is evicted, and how keys are numbered. A state must therefore reach it
 // only through an entry, never by default or when it is loaded.
-func TestKeysBelowLevel6KeepTheirNumbers(t *testing.T) {
+func TestOldKeyEntriesKeepTheirNumbers(t *testing.T) {
 	for _, isRestarted := range []bool{false, true} {
 		s, l := initializedState(&tape{})
 		write := func(after time.Duration, key byte, keepFrom uint64, want string) {
@@ -40,7 +40,7 @@ func TestKeysBelowLevel6KeepTheirNumbers(t *testing.T) {
 	}
 }
 
-func TestSessionsBelowLevel6AreEvictedAsLogged(t *testing.T) {
+func TestOldSessionEntriesEvictAsLogged(t *testing.T) {
 	for _, isRestarted := range []bool{false, true} {
 		s, l := initializedState(&tape{})
 		open := replica.Command{System: true, Data: []byte{1}} // evicts at 4,096 sessions
