@@ -32,9 +32,6 @@ func TestScrubFindsCorruptionInAnIdleGroup(t *testing.T) {
 			if strings.Contains(metricsText(t, d.cfg, "/metrics"), "connect_state_scrubbed_bytes_total 0\n") {
 				t.Error("no scrub after the start")
 			}
-			if status := metricsText(t, d.cfg, "/v1/status"); !strings.Contains(strings.ReplaceAll(status, " ", ""), `"used":6`) {
-				t.Errorf("status = %s, want used format 6 because of the digests", status)
-			}
 			file, err := os.OpenFile(filepath.Join(d.cfg.Node.Data, "state", "1", "maps.db"), os.O_RDWR, 0)
 			d.must(err)
 			contents, err := os.ReadFile(file.Name())

@@ -95,13 +95,11 @@ func TestStateFileResumesTimersAndEffects(t *testing.T) {
 
 func TestStateFileFallsBackToASnapshot(t *testing.T) {
 	fulltest.Only(t)
-	restartWith := func(service server.Service, configure func(*config.Config)) func(lagging) {
-		return func(c lagging) { c.RestartWith(c.receiver, service, withStorage("disk"), configure) }
-	}
 	added := statemachine.Write("added", func(*metering, statemachine.Meta, bool) (bool, error) { return true, nil })
 	for name, restart := range map[string]func(lagging){
-		"other types":  restartWith(meteringService(nil, added), func(*config.Config) {}),
-		"upgrade hold": restartWith(meteringService(nil), func(cfg *config.Config) { cfg.Upgrade.Hold = true }),
+		"other types": func(c lagging) {
+			c.RestartWith(c.receiver, meteringService(nil, added), withStorage("disk"))
+		},
 		"symbolic link": func(c lagging) {
 			state, target := datadir.StatePath(c.Dirs[c.receiver], 1), filepath.Join(c.t.TempDir(), "state")
 			if err := errors.Join(os.Rename(state, target), os.Symlink(target, state)); err != nil {
@@ -122,6 +120,15 @@ func TestStateFileFallsBackToASnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The previous release reads state files too, so a hold does not prevent their transfer.
+func TestStateFileIsSentDuringAHold(t *testing.T) {
+	withLaggingFollower(t, func(_ *testing.T, c lagging) {
+		hold := func(cfg *config.Config) { cfg.Upgrade.Hold = true }
+		c.RestartWith(c.receiver, meteringService(nil), withStorage("disk"), hold)
+		c.wantCaughtUp(false)
+	})
 }
 
 func TestStateFileIsSentAgainAfterAnInterruption(t *testing.T) {
