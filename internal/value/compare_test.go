@@ -265,6 +265,14 @@ func TestFindMove(t *testing.T) {
 			OldPrice int32
 			Price    int64
 		}
+		appended struct {
+			Price int
+			PRICE money
+		}
+		respelled struct {
+			OldPrice, Count int
+			PRICE           money
+		}
 		counted struct {
 			Price time.Duration
 			Count int
@@ -291,6 +299,9 @@ func TestFindMove(t *testing.T) {
 		{struct{ Price int }{}, repriced{}, false},
 		{repriced{}, struct{ Price int }{}, false},
 		{struct{ Price int32 }{}, widened{}, false},
+		{appended{}, struct{ Price int }{}, false},
+		{struct{ Price, Count int }{}, respelled{}, false},
+		{respelled{}, struct{ Price, Count int }{}, false},
 		{struct{ UserID, OwnerID int }{}, struct{ OldUserID, OwnerID, UserID int }{}, false},
 	} {
 		move := value.FindMove(layoutOf(test.copied), layoutOf(test.original))
