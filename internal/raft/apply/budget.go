@@ -57,6 +57,7 @@ type Budget struct {
 const oldKeysDivisor = 16
 
 // Without a memory limit, keys get keyBytesDefault, or groupKeyBytes per group if that is more.
+// One group never gets more than keyBytesDefault.
 const (
 	keyBytesDefault = 256 << 20
 	groupKeyBytes   = 64 << 20
@@ -70,10 +71,16 @@ func (b Budget) Totals() (sessions, keys int64) {
 // Limits returns the limits of a group with the given usage.
 func (b Budget) Limits(own TableUsage) TableUsage {
 	sessions, keys := b.Totals()
-	return TableUsage{
+	limits := TableUsage{
 		Sessions: b.tableLimits(sessions, own.Sessions, b.Others.Sessions, 0),
 		Keys:     b.tableLimits(keys, own.Keys, b.Others.Keys, keys/oldKeysDivisor),
 	}
+
+	if b.Limit == 0 && keys > keyBytesDefault {
+		alone := Budget{Groups: 1}.Limits(own).Keys
+		limits.Keys = Usage{min(limits.Keys.Recent, alone.Recent), min(limits.Keys.Old, alone.Old)}
+	}
+	return limits
 }
 
 func (b Budget) tableLimits(total int64, own, others Usage, oldMin int64) Usage {
