@@ -234,6 +234,9 @@ func (r *reader) scanEntry(e *pb.Entry) (err error) {
 			return err
 		}
 		if r.Until.IsZero() { // this is the group's first command
+			if apply.OnlyActivatesFormat(packed) {
+				return nil
+			}
 			r.Shards = max(r.Shards, apply.ShardsOfEntry(packed))
 		}
 		if at := time.Unix(0, max(r.clock, packed.Clock)).UTC(); at.After(r.Until) {

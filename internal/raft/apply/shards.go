@@ -26,7 +26,7 @@ var ErrTooFewNodes = errors.New("too few nodes would remain to store the replica
 // Invariants:
 //
 //   - The first command of group 1 decides whether the cluster is sharded. A later BootstrapShards has no effect, so it cannot hide
-//     the data of an unsharded cluster.
+//     the data of an unsharded cluster. An entry for which OnlyActivatesFormat is true does not count.
 //   - The number of shards, replicas, and each recorded key declaration never change.
 //   - A member's zone and decommissioning mark are deleted when it leaves group 1.
 type sharding struct {

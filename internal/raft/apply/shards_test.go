@@ -36,6 +36,17 @@ func TestOnlyTheFirstCommandBootstrapsShards(t *testing.T) {
 	}
 }
 
+func TestShardsCanFollowTheFormatLevel(t *testing.T) {
+	s := keep()
+	run(t, s.State, s.log.entry(activate14))
+	s.State = restored(t, s.State, nothing{})
+	check(t, s, twoShards, nil)
+
+	s = keep()
+	run(t, s.State, s.log.entry(activate14, replica.Command{Data: []byte("data")}))
+	check(t, s, twoShards, apply.ErrGroupExists)
+}
+
 func TestShardRecords(t *testing.T) {
 	s := keep()
 	setVoters := func(ids ...uint64) { must(t, s.ApplyEntry(s.log.change(), &pb.ConfState{Voters: ids}, nil)) }
