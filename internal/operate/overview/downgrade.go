@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/connectraft/connect/internal/raft/rollout"
 )
@@ -39,4 +40,22 @@ func Downgrade(rows []Row) string {
 		return possible + ", until connect upgrade finalize"
 	}
 	return possible + ", until all members are upgraded (see upgrade.hold)"
+}
+
+// outdatedAdvice replaces all other advice if a member is too old to be understood. Such members
+// may be serving, so they must not be taken for a lost quorum.
+func outdatedAdvice(rows []Row) []Advice {
+	i := slices.IndexFunc(rows, func(r Row) bool { return r.cause == causeOutdated })
+	if i < 0 {
+		return nil
+	}
+	return []Advice{{Situation: NotReady, Member: rows[i].ID, Text: fmt.Sprintf("Member %d runs %v. "+
+		`See "Upgrade an older cluster" in docs/upgrades.md.`, rows[i].ID, rollout.ErrOutdated)}}
+}
+
+// lacksFormat reports whether another member uses a format level that this one does not support.
+func (r *Row) lacksFormat(rows []Row) bool {
+	const newest = int(rollout.NewestFormat)
+	usesNewest := func(other Row) bool { return other.Formats != nil && other.Formats.Used >= newest }
+	return r.Formats != nil && r.Formats.Supported < newest && slices.ContainsFunc(rows, usesNewest)
 }

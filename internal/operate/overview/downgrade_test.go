@@ -1,9 +1,12 @@
 package overview
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 func TestDowngrade(t *testing.T) {
@@ -31,5 +34,35 @@ func TestDowngrade(t *testing.T) {
 		if got := Downgrade(rows); got != test.want {
 			t.Errorf("got %q, want %q", got, test.want)
 		}
+	}
+}
+
+func TestOutdatedMembersAreNoOutage(t *testing.T) {
+	for _, outdated := range [][]int{{2}, {1, 2}, {0, 1, 2}} {
+		responses := shardedResponses(3)
+		for _, i := range outdated {
+			responses[i].Status, responses[i].Err = nil, fmt.Errorf("it runs %w", rollout.ErrOutdated)
+		}
+
+		rows := Rows(responses, 1)
+		advice := Next(responses, rows, 1)
+		if len(advice) != 1 || !strings.Contains(advice[0].Text, "Upgrade an older cluster") {
+			t.Errorf("members %v: got the advice %v", outdated, advice)
+		}
+		if err := Verdict(rows); err == nil || !strings.Contains(err.Error(), "too old") {
+			t.Errorf("members %v: got the verdict %v", outdated, err)
+		}
+	}
+}
+
+func TestMemberThatLacksTheFormatIsToldToUpgrade(t *testing.T) {
+	responses := shardedResponses(3)
+	responses[0].Status.Formats = &admin.Formats{Used: 14, Supported: 14}
+	responses[2].Status.Formats = &admin.Formats{Used: 6, Supported: 6}
+	responses[2].Status.Stop = &admin.Stop{Group: 1, Reason: "format level 14"}
+
+	advice := fmt.Sprint(Next(responses, Rows(responses, 1), 1))
+	if !strings.Contains(advice, "start it with the release of the other members") {
+		t.Errorf("got %s", advice)
 	}
 }
