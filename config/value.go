@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // value converts one key between TOML and a field of Config.
@@ -267,21 +268,4 @@ func (c choice[T]) want() string {
 
 func (c choice[T]) String() string { return quote(string(*c.field)) }
 
-// quote returns s as a basic string of TOML, whose escapes are fewer than those of Go.
-func quote(s string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, r := range s {
-		switch {
-		case r == '"' || r == '\\':
-			b.WriteByte('\\')
-			b.WriteRune(r)
-		case r < ' ' || r == 0x7f:
-			fmt.Fprintf(&b, `\u%04X`, r)
-		default:
-			b.WriteRune(r)
-		}
-	}
-	b.WriteByte('"')
-	return b.String()
-}
+func quote(s string) string { return tomlfile.Format(s) }

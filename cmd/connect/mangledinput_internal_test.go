@@ -72,12 +72,13 @@ var (
 		{"empty lines", around("\n", "\n\n"), ""},
 		{"a byte order mark", around("\ufeff", ""), ""},
 		{"UTF-16", inUTF16, ""},
-		{"indented", func(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") }, ""},
+		{"indented", indented, ""},
 	}
-	pemManglings = append(slices.Clone(fileManglings),
-		mangling{"quotes", around(`"`, `"`), ""},
-		mangling{"spaces for newlines", replacing("\n", " "), ""},
-		mangling{"escaped newlines", replacing("\n", `\n`), ""},
+	pemManglings = append(slices.Clone(fileManglings[:len(fileManglings)-1]),
+		mangling{"indented", indented, "indented"},
+		mangling{"quotes", around(`"`, `"`), "quoted"},
+		mangling{"spaces for newlines", replacing("\n", " "), "newlines"},
+		mangling{"escaped newlines", replacing("\n", `\n`), "newlines"},
 		mangling{"nothing", func(string) string { return "" }, "the file is empty"},
 		mangling{"cut off", func(s string) string { return s[:len(s)/2] }, "truncated"},
 		mangling{"commented out", around("# ", ""), " found: the PEM data"},
@@ -85,6 +86,8 @@ var (
 		mangling{"DER", func(s string) string { block, _ := pem.Decode([]byte(s)); return string(block.Bytes) }, "DER"},
 	)
 )
+
+func indented(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") }
 
 // TestMangledInput passes mangled values through every flag, variable and file. The result must equal that of the clean value, or be
 // an error that identifies the cause.

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/connectraft/connect/internal/system/input"
@@ -75,15 +74,15 @@ func (f *File) Put(e Entry) error {
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
-	text += fmt.Sprintf("\n[[user]]\nname = %q\nrole = %q\n", e.Name, e.Role)
+	text += fmt.Sprintf("\n[[user]]\nname = %s\nrole = %q\n", tomlfile.Format(e.Name), e.Role)
 	if len(e.Roles) == 0 {
 		e.Roles = nil // as Parse returns it
 	} else {
-		text += `roles = ["` + strings.Join(e.Roles, `", "`) + "\"]\n"
+		text += "roles = " + tomlfile.Format(e.Roles) + "\n"
 	}
 	for _, secret := range []struct{ key, stored string }{{"password", e.Password}, {"token", e.Token}} {
 		if secret.stored != "" {
-			text += secret.key + " = " + strconv.Quote(secret.stored) + "\n"
+			text += secret.key + " = " + tomlfile.Format(secret.stored) + "\n"
 		}
 	}
 	wanted := slices.DeleteFunc(slices.Clone(f.entries), func(old Entry) bool { return old.Name == e.Name })

@@ -14,39 +14,18 @@ import (
 )
 
 var (
-	beginLine  = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]+-----`)
-	endLine    = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
-	endOfBlock = regexp.MustCompile(`(?m)^` + endLine.String())
+	beginLine  = regexp.MustCompile(`(?m)^-----BEGIN [A-Z0-9 ]+-----\s*$`)
+	endOfBlock = regexp.MustCompile(`(?m)^-----END [A-Z0-9 ]+-----`)
 )
 
-// tidy repairs a PEM file, because package pem silently skips the blocks that it cannot read. Files that were joined without
-// a newline are always separated. Other lines are restored only if no block can be read: next to an intact block, one that
-// is indented or quoted may be a CA that the operator has disabled.
+// tidy separates files that were joined without a newline, because package pem silently skips the
+// blocks that it cannot read. It returns nothing for a quoted text, whose first block would be skipped.
 func tidy(file []byte) []byte {
-	text := input.Unquote(strings.ReplaceAll(input.Text(file), "\ufeff", ""))
-	separated := []byte(endOfBlock.ReplaceAllString(text, "$0\n"))
-	if block, _ := pem.Decode(separated); block != nil {
-		return separated
+	text := strings.ReplaceAll(input.Text(file), "\ufeff", "")
+	if input.Unquote(text) != text {
+		return nil
 	}
-	return restoreLines(text)
-}
-
-// restoreLines repairs a text that was indented for YAML, or has had its newlines replaced by spaces or by \n. A block that is
-// commented out stays so.
-func restoreLines(text string) []byte {
-	var restored bytes.Buffer
-	for line := range strings.Lines(strings.NewReplacer(`\n`, "\n", `\r`, "").Replace(text)) {
-		if strings.HasPrefix(input.Trim(line), "#") {
-			continue
-		}
-		line = endLine.ReplaceAllString(beginLine.ReplaceAllString(line, "$0\n"), "\n$0\n")
-		for part := range strings.Lines(line) {
-			if part = input.Trim(part); part != "" {
-				restored.WriteString(part + "\n")
-			}
-		}
-	}
-	return restored.Bytes()
+	return []byte(endOfBlock.ReplaceAllString(text, "$0\n"))
 }
 
 // blocks returns the blocks of a PEM file whose type ends with kind.
@@ -63,10 +42,13 @@ func blocks(file []byte, kind string) (found []*pem.Block) {
 func errNone(file []byte, kind string) error {
 	text := "no " + strings.ToLower(kind) + " found"
 	decoded, _ := base64.StdEncoding.DecodeString(input.Trim(input.Text(file)))
+	hasMarker := strings.Contains(input.Text(file), kind+"-----")
 	switch {
 	case len(bytes.TrimSpace(file)) == 0:
 		text += ": the file is empty"
-	case bytes.Contains(tidy(file), []byte(kind+"-----")):
+	case hasMarker && !beginLine.Match(tidy(file)):
+		text += ": the PEM data is quoted, indented or commented out, or has lost its newlines"
+	case hasMarker:
 		text += ": the PEM data is truncated or corrupt"
 	case beginLine.Match(decoded):
 		text += ": the PEM data has an extra layer of base64 encoding"

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Repairing malformed PEM must not restore trust in a CA that the operator has disabled and that other programs skip.
+// Separating joined files must not restore trust in a CA that the operator has disabled and that other programs skip.
 func TestParseRootsSkipsDisabledCAs(t *testing.T) {
 	a, first, _ := NewAuthority("a")
 	b, second, _ := NewAuthority("b")
@@ -19,10 +19,6 @@ func TestParseRootsSkipsDisabledCAs(t *testing.T) {
 		{"joined", strings.TrimSpace(one) + two, true},
 		{"joined with a comment", strings.TrimSpace(one) + "# the old CA\n" + two, true},
 		{"joined on Windows", "\ufeff" + strings.ReplaceAll(one+"\ufeff"+two, "\n", "\r\n"), true},
-		{"all in quotes", `"` + one + strings.TrimSpace(two) + "\"\n", true},
-		{"all indented", "  " + strings.ReplaceAll(one+two, "\n", "\n  "), true},
-		{"all in one line", escaped.Replace(one + two), true},
-		{"spaces for newlines", strings.ReplaceAll(one+two, "\n", " "), true},
 
 		{"one is indented", one + "  " + strings.ReplaceAll(two, "\n", "\n  "), false},
 		{"the first is indented", " " + two + one, false},
@@ -37,6 +33,24 @@ func TestParseRootsSkipsDisabledCAs(t *testing.T) {
 		}
 		if roots, err := ParseRoots([]byte(test.file)); err != nil || !want.Equal(roots) {
 			t.Errorf("%s: ParseRoots returned the wrong pool (want both CAs: %v), error %v", test.name, test.trustsBoth, err)
+		}
+	}
+}
+
+// In a quoted file, package pem would read every CA except the first.
+func TestParseRootsNamesTheMangling(t *testing.T) {
+	_, first, _ := NewAuthority("a")
+	_, second, _ := NewAuthority("b")
+	both := string(first.Cert) + string(second.Cert)
+	for want, files := range map[string][]string{
+		"quoted":   {`"` + strings.TrimSpace(both) + "\"\n"},
+		"indented": {"  " + strings.ReplaceAll(both, "\n", "\n  ")},
+		"newlines": {strings.ReplaceAll(both, "\n", `\n`), strings.ReplaceAll(both, "\n", " ")},
+	} {
+		for _, file := range files {
+			if _, err := ParseRoots([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%.40q: got %v, want an error with %q", file, err, want)
+			}
 		}
 	}
 }

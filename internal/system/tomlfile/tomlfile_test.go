@@ -3,6 +3,7 @@ package tomlfile
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -69,5 +70,32 @@ func TestEarlierSyntaxErrorIsNotReportedAsNesting(t *testing.T) {
 		if _, err := Decode(text); err == nil || err.Error() != want.Error() {
 			t.Errorf("got %v, want %v", err, want)
 		}
+	}
+}
+
+func TestLongNamesAreRejected(t *testing.T) {
+	long := strings.Repeat("a", maxNameBytes)
+	for _, text := range []string{
+		"[" + long + "]\nb = 1", `["` + long + ` "]`, long[:300] + "." + long[:300] + " = 1",
+		long + " = {b = 1}", long + "a = [1, 2]",
+	} {
+		_, err := Decode(text)
+		if syntax, _ := errors.AsType[toml.ParseError](err); syntax.Message != TooLong {
+			t.Errorf("%.20s...: got %v, want the error for a long name", text, err)
+		}
+	}
+
+	if _, err := Decode("# " + long + long + "\n" + long + " = '" + long + long + "'"); err != nil {
+		t.Errorf("a long comment and value: %v", err)
+	}
+}
+
+func TestFormatRoundTrips(t *testing.T) {
+	const text = "C:\\données \"\a\v\x00\x7f\n\U0001F600"
+	tree, err := Decode("a = " + Format(text) + "\nb = " + Format([]string{text, ""}) +
+		"\nc = " + Format([]string(nil)))
+	want := map[string]any{"a": text, "b": []any{text, ""}, "c": []any{}}
+	if err != nil || !reflect.DeepEqual(tree, want) {
+		t.Errorf("got %q, %v, want %q", tree, err, want)
 	}
 }
