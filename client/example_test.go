@@ -33,8 +33,11 @@ func ExampleClient_Call() {
 		fmt.Println("taken by", hold.Who)
 	case errors.Is(err, client.ErrUnknown):
 		fmt.Println("it may have been applied:", err)
-	default:
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrRefused),
+		errors.Is(err, client.ErrTooLarge), errors.Is(err, client.ErrClosed):
 		fmt.Println("not applied:", err)
+	default:
+		fmt.Println("the service returned an error:", err)
 	}
 }
 

@@ -3,7 +3,8 @@ package config
 import (
 	"net/url"
 	"regexp"
-	"strings"
+
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // HTTP configures the HTTP/JSON API for typed commands.
@@ -11,8 +12,8 @@ type HTTP struct {
 	// Origins lists the origins whose web pages may call the API (CORS), such as "https://app.example.com". Requests from all
 	// other pages are rejected.
 	Origins []string
-	// UntaggedCursors selects how a []byte paging cursor in a URL is read if its field has no connect tag. "raw" never decodes it, as
-	// in release 0.3. "base64" decodes it if it is valid base64, as in 0.4. "guess" or the empty string decides for each value.
+	// UntaggedCursors selects how a []byte paging cursor in a URL is read if its field has no connect tag. "raw" never
+	// decodes it, and "base64" decodes it if it is valid base64. With the empty string or "guess", a value that could be either is rejected.
 	UntaggedCursors string
 	// OmitCursorEvent makes a feed's stream send its starting position as a bare ID, as in release 0.5, instead of as an empty event
 	// named cursor. Set it for consumers that decode every event. Clients that ignore a bare ID may skip events when they reconnect.
@@ -62,10 +63,4 @@ func (o origins) want() string {
 
 func (o origins) String() string { return quoteList(*o.field) }
 
-func quoteList(items []string) string {
-	quoted := make([]string, len(items))
-	for i, item := range items {
-		quoted[i] = quote(item)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
-}
+func quoteList(items []string) string { return tomlfile.Format(items) }

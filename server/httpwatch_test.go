@@ -292,7 +292,9 @@ func TestHTTPWatchOnThreeNodes(t *testing.T) {
 		stream.expectEnd("CLUSTERDOWN")
 		poll().expect(503, "CLUSTERDOWN")
 		u.get("Connect-After: "+id, "Connect-Wait: 0").expect(503, "CLUSTERDOWN")
-		u.get(acceptEvents).expect(503, "CLUSTERDOWN")
+		ended := u.get(acceptEvents).expectHeader("Content-Type", "text/event-stream")
+		ended.expectEnd("CLUSTERDOWN")
+		ended.expect(200, "") // EventSource reconnects only after this status
 	})
 }
 

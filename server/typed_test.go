@@ -126,7 +126,7 @@ func TestTypedCommandsOverHTTP(t *testing.T) {
 		{"POST", "/reserve", `{"seat":"1A","who":"ann","for":"1m"}`, "", 200, `{"who":"ann","until":"`},
 		{"POST", "/reserve", `{"seat":"1A","who":"bob","for":"1m"}`, "", 409,
 			`{"error":{"code":"TAKEN","text":"somebody else holds the seat"},"answer":{"who":"ann"`},
-		{"POST", "/reserve", `{"seat":"1A","who":"bob","for":60}`, "", 400, `for = \"60\": want a duration`},
+		{"POST", "/reserve", `{"seat":"1A","who":"bob","for":60}`, "", 400, `for = 60: want a duration`},
 		{"POST", "/reserve", `{"seat":"1A"}`, "", 400, `want a seat, a name`},
 		{"POST", "/holder", `"1A"`, "", 200, `{"who":"ann"`},
 		{"GET", "/holder?seat=1A", "", "", 200, `{"who":"ann"`},

@@ -1,4 +1,4 @@
-// Products is a catalog whose structs were written for encoding/json. The tag connect:"json" keeps their JSON over HTTP:
+// Products is a catalog whose structs were written for encoding/json. They keep their JSON over HTTP:
 //
 //	go run ./cmd/connect dev --http example/products
 //	curl -d '{"id":"tea","price":4.5,"details":{"origin":"Assam"}}' http://127.0.0.1:7301/put
@@ -19,9 +19,9 @@ import (
 // Product is the argument of put, and the response of both commands.
 type Product struct {
 	Record  `connect:"json"` // flattened
-	Price   Cents            `json:"price" connect:"json"`   // custom: uses the methods of Cents
-	Details json.RawMessage  `json:"details" connect:"json"` // raw: any JSON value
-	Edits   int              `json:"-" connect:"json"`       // hidden from HTTP clients
+	Price   Cents            `json:"price"`   // uses the methods of Cents
+	Details json.RawMessage  `json:"details"` // any JSON value
+	Edits   int              `json:"-"`       // hidden from HTTP clients
 }
 
 // Record has the fields that all records share. They need no connect tags, because Product tags the whole struct.

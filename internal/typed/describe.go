@@ -10,9 +10,6 @@ import (
 // Response describes the type of the command's response.
 func (d *Declaration) Response() *value.Type { return d.response }
 
-// HTTPResponse is like Response, for HTTP clients.
-func (d *Declaration) HTTPResponse() *value.Type { return d.httpResponse }
-
 // Describe formats an encoded command as its name followed by its arguments in JSON.
 func (d *Declaration) Describe(command []byte) string {
 	_, args, err := Split(command)

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/connectraft/connect/internal/value"
 )
 
 // page takes 64 KiB, so 256 of them exhaust the base memory budget of an input.
@@ -49,7 +47,7 @@ func TestItemsShareOneMemoryBudget(t *testing.T) {
 			},
 			"a query": func(v reflect.Value) error {
 				items := slices.Repeat([]string{"{}"}, count/2)
-				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, nil, value.CursorRule{}, v)
+				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, nil, "", v)
 			},
 		} {
 			err := parse(reflect.ValueOf(new(args)).Elem())

@@ -8,7 +8,7 @@ import (
 )
 
 // Bytes are base64 in JSON, but raw in a query string. A query parameter is base64 if its name ends in base64Suffix, or if its
-// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so a CursorRule decides.
+// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so a value that could be either is rejected.
 const base64Suffix = ":base64"
 
 // The values of the struct tag connect that select the form of a []byte field in a query string.
@@ -17,37 +17,7 @@ const (
 	Base64Tag = "base64"
 )
 
-var (
-	cursorName = regexp.MustCompile(`(?i)cursor|page|next|from|start|after|before`)
-	plainWord  = regexp.MustCompile(`^[A-Z]?[a-z0-9/]+$`)
-	plainKey   = regexp.MustCompile(`^[\pL\pN _:./@-]+$`)
-)
-
-// CursorRule selects how paging cursors without a tag are read.
-type CursorRule struct {
-	// Form is RawTag to decode no cursor, or Base64Tag to decode each that is valid base64. With any other value, looksRaw guesses.
-	Form string
-	// OnGuess, if set, is called for each guess. field is empty if the arguments are not a struct.
-	OnGuess func(field string)
-}
-
-// decode returns the bytes of a cursor.
-func (r CursorRule) decode(field, text string) []byte {
-	decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
-	switch {
-	case err != nil, text == "", r.Form == RawTag:
-		return []byte(text)
-	case r.Form == Base64Tag:
-		return decoded
-	}
-	if r.OnGuess != nil {
-		r.OnGuess(field)
-	}
-	if looksRaw(text, decoded) {
-		return []byte(text)
-	}
-	return decoded
-}
+var cursorName = regexp.MustCompile(`(?i)cursor|page|next|from|start|after|before`)
 
 // IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
 func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
@@ -60,10 +30,18 @@ func isCursor(name string, response *Type) bool {
 	return IsCursorName(name) && response.containsKind(map[*Type]bool{}, kindBytes)
 }
 
-// looksRaw reports whether valid base64 is more likely a word, such as "user", than a cursor. Base64 usually has padding or
-// capitals after its first character. Without them, it is a cursor only if it decodes to a readable key, as "cmlv" does to "rio".
-func looksRaw(text string, decoded []byte) bool {
-	return plainWord.MatchString(text) && !plainKey.Match(decoded)
+// decodeCursor returns the bytes of a cursor whose field has no tag.
+func decodeCursor(key, text, cursorTag string) ([]byte, error) {
+	decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
+	switch {
+	case err != nil, text == "", cursorTag == RawTag:
+		return []byte(text), nil
+	case cursorTag == Base64Tag:
+		return decoded, nil
+	}
+	return nil, fmt.Errorf(`%s = %q could be raw text or base64: send base64 as %[1]s:base64, or tag `+
+		`the field connect:"base64" or connect:"raw", or set http.untagged_cursors`,
+		sanitize(key), excerpt(text))
 }
 
 // argType returns the type that parseRest decodes from each argument.
@@ -78,7 +56,7 @@ func (t *Type) argType() *Type {
 }
 
 // queryArg converts one value of the query parameter key to the form that parseArg reads.
-func (f *field) queryArg(key, text string, response *Type, rule CursorRule) ([]byte, error) {
+func (f *field) queryArg(key, text string, response *Type, cursorTag string) ([]byte, error) {
 	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
 	case t.kind != kindBytes && hasSuffix:
@@ -90,7 +68,7 @@ func (f *field) queryArg(key, text string, response *Type, rule CursorRule) ([]b
 		}
 		return decoded, nil
 	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
-		return rule.decode(f.name, text), nil
+		return decodeCursor(key, text, cursorTag)
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
 		return appendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}

@@ -29,24 +29,21 @@ func TestBytesInAQueryString(t *testing.T) {
 		want     args
 		wantErr  string
 	}{
-		{query: "from=dHdv", response: page{}, want: args{From: []byte("two")}},
-		{query: "from=+/8=", response: page{}, want: args{From: []byte{0xfb, 0xff}}},
-		{query: "cursors=YQ==&cursors=Yg==", response: page{}, want: args{Cursors: []*[]byte{{'a'}, {'b'}}}},
+		{query: "from:base64=+/8=", response: page{}, want: args{From: []byte{0xfb, 0xff}}},
+		{query: "cursors:base64=YQ==&cursors:base64=Yg==", response: page{}, want: args{Cursors: []*[]byte{{'a'}, {'b'}}}},
 		{query: "key:base64=dHdv", response: 0, want: args{Key: []byte("two")}},
 		{query: "link=dHdv", response: 0, want: args{Link: &url.URL{Path: "two"}}},
 
-		{query: "from=cmlv", response: page{}, want: args{From: []byte("rio")}},
-		{query: "from=5pel", response: page{}, want: args{From: []byte("日")}},
-		{query: "from=AAAB", response: page{}, want: args{From: []byte{0, 0, 1}}},
+		{query: "from=dHdv", response: page{}, wantErr: `connect:"base64"`},
+		{query: "from=user", response: page{}, wantErr: `from = "user" could be raw text or base64`},
+		{query: "cursors=two&cursors=+/8=", response: page{}, wantErr: "cursors:base64"},
 
-		// A tag disables the heuristic.
+		// A tag selects the form.
 		{query: "token=user&start=dHdv", response: page{}, want: args{Token: []byte{0xba, 0xc7, 0xab}, Start: []byte("dHdv")}},
 		{query: "start:base64=dHdv", response: page{}, want: args{Start: []byte("two")}},
 		{query: "token=two", response: 0, wantErr: "want base64"},
 
-		// Queries of earlier releases.
-		{query: "from=user&cursors=Rome&cursors=file&cursors=user/123", response: page{},
-			want: args{From: []byte("user"), Cursors: []*[]byte{new([]byte("Rome")), new([]byte("file")), new([]byte("user/123"))}}},
+		// These have only one reading.
 		{query: "from=two&key=user&after=dHdv", response: page{}, want: args{From: []byte("two"), Key: []byte("user"), After: "dHdv"}},
 		{query: "from=user", response: 0, want: args{From: []byte("user")}},
 		{query: `link="dHdv"`, response: 0, want: args{Link: &url.URL{Path: "two"}}},
@@ -57,7 +54,7 @@ func TestBytesInAQueryString(t *testing.T) {
 	} {
 		fields, _ := url.ParseQuery(c.query)
 		var got args
-		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), value.CursorRule{}, reflect.ValueOf(&got).Elem())
+		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), "", reflect.ValueOf(&got).Elem())
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("%s: got error %v, want %q", c.query, err, c.wantErr)
@@ -76,29 +73,24 @@ func TestCursorRules(t *testing.T) {
 		Next  []byte `connect:"base64"`
 	}
 	fields, _ := url.ParseQuery("from=user&from=dHdv&from=one&from=&key=dHdv&start=dHdv&next=dHdv")
-	for form, want := range map[string]struct {
-		from, parameter string
-		guesses         int
-	}{
-		"raw":    {"user,dHdv,one,", "from:base64", 0},
-		"base64": {"\xba\xc7\xab,two,one,", "from", 0},
-		"guess":  {"user,two,one,", "from:base64", 2},
+	for rule, want := range map[string]struct{ from, parameter string }{
+		"raw":    {"user,dHdv,one,", "from:base64"},
+		"base64": {"\xba\xc7\xab,two,one,", "from"},
 	} {
 		var got args
-		guesses, of := 0, typeOf(t, got)
-		rule := value.CursorRule{Form: form, OnGuess: func(string) { guesses++ }}
+		of := typeOf(t, got)
 		if err := of.ParseFields(fields, of, rule, reflect.ValueOf(&got).Elem()); err != nil {
 			t.Fatal(err)
 		}
-		if from := string(bytes.Join(got.From, []byte(","))); from != want.from || guesses != want.guesses {
-			t.Errorf("%s: got %q after %d guesses, want %+v", form, from, guesses, want)
+		if from := string(bytes.Join(got.From, []byte(","))); from != want.from {
+			t.Errorf("%s: got %q, want %q", rule, from, want.from)
 		}
 		if string(got.Key) != "dHdv" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
-			t.Errorf("%s: the rule affects other fields: %q", form, got)
+			t.Errorf("%s: the rule affects other fields: %q", rule, got)
 		}
 		for i, name := range []string{want.parameter, "key:base64", "start:base64", "next"} {
 			if got := value.NewSchemas().Parameters(of, of, rule)[i]["name"]; got != name {
-				t.Errorf("%s: got the OpenAPI parameter %q, want %q", form, got, name)
+				t.Errorf("%s: got the OpenAPI parameter %q, want %q", rule, got, name)
 			}
 		}
 	}

@@ -285,20 +285,24 @@ func TestJSON(t *testing.T) {
 		t.Errorf("string with escapes = %q, %v", r.Seat, err)
 	}
 	for src, want := range map[string]string{
-		`{"seat":1}`:                 `seat = "1": want string`,
+		`{"seat":1}`:                 `seat = 1: want string`,
 		`{"seats":"1A"}`:             `unknown field seats: want seat, who, for, count, tags`,
-		`{"tags":["a",{}]}`:          `tags[1] = "{}": want string`,
-		`{"count":1.5}`:              `count = "1.5": want an integer (int)`,
+		`{"tags":["a",{}]}`:          `tags[1] = {}: want string`,
+		`{"count":1.5}`:              `count = 1.5: want an integer (int)`,
 		`{"seat":"1A"} {"seat":"2"}`: `unexpected data after the value`,
-		`[]`:                         `the arguments = "[]": want an object with seat, who, for, count, tags`,
+		`[]`:                         `the arguments = []: want an object with seat, who, for, count, tags`,
 		`{"seat":"1A","seat":"2B"}`:  `seat is specified 2 times: want one value`,
 		`{"seat":"1A","Seat":"2B"}`:  `seat is specified 2 times: want one value`,
 		"{\"seat\":\"\xff\"}":        `invalid JSON: want UTF-8`,
 		`{"seat":"\ud83d"}`:          `invalid JSON: want UTF-8`,
 		`{"seat":"\ud83d\u0041"}`:    `invalid JSON: want UTF-8`,
 		`{"seat":"\\\ude00\ud83d"}`:  `invalid JSON: want UTF-8`,
-		`{"seat":{"b":[1],"a":{}}}`:  `seat = "{\"b\":[1],\"a\":{}}": want string`,
-		`{"seat":"1A"`:               `invalid JSON: `,
+		`{"seat":{"b":[1],"a":{}}}`:  `seat = {"b":[1],"a":{}}: want string`,
+		`{"seat":"1A"`:               `invalid JSON at line 1, column 12: `,
+		"{\"seat\":\"1A\",\n\"who\":\"é\" \"for\":1}": `invalid JSON at line 2, column 11: `,
+		`{"tags":["a",tru]}`:                          `invalid JSON at line 1, column 17: `,
+		`{"who":null}`:                                `who = null: want string`,
+		`{"count":"null"}`:                            `count = "null": want an integer`,
 	} {
 		r = reserve{}
 		if err := of.ParseJSON([]byte(src), v); err == nil || !strings.Contains(err.Error(), want) {
@@ -334,14 +338,14 @@ func TestJSONTypeErrors(t *testing.T) {
 		into      any
 		src, want string
 	}{
-		{new(int), `1.5`, `the arguments = "1.5": want an integer (int)`},
+		{new(int), `1.5`, `the arguments = 1.5: want an integer (int)`},
 		{new([]byte), `"?"`, `the arguments = "?": want base64`},
-		{new([]byte), `{"a":1}`, `the arguments = "{\"a\":1}": want base64`},
-		{new(struct{ Data json.RawMessage }), `{"data":5}`, `data = "5": want base64`},
-		{new(struct{}), `5`, `the arguments = "5": want an object with no fields`},
-		{new(struct{ From netip.Addr }), `{"from":5}`, `from = "5": want string`},
-		{new(struct{ Level slog.Level }), `{"level":5}`, `level = "5": want string`},
-		{new(struct{ Page url.URL }), `{"page":5}`, `page = "5": want base64`},
+		{new([]byte), `{"a":1}`, `the arguments = {"a":1}: want base64`},
+		{new(struct{ Data json.RawMessage }), `{"data":5}`, `data = 5: want base64`},
+		{new(struct{}), `5`, `the arguments = 5: want an object with no fields`},
+		{new(struct{ From netip.Addr }), `{"from":5}`, `from = 5: want string`},
+		{new(struct{ Level slog.Level }), `{"level":5}`, `level = 5: want string`},
+		{new(struct{ Page url.URL }), `{"page":5}`, `page = 5: want base64`},
 	} {
 		v := reflect.ValueOf(test.into).Elem()
 		if err := typeOf(t, v.Interface()).ParseJSON([]byte(test.src), v); err == nil || err.Error() != test.want {
@@ -370,7 +374,7 @@ func TestUnknownFieldNamesAreSanitized(t *testing.T) {
 		if err := typeOf(t, v.Interface()).ParseJSON(src, v); err == nil || err.Error() != test.want {
 			t.Errorf("JSON: %v, want %s", err, test.want)
 		}
-		if err := typeOf(t, v.Interface()).ParseFields(map[string][]string{test.key: {"1"}}, nil, value.CursorRule{}, v); err == nil ||
+		if err := typeOf(t, v.Interface()).ParseFields(map[string][]string{test.key: {"1"}}, nil, "", v); err == nil ||
 			err.Error() != test.want {
 			t.Errorf("a query: %v, want %s", err, test.want)
 		}
@@ -406,7 +410,7 @@ func TestParseFields(t *testing.T) {
 		{&seat, map[string][]string{"seat": {"1A"}, "who": {"ann"}}, "2 values: want one"},
 	} {
 		v := reflect.ValueOf(test.into).Elem()
-		err := typeOf(t, v.Interface()).ParseFields(test.fields, nil, value.CursorRule{}, v)
+		err := typeOf(t, v.Interface()).ParseFields(test.fields, nil, "", v)
 		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%v: %v, want %q", test.fields, err, test.want)
 		}

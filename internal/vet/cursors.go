@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// checkCursors reports the arguments of a read for which the HTTP port has to guess whether a URL contains base64.
+// checkCursors reports the arguments of a read for which the HTTP port cannot tell whether a URL contains base64.
 func (p *program) checkCursors(declaration ast.Node, args, response types.Type) {
 	fields, ok := args.Underlying().(*types.Struct)
 	if !ok || !hasBytes(response, true, map[types.Type]bool{}) {
@@ -21,7 +21,7 @@ func (p *program) checkCursors(declaration ast.Node, args, response types.Type) 
 		jsonName, _, _ := strings.Cut(tag.Get("json"), ",")
 		isCursor := value.IsCursorName(cmp.Or(jsonName, f.Name())) && hasBytes(f.Type(), false, map[types.Type]bool{})
 		if isCursor && !value.IsURLTag(tag.Get("connect")) {
-			p.advise(declaration, "the HTTP port has to guess whether the argument "+f.Name()+" is raw or base64 in a URL",
+			p.advise(declaration, "the HTTP port rejects values of the argument "+f.Name()+" that could be raw or base64 in a URL",
 				`Tag the field connect:"base64" if clients send back a value from a response, or connect:"raw" if they send text.`)
 		}
 	}

@@ -26,7 +26,7 @@ const recordFormat = 1
 // Record describes the types stored in a data directory. It does not change while a node runs.
 type Record struct {
 	Format  int    `json:"format"`
-	Program string `json:"program"` // digest of the last binary's types
+	Program string `json:"program"` // digest of the last binary's types; see also obeysJSON
 	// Types holds the last binary's types, plus removed fields and commands that may still occur in stored values.
 	Types
 	// Dropped holds the initial values of state fields that existed in earlier binaries but not in the last one.
@@ -48,7 +48,7 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		fallthrough
 	case before == nil:
 		before = &Record{Types: *binary, Since: data.lastIndexes()}
-	case before.Program == binary.Digest():
+	case before.Program == binary.Digest()+obeysJSON:
 		return before, nil
 	}
 	c := newCheck(before, binary)

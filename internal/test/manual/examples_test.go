@@ -34,7 +34,7 @@ func typedExamples(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-// Package proctest fails a test whose node logs a state warning, such as that of ignored JSON tags.
+// Package proctest fails a test whose node logs a state warning.
 func TestNoExampleWarnsAtStartup(t *testing.T) {
 	proctest.Long(t) // it links every example
 	t.Parallel()

@@ -116,13 +116,15 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 			"description": "Set to true if the error describes only this attempt, because a key does not store it."}}
 	}
 
-	args, _ := d.ClientArgs().HTTPForm(value.Input) // Declare has checked it
+	args, _ := d.ClientArgs().HTTPForm(value.Input) // the node has checked it at startup
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
-		parameters = append(parameters, schemas.Parameters(args, d.Response(), a.cursorRule(d))...)
+		cursorTag := a.backend.Config.HTTP.UntaggedCursors
+		parameters = append(parameters, schemas.Parameters(args, d.Response(), cursorTag)...)
 	} else {
 		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(args))
+		operation["requestBody"].(object)["required"] = d.NeedsBody()
 	}
 	if d.Role != "" && a.backend.Auth != nil {
 		operation["description"] = "Requires the role " + d.Role + "."
