@@ -41,12 +41,10 @@ type (
 	defaultOrder struct {
 		Count int8 `json:"count,omitempty"`
 	}
-	digit uint8
 )
 
 func (maskedCard) MarshalText() ([]byte, error)   { return []byte("***"), nil }
 func (u maskedUser) MarshalJSON() ([]byte, error) { return json.Marshal([]string{"masked", u.Name}) }
-func (l digit) MarshalJSON() ([]byte, error)      { return json.Marshal(int(l)) }
 
 func (e *lowerEmail) UnmarshalText(text []byte) error {
 	*e = lowerEmail(strings.ToLower(string(text)))
@@ -58,6 +56,12 @@ func (o *defaultOrder) UnmarshalJSON(text []byte) error {
 	o.Count = 1
 	return json.Unmarshal(text, (*fields)(o))
 }
+
+// digit is a byte with methods, so a slice of it is no base64.
+type digit uint8
+
+func (d digit) MarshalJSON() ([]byte, error)     { return json.Marshal(int(d)) }
+func (d *digit) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, (*uint8)(d)) }
 
 // secret must never occur in a response.
 type secret string
@@ -128,7 +132,7 @@ func fillSmall(r *rand.Rand, v reflect.Value) {
 
 var maskedUserJSON = regexp.MustCompile(`\["masked",("([^"\\]|\\.)*")\]`)
 
-var scalarMember = regexp.MustCompile(`"\w+":("\w*"|[-\d.]+|null|true|false)`)
+var scalarMember = regexp.MustCompile(`"\w+":("[\w-]*"|[-\d.]+|null|true|false)`)
 
 // mutateJSON replaces one member of a document with another value, or adds a hidden field.
 func mutateJSON(r *rand.Rand, text string) string {
