@@ -107,8 +107,8 @@ func TestMemoryFullMemberRejectsWritesOnEveryPort(t *testing.T) {
 			t.Errorf("%s writes were applied, want the 9 that free memory: %v", count, err)
 		}
 		web := newWebUser(t, nodes[1], nil)
-		web.postKeyed("/grow", "k", "").expect(503, "MEMORYFULL")
-		web.postKeyed("/free", "k", "").expect(200, "0010")
+		web.postKeyed("/grow", "k", "{}").expect(503, "MEMORYFULL")
+		web.postKeyed("/free", "k", "{}").expect(200, "0010")
 
 		closeServer(t, nodes[2])
 		await(t, "a member that is down does not count", func() bool {
