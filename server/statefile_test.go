@@ -19,7 +19,6 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
