@@ -45,6 +45,12 @@ func TestLogBackupLagsOnlyIfTheSourceIsFarBehind(t *testing.T) {
 			servers = append(servers, serveWith(t, cfg, service, server.Options{}))
 		}
 		awaitRegistered(t, configs[0])
+		// After its first snapshot, a member no longer waits for the turn of a slow one.
+		for _, s := range servers {
+			if _, err := s.Node().Group(1).Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
 		settle()
 		leader := int(servers[0].Node().Group(1).Leader() - 1)
 		source := (leader + 1) % len(servers)

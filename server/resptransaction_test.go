@@ -191,10 +191,11 @@ func TestWatchWithoutVersions(t *testing.T) {
 	t.Parallel()
 	_, cfg := open(t, counterService, "")
 	c, other := dial(t, cfg), dial(t, cfg)
-	c.expect("watch n\r\nget\r\nmulti\r\nincr\r\nexec\r\n", "+OK", ":0", "+OK", "+QUEUED", "*1", ":1")
-	c.expect("watch n\r\nget\r\n", "+OK", ":1")
-	other.expect("incr\r\n", ":2")
-	c.expect("multi\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", "*-1", ":2")
+	c.expect("incr\r\n", ":1") // follows the entries of a new group, which would abort a transaction too
+	c.expect("watch n\r\nget\r\nmulti\r\nincr\r\nexec\r\n", "+OK", ":1", "+OK", "+QUEUED", "*1", ":2")
+	c.expect("watch n\r\nget\r\n", "+OK", ":2")
+	other.expect("incr\r\n", ":3")
+	c.expect("multi\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", "*-1", ":3")
 }
 
 // TestTransactionsOfTypedCommands has typed commands, whose state is in memory and on disk.

@@ -179,7 +179,7 @@ func TestChangedArgumentsAreRejectedWhileInLog(t *testing.T) {
 		d.runs(racks[rack, putArgs](), snapshotted)
 		d.rejects(racks[rack, putSwapped]()) // the newest snapshot may turn out to be corrupt
 		d.runs(racks[rack, putArgs](), snapshotted)
-		d.runs(racks[rack, putSwapped](), putOne)
+		d.runs(racks[rack, putSwapped](), sent(ignored[rack, putSwapped]("put"), putSwapped{"red", "color"}))
 		d.rejects(racks[rack, putArgs](), "Value was field 1 and is now field 2")
 		d.must(os.Remove(d.record()))
 		d.runs(racks[rack, putArgs]())
