@@ -369,8 +369,10 @@ func TestBadInputEndsItsConnectionOnly(t *testing.T) {
 		{"no array", "*1\r\nincr\r\n", "-ERR Protocol error: expected '$', got 'i'"},
 		{"endless line", strings.Repeat("x", 70_000),
 			"-ERR Protocol error: too big inline request"},
-		{"browser", "POST / HTTP/1.1\r\nHost: x\r\n\r\nincr\r\n", "-ERR unknown command 'POST', " +
-			"with args beginning with: '/' 'HTTP/1.1' "},
+		{"browser", "POST / HTTP/1.1\r\nHost: x\r\n\r\nincr\r\n",
+			"-ERR Protocol error: this port does not serve HTTP"},
+		{"browser, with a method that is a command", "ECHO /a HTTP/1.1\r\n\r\nincr\r\n",
+			"-ERR Protocol error: this port does not serve HTTP"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -71,7 +71,7 @@ func (c *connection) handleBuiltin(argv [][]byte) {
 	b := c.builtins.find(argv[0])
 	switch {
 	case b == nil:
-		c.rejectUnknown(argv)
+		c.pipeline.refuse(commands.Unknown(argv[0], argv[1:]))
 	case !b.Accepts(len(argv)):
 		c.pipeline.refuse(commands.WrongArity(b.Name))
 	default:
@@ -82,15 +82,6 @@ func (c *connection) handleBuiltin(argv [][]byte) {
 		c.lastCommand = &b.Spec
 		c.pipeline.reply(b.handle(c, nil, argv))
 	}
-}
-
-func (c *connection) rejectUnknown(argv [][]byte) {
-	// A web page can make a browser send an HTTP request with commands in its body. No Redis client sends these names, so close the
-	// connection before reaching the body.
-	if name := strings.ToLower(string(argv[0])); name == "post" || name == "host:" {
-		c.closing = true
-	}
-	c.pipeline.refuse(commands.Unknown(argv[0], argv[1:]))
 }
 
 func handlePing(c *connection, dst []byte, argv [][]byte) []byte {

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"errors"
 	"time"
 
@@ -25,6 +26,7 @@ type connection struct {
 	in          *socket.Buffer
 	parser      resp.Parser
 	hasDeadline bool // reading has a deadline
+	hasCommand  bool // the client has sent its first command
 
 	pipeline      pipeline
 	transaction   transaction
@@ -167,8 +169,11 @@ func (c *connection) answerBatch() {
 		switch {
 		case err != nil:
 			c.refuseSkipped(err)
+		case !c.hasCommand && isHTTPRequest(c.in.Unread(), words):
+			c.closeWithError(errHTTP)
 		case len(words) > 0:
 			count++
+			c.hasCommand = true
 			keeps := c.client.caching == cachingNext && !is(words[0], "client") // as in Redis, CLIENT is not the next command
 			if c.dispatch(words); keeps {
 				c.invalidate()
@@ -179,6 +184,16 @@ func (c *connection) answerBatch() {
 	c.backend.Metrics.Processed.Add(count)
 	c.parser.Forget()
 	c.pipeline.awaitReplies()
+}
+
+const errHTTP = resp.ProtocolError("this port does not serve HTTP")
+
+// isHTTPRequest reports whether the words at the start of input are an HTTP request line. Any web
+// page can make a browser send one, followed by commands in the body.
+func isHTTPRequest(input []byte, words [][]byte) bool {
+	isInline := input[0] != '*'
+	return isInline && len(words) == 3 && bytes.HasPrefix(words[1], []byte("/")) &&
+		bytes.HasPrefix(words[2], []byte("HTTP/"))
 }
 
 // refuseSkipped answers a command that the parser has skipped.

@@ -86,7 +86,7 @@ func (c *connection) handleInSubscribedMode(argv [][]byte) {
 		}
 	}
 	if spec == nil {
-		c.rejectUnknown(argv)
+		c.pipeline.refuse(commands.Unknown(argv[0], argv[1:]))
 		return
 	}
 	c.pipeline.refuse(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "+
