@@ -41,6 +41,7 @@ func TestUsers(t *testing.T) {
 		{"user add web --role writer", "hunter2", 2, "", `--role "writer": want read, write, admin or tenant`},
 		{"user add w:b --role write", "hunter2", 2, "", "1 to 64 characters"},
 		{"user add web --role write", "\n", 1, "", "the password is empty"},
+		{"user add web --role write", "${PASSWORD}\n", 1, "", "unexpanded variable"},
 		{"user add web --role write", "hunter2\n", 0, "web has the role write\n", "every member needs"},
 		{"user add web --role write", "hunter2\n", 1, "", "use connect user set"},
 		{"user add ops --role admin --token-file token", "", 0, "ops has the role admin\n", ""},
