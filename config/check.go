@@ -199,12 +199,8 @@ func (l *loader) checkHost(path, key, address, example string) {
 // checkPublic refuses a listen address beyond loopback, unless listen.public is true.
 func (l *loader) checkPublic(path, address, example string) {
 	public, there := l.good["listen.public"]
-	if l.config.Listen.Public || there && !public {
-		return
-	}
-	host, _, err := net.SplitHostPort(address)
-	ip, notIP := netip.ParseAddr(host)
-	if err != nil || notIP == nil && ip.Unmap().IsLoopback() || strings.EqualFold(host, "localhost") {
+	isMalformed := there && !public
+	if l.config.Listen.Public || isMalformed || !isPublic(address) {
 		return
 	}
 	l.report(path, "not a loopback address, but public is false in [listen]",

@@ -282,7 +282,10 @@ func TestAnAddressOfAnotherMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said bytes.Buffer
-	p := startProgram(t, path, nil, &said, "CONNECT_START_WAIT=0")
+	if code := startProgram(t, path, nil, &said).end(waitMax); code != 2 || !strings.Contains(said.String(), "is open") {
+		t.Errorf("exit code %d, want 2 and the open ports in %s", code, &said)
+	}
+	p := startProgram(t, path, nil, &said, "CONNECT_START_WAIT=0", "CONNECT_LISTEN_INSECURE=true")
 	if code := p.end(waitMax); code != 1 || !strings.Contains(said.String(), "listen_admin") {
 		t.Errorf("exit code %d, want 1 and the key that helps in %s", code, &said)
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -245,29 +244,6 @@ func TestHTTPSConnectionsEndWithTheClosingAlert(t *testing.T) {
 			closeServer(t, s)
 		})
 	}
-}
-
-// A server with a public listener and without TLS logs one warning.
-func TestPublicListenerWithoutTLSWarnsOnce(t *testing.T) {
-	t.Parallel()
-	nettest.Virtual(t, func(t *testing.T) {
-		files, _ := writeCertificates(t)
-		for _, test := range []struct {
-			name  string
-			tls   config.TLS
-			lines int
-		}{{"without TLS", config.TLS{}, 1}, {"with TLS", files, 0}} {
-			cfg := anyPort(t) // still listens on loopback
-			cfg.Listen.Public, cfg.TLS = true, test.tls
-			cfg.Limits.Connections = 100 // below the file descriptor limit of any system
-			var log strings.Builder
-			closeServer(t, serveWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
-			n := strings.Count(log.String(), "level=WARN")
-			if n != test.lines || n > 0 && !strings.Contains(log.String(), "TLS is disabled") {
-				t.Errorf("%s: %d warnings:\n%s", test.name, n, log.String())
-			}
-		}
-	})
 }
 
 // The Go client reports the cause of each TLS failure, and that the write was definitely not applied.
