@@ -28,9 +28,20 @@ func TestWarningsNameMembersWithDifferentUsers(t *testing.T) {
 		for _, w := range overview.Warnings(rows) {
 			got = append(got, overview.IDs(w.Members))
 		}
-		if err := overview.Verdict(rows); !slices.Equal(got, test.want) || err != nil {
-			t.Errorf("%s: warnings for %q and verdict %v, want %q and no verdict", name, got, err, test.want)
+		if err := overview.Verdict(rows); !slices.Equal(got, test.want) || (err != nil) != (got != nil) {
+			t.Errorf("%s: warnings for %q and verdict %v, want %q, and a verdict with them", name, got, err, test.want)
 		}
+		if err := overview.Verdict(overview.IgnoreDegraded(rows)); err != nil {
+			t.Errorf("%s: --wait would wait for: %v", name, err)
+		}
+	}
+}
+
+func TestUnusableUsersFileIsUnhealthy(t *testing.T) {
+	responses := three()
+	responses[1].Status.UsersRejected = true
+	if overview.Verdict(overview.Rows(responses, 1)) == nil {
+		t.Error("the cluster is healthy")
 	}
 }
 

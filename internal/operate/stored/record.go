@@ -107,7 +107,7 @@ func Read(dir string) (*Record, error) {
 	}
 	r := new(Record)
 	line, _, _ := bytes.Cut(content, []byte("\n"))
-	if !bytes.Equal(content, withChecksum(line)) {
+	if !bytes.Equal(content, WithChecksum(line)) {
 		return nil, fmt.Errorf("%s is corrupted: checksum mismatch", path)
 	}
 	if json.Unmarshal(line, r) != nil || r.Format != recordFormat || r.validate() != nil {
@@ -116,7 +116,8 @@ func Read(dir string) (*Record, error) {
 	return r, nil
 }
 
-func withChecksum(line []byte) []byte {
+// WithChecksum returns the content of a file that stores line, followed by a line with its CRC-32.
+func WithChecksum(line []byte) []byte {
 	return fmt.Appendf(nil, "%s\n%08x\n", line, crc32.ChecksumIEEE(line))
 }
 
@@ -125,5 +126,5 @@ func (r *Record) write(path string) error {
 	if err != nil {
 		return err
 	}
-	return vfs.ReplaceFile(vfs.OS{}, path, withChecksum(line))
+	return vfs.ReplaceFile(vfs.OS{}, path, WithChecksum(line))
 }

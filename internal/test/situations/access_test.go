@@ -64,7 +64,7 @@ func accessRows() []row {
 					d.must(conn.Close())
 				}
 			}},
-		{situation: overview.UsersRejected, secure: true, advice: "still accepts tokens and passwords revoked",
+		{situation: overview.UsersRejected, secure: true, advice: "may still accept revoked tokens",
 			cause: func(d *drill) {
 				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))
 				for _, member := range []string{"Member 1", "Member 2", "Member 3"} {
