@@ -5,13 +5,25 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/vfs"
 )
+
+// securitySteps follows a cluster file that listens beyond loopback. Its argument is the file.
+const securitySteps = `The nodes listen beyond loopback, so they start only with TLS and users. To enable both:
+
+  connect cert --config %[1]s >> %[1]s
+  connect user add ops --role admin --token-file ops.token
+  printf '\n[access]\nusers = "users.toml"\n' >> %[1]s
+
+If only trusted programs can reach the nodes, you can set insecure = true under [listen] instead.
+`
 
 func newInit() *cobra.Command {
 	var cluster, file, data string
@@ -19,6 +31,7 @@ func newInit() *cobra.Command {
 	command := &cobra.Command{Use: "init HOST...", Short: "Generate a cluster file for the given hosts",
 		Long: `Generate a cluster file with one node per HOST, which is a name or an IP address. If a host is repeated,
 its nodes get different ports. Copy the file to every host.
+Unless all hosts are loopback addresses, the nodes need TLS and users, and the command prints how to enable them.
 Each run generates a new cluster ID. For another cluster, such as staging, run the command again instead of copying the file.
 
 Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
@@ -48,6 +61,9 @@ Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "wrote %s with %d nodes; start each with -config %s %s\n",
 				file, len(hosts), file, nodeFlags)
+			if err == nil && strings.Contains(text, "\n[listen]\n") {
+				_, err = fmt.Fprintf(c.OutOrStdout(), securitySteps, overview.ShellQuote(file))
+			}
 			return err
 		}}
 	command.Flags().StringVar(&cluster, "cluster", "",

@@ -54,6 +54,9 @@ func TestInit(t *testing.T) {
 		if want := "-id N -data data/N"; !strings.Contains(stdout, want) { // nodes on one machine cannot share a directory
 			t.Errorf("%v: got %q, want %q in it", test.hosts, stdout, want)
 		}
+		if strings.Contains(stdout, "connect cert --config cluster.toml") != test.isPublic {
+			t.Errorf("%v: got %q, want the steps for TLS and users only beyond loopback", test.hosts, stdout)
+		}
 		c, err := config.Load(filepath.Join(dir, "cluster.toml"), config.Overrides{})
 		if err != nil {
 			t.Fatal(err)

@@ -28,6 +28,10 @@ storage:
 # Serves typed commands as JSON on port 7301. RESP services do not support it.
 http: false
 
+# The chart requires tls.secret, and users.secret or config.tls.clients=mutual. With insecure, anyone who can reach a port that
+# lacks them can read and change everything. Set it only if a NetworkPolicy or a service mesh protects the pods.
+insecure: false
+
 tls:
   # A Secret with the files of connect cert, except ca.key.
   secret: ""

@@ -78,7 +78,7 @@ func runIsolated(t *testing.T) {
 }
 
 func (c *cluster) testInvalidValues(t *testing.T) {
-	c.run(t, `helm lint --strict "$CHART" --set image=x`)
+	c.run(t, `helm lint --strict "$CHART" --set image=x,insecure=true`)
 	for values, reason := range map[string]string{
 		"image=":                               "image",
 		"replica=5":                            "replica",
@@ -90,14 +90,17 @@ func (c *cluster) testInvalidValues(t *testing.T) {
 		"backup.url=s3://bucket":               "requires backup.enabled",
 		"backup.enabled=true,backup.url=/data": "must be below /data/",
 		"config.access.oidc.audience=x":        "requires users.secret",
+		"insecure=false":                       "would be open",
+		"insecure=false,tls.secret=x":          "would be open",
+		"insecure=false,users.secret=x":        "would be open",
 		"config.shards.count=4":                "which the chart sets",
 	} {
-		c.rejects(t, `helm install bad "$CHART" --set image=x --set `+values, reason)
+		c.rejects(t, `helm install bad "$CHART" --set image=x,insecure=true --set `+values, reason)
 	}
 }
 
 func (c *cluster) testNestedConfig(t *testing.T) {
-	c.run(t, `helm template nested "$CHART" -s templates/configmap.yaml --set image=x,users.secret=x --set-json 'config.access.oidc={
+	c.run(t, `helm template nested "$CHART" -s templates/configmap.yaml --set image=x,tls.secret=x,users.secret=x --set-json 'config.access.oidc={
 		"issuer": "https://id.example.com", "audience": "x", "user_claim": "sub", "roles_claim": "groups", "roles": {"R&D.ops": ["admin"]}}' |
 		kubectl create --dry-run=server -f - -o 'jsonpath={.data.cluster\.toml}' >nested.toml`)
 	cfg, err := config.Load(filepath.Join(c.dir, "nested.toml"), config.Overrides{NoNode: true})
@@ -137,7 +140,7 @@ func (c *cluster) testReusedValues(t *testing.T) {
 			printValues = `git -C "$ROOT" show ` + commit + `:example/deploy/chart/values.yaml`
 		}
 		c.run(t, printValues+" >reused/values.yaml")
-		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set "+test.values)
+		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set insecure=true,"+test.values)
 
 		if got := strings.Count(objects, "kind: ValidatingAdmissionPolicy\n"); got != test.policies {
 			t.Errorf("%+v: got %d policies", test, got)
@@ -150,7 +153,7 @@ func (c *cluster) testReusedValues(t *testing.T) {
 
 // testPermissions installs the chart as the owner of a namespace. The namespace has no kubelet, so hooks are skipped.
 func (c *cluster) testPermissions(t *testing.T) {
-	const deploy = `helm upgrade --install owned "$CHART" -n team --kube-as-user ann --no-hooks --set image=x`
+	const deploy = `helm upgrade --install owned "$CHART" -n team --kube-as-user ann --no-hooks --set image=x,insecure=true`
 	c.run(t, `
 		kubectl create namespace team
 		kubectl create -n team role owner --verb '*' --resource '*.*'
@@ -192,7 +195,7 @@ const buildKV = `cd "$ROOT"; [ -d "$IMAGES/kv" ] || docker build -t kv -f exampl
 // testDefaults runs a RESP service without TLS or users, and scales it below its initial members.
 func (c *cluster) testDefaults(t *testing.T) {
 	c.build(t, buildKV)
-	c.run(t, `helm install kv "$CHART" --wait --set image=kv,podGuard=true,minReadySeconds=2,shutdownDelaySeconds=0`)
+	c.run(t, `helm install kv "$CHART" --wait --set image=kv,insecure=true,podGuard=true,minReadySeconds=2,shutdownDelaySeconds=0`)
 	c.upgrade(t, "kv", "replicas=1")
 	c.wantVoters(t, "kv", 1)
 	c.run(t, "helm rollback kv 1 --wait")
@@ -210,7 +213,7 @@ func (c *cluster) testDefaults(t *testing.T) {
 	c.restartMembers(t, "kv")
 	c.wantVoters(t, "kv", 3)
 	c.run(t, "helm uninstall kv")
-	c.rejects(t, `helm install kv "$CHART" --set image=kv,initialMembers=1`, "fixed at installation")
+	c.rejects(t, `helm install kv "$CHART" --set image=kv,insecure=true,initialMembers=1`, "fixed at installation")
 }
 
 // checkUpdateWaitsForFirstPod starts a rolling update while the pod that it would replace last is unreachable.
@@ -237,7 +240,7 @@ func (c *cluster) checkUpdateWaitsForFirstPod(t *testing.T) {
 func (c *cluster) testRendered(t *testing.T) {
 	c.build(t, buildKV)
 	kubectl := func(verb string, replicas int) string {
-		return fmt.Sprintf(`helm template plain "$CHART" --set image=kv,podGuard=true,minReadySeconds=2,initialMembers=2,replicas=%d |
+		return fmt.Sprintf(`helm template plain "$CHART" --set image=kv,insecure=true,podGuard=true,minReadySeconds=2,initialMembers=2,replicas=%d |
 			kubectl %s -f -`, replicas, verb)
 	}
 	c.run(t, kubectl("apply", 2))

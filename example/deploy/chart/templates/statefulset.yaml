@@ -43,6 +43,9 @@ spec:
       containers:
         - name: node
           {{- include "connect.nodeContainer" . | nindent 10 }}
+            {{- if .Values.insecure }}
+            - {name: CONNECT_LISTEN_INSECURE, value: "true"} # release 0.13 rejects listen.insecure
+            {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           resources: {{ toJson .Values.resources }}
           ports:

@@ -39,6 +39,16 @@
   {{- fail "config cannot contain cluster, node, member, listen, shards.count or shards.replicas, which the chart sets" }}
 {{- end }}
 
+{{- /* A node makes the same check, but only after the rollout has stopped its pod. */}}
+{{- $tls := merge (dict) (.Values.config.tls | default dict) (dict "peers" "mutual" "clients" "tls" "operators" "mutual") }}
+{{- $securesPeers := and (or .Values.tls.secret $tls.cert) (eq $tls.peers "mutual") }}
+{{- $hasUsers := or .Values.users.secret (dig "access" "users" "" .Values.config) }}
+{{- $requiresCertificates := and (eq $tls.clients "mutual") (eq $tls.operators "mutual") }}
+{{- if not (or .Values.insecure (and $securesPeers (or $hasUsers $requiresCertificates))) }}
+  {{- fail (print "the pods would be open to their network: set tls.secret and users.secret, as in docs/kubernetes.md, and keep "
+    "config.tls.peers mutual; if only trusted programs can reach the pods, set insecure=true instead") }}
+{{- end }}
+
 {{- /* Claims outlive helm uninstall, so they also constrain a new installation. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
   {{- $claim = first .spec.volumeClaimTemplates }}
