@@ -371,6 +371,8 @@ func TestBadInputEndsItsConnectionOnly(t *testing.T) {
 			"-ERR Protocol error: too big inline request"},
 		{"browser", "POST / HTTP/1.1\r\nHost: x\r\n\r\nincr\r\n",
 			"-ERR Protocol error: this port does not serve HTTP"},
+		{"browser, with quotes", "'A /x' HTTP/1.1\r\nHost: x\r\n\r\nincr\r\n",
+			"-ERR Protocol error: this port does not serve HTTP"},
 		{"browser, with a method that is a command", "ECHO /a HTTP/1.1\r\n\r\nincr\r\n",
 			"-ERR Protocol error: this port does not serve HTTP"},
 	}

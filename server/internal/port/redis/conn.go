@@ -1,8 +1,8 @@
 package redis
 
 import (
-	"bytes"
 	"errors"
+	"regexp"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
@@ -169,7 +169,7 @@ func (c *connection) answerBatch() {
 		switch {
 		case err != nil:
 			c.refuseSkipped(err)
-		case !c.hasCommand && isHTTPRequest(c.in.Unread(), words):
+		case !c.hasCommand && httpRequestLine.Match(c.in.Unread()[:size]):
 			c.closeWithError(errHTTP)
 		case len(words) > 0:
 			count++
@@ -188,13 +188,9 @@ func (c *connection) answerBatch() {
 
 const errHTTP = resp.ProtocolError("this port does not serve HTTP")
 
-// isHTTPRequest reports whether the words at the start of input are an HTTP request line. Any web
-// page can make a browser send one, followed by commands in the body.
-func isHTTPRequest(input []byte, words [][]byte) bool {
-	isInline := input[0] != '*'
-	return isInline && len(words) == 3 && bytes.HasPrefix(words[1], []byte("/")) &&
-		bytes.HasPrefix(words[2], []byte("HTTP/"))
-}
+// httpRequestLine matches what any web page can make a browser send, followed by commands in the
+// body. It applies to the raw line, because quotes can join the words of an inline command.
+var httpRequestLine = regexp.MustCompile(`^\S+ /\S* HTTP/`)
 
 // refuseSkipped answers a command that the parser has skipped.
 func (c *connection) refuseSkipped(err error) {
