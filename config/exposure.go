@@ -50,7 +50,7 @@ func (c *privateConfig) CheckExposure(m Member) error {
 	}
 
 	problems[len(problems)-1].Want += "; see docs/security.md. If only trusted programs can " +
-		"reach the ports, set " + insecureVariable + "=true or listen.insecure instead"
+		"reach the ports, set " + insecureVariable + "=true instead"
 	return &Error{Problems: problems}
 }
 

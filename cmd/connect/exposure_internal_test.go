@@ -29,9 +29,13 @@ func TestUpgradeCheckRejectsOpenPorts(t *testing.T) {
 			Formats: &admin.Formats{Supported: int(test.member)},
 			Self:    admin.Member{Peer: test.host + ":1", Client: test.host + ":2", Admin: test.host + ":3"}}
 
+		if test.member == newest {
+			status.Release = newest.String()
+		}
+
 		var check admin.UpgradeCheckResponse
 		c := &cluster{Cluster: new(remote.Cluster)}
-		c.checkExposure(&stored.Binary{FormatLevel: test.program}, status, &check)
+		c.checkPreviousRelease(&stored.Binary{FormatLevel: test.program}, status, &check)
 		hasAdvice := strings.Contains(check.Advice, "CONNECT_LISTEN_INSECURE")
 		if len(check.Rejections) != test.want || hasAdvice != (test.want > 0) {
 			t.Errorf("%s: got %+v, want %d rejections", name, check, test.want)
