@@ -47,6 +47,20 @@ type History struct {
 	Peers map[uint64][]Change `json:"peers,omitempty"`
 }
 
+// SetPeer stores the changes of another member. A member that has lost its data directory reports
+// none, so its earlier changes remain until it has the same file as this node.
+func (h *History) SetPeer(id uint64, changes []Change, hasSameFile bool) {
+	if !hasSameFile {
+		isReported := map[Fact]bool{}
+		for _, c := range changes {
+			isReported[c.Fact] = true
+		}
+		earlier := slices.DeleteFunc(h.Peers[id], func(c Change) bool { return isReported[c.Fact] })
+		changes = append(earlier, changes...)
+	}
+	h.Peers[id] = changes[max(0, len(changes)-changesMax):]
+}
+
 // Reconcile records the edits of the file in h, and revokes what the peers in h have removed.
 func (u *Users) Reconcile(h *History) {
 	u.mu.Lock()
