@@ -5,7 +5,7 @@ import "fmt"
 // KeysFull means that recent idempotency keys fill their memory budget.
 const KeysFull Situation = "keys-full"
 
-// keysAdvice reports members that reject keyed writes. They count as healthy, because they serve
+// keysAdvice reports members that reject keyed writes. They are only degraded, because they serve
 // all other requests, and the remedy is a rolling restart.
 func keysAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
