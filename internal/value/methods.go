@@ -101,14 +101,18 @@ func (d Direction) omitsFields(t *Type) bool {
 }
 
 // jsonIsText reports whether the JSON methods of a type read and write its text form as a string,
-// as those of decimals do. It tries the zero value and a few texts that any client could send.
-func (t *Type) jsonIsText() bool {
-	defer func() { _ = recover() }() // the methods may not support the zero value
+// as those of decimals do. It requires that for at least one sample, and for all valid ones.
+func (t *Type) jsonIsText() (isText bool) {
+	defer func() {
+		if recover() != nil { // the methods may not support the zero value
+			isText = false
+		}
+	}()
 	if !hasText(t.goType) {
 		return false
 	}
 
-	for _, sample := range []string{"", "1200", "12.5", "Name"} {
+	for _, sample := range t.sampleTexts() {
 		fromText, fromJSON := reflect.New(t.goType).Interface(), reflect.New(t.goType).Interface()
 		if sample != "" {
 			if fromText.(encoding.TextUnmarshaler).UnmarshalText([]byte(sample)) != nil {
@@ -124,6 +128,20 @@ func (t *Type) jsonIsText() bool {
 		if !isEqual && (textErr == nil || err == nil) {
 			return false
 		}
+		isText = isText || isEqual
 	}
-	return true
+	return isText
+}
+
+// sampleTexts returns "" for the zero value, and a few texts that any client could send. An
+// integer type also gets the text of 1, because an enum may accept none of the others.
+func (t *Type) sampleTexts() []string {
+	samples := []string{"", "1200", "12.5", "Name"}
+	if one := reflect.New(t.goType); one.Elem().CanInt() || one.Elem().CanUint() {
+		one.Elem().Set(reflect.ValueOf(1).Convert(t.goType))
+		if text, err := one.Interface().(encoding.TextMarshaler).MarshalText(); err == nil {
+			samples = append(samples, string(text))
+		}
+	}
+	return samples
 }
