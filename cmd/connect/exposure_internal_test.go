@@ -15,68 +15,65 @@ import (
 	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
-func TestUpgradeCheckRejectsOpenPorts(t *testing.T) {
+// clusterWithFile returns a cluster of one member on host. more is appended to its file.
+func clusterWithFile(t *testing.T, host, more string) *cluster {
+	t.Helper()
+	text, err := clusterfile.Generate("main", "data", []string{host}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "cluster.toml")
+	if err := os.WriteFile(file, []byte(text+more), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	c := &cluster{Cluster: &remote.Cluster{Command: new(cobra.Command), File: file}}
+	if err := c.Locate(); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestUpgradeCheckPredictsOpenPorts(t *testing.T) {
 	const previous, newest = rollout.Format06, rollout.NewestFormat
+	const public, local = "192.0.2.1", "127.0.0.1"
+	const users, key = "[access]\nusers = 'users.toml'\n", "[listen]\ninsecure = true\n"
 	for name, test := range map[string]struct {
-		member, program       rollout.Format
-		host, users, variable string
-		want                  int // open ports
+		member, program      rollout.Format
+		host, file, variable string
+		want                 int // rejections
 	}{
-		"an open member":     {previous, newest, "192.0.2.1", "none", "", 3},
-		"users without TLS":  {previous, newest, "192.0.2.1", "0123abcd", "", 1},
-		"the variable":       {previous, newest, "192.0.2.1", "none", "true", 0},
-		"loopback":           {previous, newest, "127.0.0.1", "none", "", 0},
-		"no new release":     {previous, previous, "192.0.2.1", "none", "", 0},
-		"an upgraded member": {newest, newest, "192.0.2.1", "none", "", 0},
+		"an open member":         {previous, newest, public, "", "", 3},
+		"users without TLS":      {previous, newest, public, users, "", 1},
+		"the variable":           {previous, newest, public, "", "true", 0},
+		"loopback":               {previous, newest, local, "", "", 0},
+		"no new release":         {previous, previous, public, "", "", 0},
+		"an upgraded member":     {newest, newest, public, "", "", 0},
+		"the key in an upgrade":  {previous, newest, local, key, "", 1},
+		"the key in a downgrade": {newest, previous, local, key, "", 1},
+		"the key afterward":      {newest, newest, local, key, "", 0},
 	} {
 		t.Setenv("CONNECT_LISTEN_INSECURE", test.variable)
-		status := &admin.Status{UsersFingerprint: test.users,
-			Formats: &admin.Formats{Supported: int(test.member)},
-			Self:    admin.Member{Peer: test.host + ":1", Client: test.host + ":2", Admin: test.host + ":3"}}
-
+		status := &admin.Status{Self: admin.Member{ID: 1}}
 		if test.member == newest {
 			status.Release = newest.String()
 		}
 
 		var check admin.UpgradeCheckResponse
-		c := &cluster{Cluster: new(remote.Cluster)}
-		c.checkPreviousRelease(&stored.Binary{FormatLevel: test.program}, status, &check)
+		c := clusterWithFile(t, test.host, test.file)
+		err := c.checkPreviousRelease(&stored.Binary{FormatLevel: test.program}, status, &check)
 		hasAdvice := strings.Contains(check.Advice, "CONNECT_LISTEN_INSECURE")
-		if len(check.Rejections) != test.want || hasAdvice != (test.want > 0) {
-			t.Errorf("%s: got %+v, want %d rejections", name, check, test.want)
+		if err != nil || len(check.Rejections) != test.want || hasAdvice != (test.want > 0) {
+			t.Errorf("%s: got %+v, %v, want %d rejections", name, check, err, test.want)
 		}
 	}
 }
 
-func TestUpgradeCheckRejectsInsecureKeyForPreviousRelease(t *testing.T) {
-	text, err := clusterfile.Generate("main", "data", []string{"127.0.0.1"}, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "cluster.toml")
-	if err := os.WriteFile(file, []byte(text+"[listen]\ninsecure = true\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{Cluster: &remote.Cluster{Command: new(cobra.Command), File: file}}
-	if err := c.Locate(); err != nil {
-		t.Fatal(err)
-	}
-
-	const previous, newest = rollout.Format06, rollout.NewestFormat
-	for name, test := range map[string]struct {
-		release string // of the member
-		program rollout.Format
-		want    int // rejections
-	}{
-		"an upgrade":     {"", newest, 1},
-		"a downgrade":    {newest.String(), previous, 1},
-		"no old release": {newest.String(), newest, 0},
-	} {
-		var check admin.UpgradeCheckResponse
-		status := &admin.Status{Release: test.release, Self: admin.Member{ID: 1}}
-		c.checkPreviousRelease(&stored.Binary{FormatLevel: test.program}, status, &check)
-		if len(check.Rejections) != test.want {
-			t.Errorf("%s: got %+v, want %d rejections", name, check, test.want)
-		}
+func TestUpgradeCheckNeedsTheClusterFileForPublicPorts(t *testing.T) {
+	c, program := &cluster{Cluster: new(remote.Cluster)}, &stored.Binary{FormatLevel: rollout.NewestFormat}
+	status := &admin.Status{Self: admin.Member{ID: 1, Peer: "192.0.2.1:7101"}}
+	err := c.checkPreviousRelease(program, status, new(admin.UpgradeCheckResponse))
+	if err == nil || !strings.Contains(err.Error(), "--config") {
+		t.Errorf("got %v, want a request for the cluster file", err)
 	}
 }

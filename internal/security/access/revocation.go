@@ -80,6 +80,13 @@ func (u *Users) Reconcile(h *History) {
 	}
 }
 
+// HasRevocations reports whether another member has revoked a part of this node's file.
+func (u *Users) HasRevocations() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.mu.revoked) > 0
+}
+
 // counts returns the highest count of each fact.
 func (h *History) counts() map[Fact]uint32 {
 	counts := map[Fact]uint32{}
