@@ -23,12 +23,19 @@ func (a *attempts) startSpan(ctx context.Context) {
 		return
 	}
 	if !parent.IsRecording() && !caller.IsSampled() {
-		a.request.Span = parent // propagates the decision not to sample
+		a.request.Span = new(parent) // propagates the decision not to sample
 		return
 	}
 	name := "command"
 	if d := a.routing.declaration; d != nil {
 		name = d.Name
 	}
-	_, a.request.Span = parent.TracerProvider().Tracer(spans.Scope).Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient))
+	_, span := parent.TracerProvider().Tracer(spans.Scope).Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient))
+	a.request.Span = &span
+}
+
+func (a *attempts) endSpan(err error) {
+	if a.request.Span != nil {
+		spans.End(*a.request.Span, err, spanErrors...)
+	}
 }

@@ -14,9 +14,6 @@ type layouts struct {
 	Response value.Layout `json:"response"`
 }
 
-// Layouts describes the argument and response types of a valid command, for CheckLayouts.
-func (d *Declaration) Layouts() string { return d.layouts() }
-
 func (d *Declaration) encodeLayouts() string {
 	encoded, _ := json.Marshal(layouts{d.args.Layout(), d.response.Layout()}) // cannot fail
 	return string(encoded)

@@ -49,7 +49,7 @@ func outdatedAdvice(rows []Row) []Advice {
 	if i < 0 {
 		return nil
 	}
-	return []Advice{{Situation: NotReady, Member: rows[i].ID, Text: fmt.Sprintf("Member %d runs %v. "+
+	return []Advice{{Situation: NotReady, Member: rows[i].ID, Text: fmt.Sprintf("Member %d %v. "+
 		`See "Upgrade an older cluster" in docs/upgrades.md.`, rows[i].ID, rollout.ErrOutdated)}}
 }
 

@@ -41,7 +41,7 @@ func TestOutdatedMembersAreNoOutage(t *testing.T) {
 	for _, outdated := range [][]int{{2}, {1, 2}, {0, 1, 2}} {
 		responses := shardedResponses(3)
 		for _, i := range outdated {
-			responses[i].Status, responses[i].Err = nil, fmt.Errorf("it runs %w", rollout.ErrOutdated)
+			responses[i].Status, responses[i].Err = nil, fmt.Errorf("it %w", rollout.ErrOutdated)
 		}
 
 		rows := Rows(responses, 1)

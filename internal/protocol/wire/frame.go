@@ -86,8 +86,11 @@ type Frame struct {
 	Index   uint64 // of a reply: the log index of the command, or what a read reflects
 	Leader  string // of a reply: where to ask next time
 	Payload []byte
-	Span    trace.Span // of a request in a client, or nil; see AppendRequest
-	Layouts string     // of a typed request in a client, or ""; not encoded, but sent in a LayoutsFrame
+
+	// These belong to a request in a client, and may be nil. They take one word each, which keeps
+	// the frame small enough for a closure to capture it without an allocation.
+	Span    *trace.Span   // see AppendRequest
+	Layouts func() string // not encoded, but sent in a LayoutsFrame
 }
 
 const (

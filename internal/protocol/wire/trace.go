@@ -19,7 +19,7 @@ func appendTraceFrame(dst []byte, c trace.SpanContext) []byte {
 // AppendRequest is like AppendFrame, but puts a trace frame before a request that has a span.
 func AppendRequest(dst []byte, f *Frame) []byte {
 	if f.Span != nil {
-		dst = appendTraceFrame(dst, f.Span.SpanContext())
+		dst = appendTraceFrame(dst, (*f.Span).SpanContext())
 	}
 	return AppendFrame(dst, *f)
 }
