@@ -103,8 +103,8 @@ type (
 
 func pagingReads() []any {
 	return []any{
-		sm.Read("untagged", func(*Workflow, untagged) (page, error) { return page{}, nil }), // want Start is raw or base64
-		sm.Read("renamed", func(*Workflow, renamed) ([]byte, error) { return nil, nil }),    // want Position is raw or base64
+		sm.Read("untagged", func(*Workflow, untagged) (page, error) { return page{}, nil }), // want Start that could be raw or base64
+		sm.Read("renamed", func(*Workflow, renamed) ([]byte, error) { return nil, nil }),    // want Position that could be raw or base64
 		sm.Read("unambiguous", func(*Workflow, unambiguous) (page, error) { return page{}, nil }),
 		sm.Read("count", func(*Workflow, untagged) (int, error) { return 0, nil }),
 	}
