@@ -54,7 +54,7 @@ backup:
   # More flags, such as [--every=30s, --whole=6h, --rate=16MiB].
   args: []
   # ConnectBackupStale fires when the backup has been older than this for ten minutes.
-  # 0 disables the backup's monitoring. Use it with images of Connect 0.5, which report no age.
+  # 0 disables the backup's monitoring.
   maxAgeSeconds: 300
   # An existing service account for the backup pod alone, for web identity (IRSA) or EKS Pod Identity.
   serviceAccountName: ""
