@@ -38,15 +38,12 @@ const [one, two, three] = urls.map((baseUrl) => {
 // A write is applied once, whichever nodes receive it.
 const params = { header: { "Idempotency-Key": "first" } };
 for (const node of [one, two, three]) {
-	let result, attempts = 0;
-	do { // the first key is rejected until the node has connected to all members
-		result = await node.POST("/add", { params, body: { name: "a" } });
-	} while (result.error?.error.code === "UPGRADING" && ++attempts < 10_000);
+	const result = await node.POST("/add", { params, body: { name: "a" } });
 	assert.equal(result.data, 1, result.error?.error.text);
 }
 assert.equal((await two.POST("/add", { params, body: { name: "b" } })).response.status, 422);
 assert.equal((await two.POST("/add", { body: { name: "b" } })).data, 2);
-assert.deepEqual((await three.POST("/add")).error, { error: { code: "FULL", text: "the list is full" }, answer: 2 });
+assert.deepEqual((await three.POST("/add", { body: {} })).error, { error: { code: "FULL", text: "the list is full" }, answer: 2 });
 assert.equal((await one.GET("/list", { headers: { Authorization: null } })).error?.error.code, "NOAUTH");
 assert.equal((await one.GET("/list", { params: { header: { "Connect-Group": 7 } } })).error?.error.code, "NOGROUP");
 
