@@ -61,7 +61,7 @@ func splitBrainAdvice(rows []Row) (list []Advice) {
 		return membersText(ids)
 	}
 
-	leader := leaderOf(all[0]) // connect backup always uses the latest generation
+	leader := leaderOf(all[0])
 	for _, side := range all[1:] {
 		list = append(list, Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, and each may have the only copy "+
 			"of some writes. If the failover, recovery or restore was intended, send all clients to %s. If it was a mistake, send them "+

@@ -75,15 +75,15 @@ func (c *Cluster) checkUUID(address string, s *admin.Status) (err error) {
 	return err
 }
 
-// ClusterAt returns the cluster UUID that an address has reported, and whether any address has reported another one under the same name.
-func (c *Cluster) ClusterAt(address string) (uuid string, isAmbiguous bool) {
-	uuid = c.identityAt(address).uuid
+// IsAmbiguous reports whether any address has reported another cluster UUID than this address, under the same name.
+func (c *Cluster) IsAmbiguous(address string) bool {
+	uuid := c.identityAt(address).uuid
 	for _, value := range c.identities.Range {
 		if other := value.(identity); other.isCurrent && other.uuid != "" && other.uuid != uuid {
-			return uuid, true
+			return true
 		}
 	}
-	return uuid, false
+	return false
 }
 
 // otherAddress returns another address at which a member has responded, or else the given one, which has led to a different member.
