@@ -39,9 +39,7 @@ func TestSlowBackupKeepsANewerFile(t *testing.T) {
 		{"older", nil, timedBackup("test", 4, 10, 9), false},
 		{"older, from a clock that is ahead", nil, timedBackup("test", 6, 9, 9), false},
 		{"older, but captured the last group later", nil, timedBackup("test", 4, 9, 11), false},
-		{"of another cluster", nil, timedBackup("other", 6, 11, 11), false},
 		{"truncated", nil, newer[:len(newer)-1], false},
-		{"from before the cluster was set back", newer, nil, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f, dir := newFake(t, 1, 1), t.TempDir()

@@ -3,8 +3,11 @@ package main_test
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 const laterGeneration = "20261222081500-0123456789abcdef"
@@ -98,10 +102,10 @@ func TestNodeLeftBehindLeadsToTheRecoveredCluster(t *testing.T) {
 	})
 }
 
-func TestStatusAndBackupSeeBothClusters(t *testing.T) {
+func TestStatusSeesBothClusters(t *testing.T) {
 	t.Parallel()
 	own, other := twoClusters(t, laterGeneration)
-	other.set(func() { other.leader, other.backup = 2, func(uint64, io.Writer) {} })
+	other.set(func() { other.leader = 2 })
 
 	if r := expect(t, 1, "status", "--admin", own.address(1)); !strings.Contains(r.stderr, "split brain") {
 		t.Errorf("status: %s", r.stderr)
@@ -111,11 +115,26 @@ func TestStatusAndBackupSeeBothClusters(t *testing.T) {
 	if r := expect(t, 1, "status", "--admin", tunnel.Listener.Addr().String()); !strings.Contains(r.stderr, "is a tunnel") {
 		t.Errorf("status through a tunnel: %s", r.stderr)
 	}
+}
 
-	r := connect(t, "backup", "--output", "saved", "--admin", own.address(1))
-	if want := `saving the one with the UUID "other", from member 3 at ` + other.address(3); !strings.Contains(r.stderr, want) {
-		t.Errorf("backup: %s\nwant %s", r.stderr, want)
-	}
+func TestBackupSavesOnlyTheNamedCluster(t *testing.T) {
+	t.Parallel()
+	own, other := twoClusters(t, laterGeneration)
+	content := smallBackup(t)
+	own.set(func() { own.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
+	other.set(func() { other.backup = func(uint64, io.Writer) { t.Error("the other cluster was asked for a backup") } })
+
+	expect(t, 0, "backup", "--output", "saved", "--admin", own.address(1))
+
+	// The first full backup discovers the advertised addresses, and the second one starts with them.
+	dir := t.TempDir()
+	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--whole", "1ms", "--admin", own.address(1))
+	must(follower.Start())
+	t.Cleanup(func() { _, _ = follower.Process.Kill(), follower.Wait() })
+	proctest.Within(t, waittest.Max, "there are two full backups", func() bool {
+		full, _ := fs.Glob(os.DirFS(dir), "*.whole")
+		return len(full) >= 2 || t.Failed()
+	})
 }
 
 func TestOneForwardedPortIsNoOutage(t *testing.T) {

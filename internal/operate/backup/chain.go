@@ -127,6 +127,23 @@ func ListAll(store Store, dir string) ([]File, error) {
 	return files, err
 }
 
+// LastClean returns the last full backup in files that is not suspect, or the zero File. It skips
+// missing files and corrupted headers. If the store cannot deliver a header, it returns that file and
+// the error.
+func LastClean(store Store, files []File) (File, error) {
+	for _, f := range slices.Backward(files) {
+		if !f.IsFull {
+			continue
+		}
+		h, err := ReadHeader(store, f.Path)
+		isClean := err == nil && h.Suspect == ""
+		if isClean || errors.Is(err, ErrUnavailable) {
+			return f, err
+		}
+	}
+	return File{}, nil
+}
+
 // LacksPrevious reports whether the file that a log backup continues is missing from files, although it is newer than the full backup
 // with the number base.
 func (h *Header) LacksPrevious(files []File, base uint64) bool {

@@ -38,7 +38,8 @@ type backupModel struct {
 	groups    map[uint64]*group
 	isPartial bool // the backup requests only some groups
 	number    uint64
-	ahead     int64 // clock offset of the queried member
+	ahead     int64  // clock offset of the queried member
+	suspect   string // stored in the next full backups
 
 	previous uint64 // the last log backup; 0 writes files like release 0.6
 }
@@ -110,6 +111,9 @@ func (w *backupModel) file(isFull, lags bool) (*backup.Writer, func() string) {
 	w.number++
 	path, content := filepath.Join(w.dir, backup.FileName(w.number, isFull)), &bytes.Buffer{}
 	h := backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.isPartial}
+	if isFull {
+		h.Suspect = w.suspect
+	}
 	if !isFull && w.previous != 0 {
 		h.Previous, w.previous = w.previous, w.number
 	}

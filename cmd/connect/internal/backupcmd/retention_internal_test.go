@@ -3,11 +3,13 @@ package backupcmd
 import (
 	"bytes"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/vfs"
 )
 
 // oldBackup returns a full backup of a cluster, taken long ago. It omits group 1, whose state would need a valid catalog.
@@ -69,5 +72,98 @@ func testPruneAfter(t *testing.T, cause error) {
 				t.Errorf("backup error = %v, want errOtherHistory only for another cluster", w.err)
 			}
 		})
+	}
+}
+
+// recentChain returns a chain over three full backups of 1,000 bytes, taken 30, 23 and 1 hours ago. keep is --keep.
+func recentChain(t *testing.T, log io.Writer, keep *time.Duration) *chain {
+	t.Helper()
+	c := &chain{backupClient: quietClient(log), dir: t.TempDir(), health: new(health), full: &backup.Summary{Bytes: 1000}}
+	for i, age := range []time.Duration{30, 23, 1} {
+		c.full.Header = backup.Header{Cluster: "own", Taken: time.Now().Add(-age * time.Hour)}
+		err := backup.CreateFile(filepath.Join(c.dir, backup.FileName(uint64(i+1), true)), c.full.Header,
+			func(*backup.Writer, string) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	lock, _, err := c.lockDir(t.Context(), c.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lock.Close() })
+	c.lock = lock
+	if err := c.initRetention(t.Context(), keep); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func oldestNumber(t *testing.T, c *chain) uint64 {
+	t.Helper()
+	files, err := backup.List(c.store, c.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files[0].Number
+}
+
+func TestDefaultRetentionIsOneDay(t *testing.T) {
+	c := recentChain(t, io.Discard, nil)
+	if err := c.prune(t.Context(), nil, &fullResult{number: 3, Summary: c.full}); err != nil || oldestNumber(t, c) != 1 {
+		t.Errorf("the backup from which yesterday is restored was deleted, or pruning failed: %v", err)
+	}
+	if !isMissing(c.store, filepath.Join(c.dir, keepName)) {
+		t.Error("the default was saved, so a restart would never shorten it")
+	}
+	if got := c.retention(); got != 24*time.Hour {
+		t.Errorf("retention = %v", got)
+	}
+}
+
+func TestLowSpaceShortensOnlyTheDefaultRetention(t *testing.T) {
+	t.Cleanup(func() { spaceOf = vfs.SpaceOf })
+	for name, test := range map[string]struct {
+		space  vfs.Space
+		keep   *time.Duration
+		oldest []uint64 // after each check
+	}{
+		"enough":            {vfs.Space{Free: 2000, Total: 20_000}, nil, []uint64{1}},
+		"below two backups": {vfs.Space{Free: 1999, Total: 5000}, nil, []uint64{2, 3, 3}},
+		"below a tenth":     {vfs.Space{Free: 9999, Total: 100_000}, nil, []uint64{2, 3, 3}},
+		"unknown":           {vfs.Space{}, nil, []uint64{1}},
+		"--keep":            {vfs.Space{Free: 0, Total: 5000}, new(24 * time.Hour), []uint64{1}},
+	} {
+		spaceOf = func(string) (vfs.Space, bool) { return test.space, test.space.Total > 0 }
+		var log strings.Builder
+		c := recentChain(t, &log, test.keep)
+		for _, want := range test.oldest {
+			c.checkSpace()
+			got, reported := oldestNumber(t, c), strings.Count(log.String(), "deleted the history")
+			if got != want || reported != int(want-1) {
+				t.Errorf("%s: the oldest file is %d, want %d; log: %s", name, got, want, &log)
+			}
+		}
+	}
+}
+
+// An exhausted quota does not show in the free space.
+func TestFailedWriteShortensTheDefaultRetention(t *testing.T) {
+	cause := syscall.EDQUOT
+	if runtime.GOOS == "windows" {
+		cause = 112 // ERROR_DISK_FULL
+	}
+	for cluster, want := range map[string]uint64{"own": 2, "other": 1} {
+		response := oldBackup(t, cluster)
+		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(response) }))
+		defer member.Close()
+		c := recentChain(t, io.Discard, nil)
+		c.Transport, c.source = remote.PlainTransport(), admin.Member{ID: 1, Admin: member.Listener.Addr().String()}
+
+		err := errors.Join(c.checkHistory(&c.full.Header), c.prune(t.Context(), c.backupClient, &fullResult{err: cause}))
+		if got := oldestNumber(t, c); got != want || err != nil {
+			t.Errorf("with the %s cluster, the oldest file is %d, %v; want %d", cluster, got, err, want)
+		}
 	}
 }

@@ -69,6 +69,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 			if err != nil {
 				return err
 			}
+			warnIfSuspect(c.ErrOrStderr(), store, args[0], s.Suspect)
 			if err = printBackup(c.OutOrStdout(), s, asJSON, args[0]); err == nil && !asJSON {
 				_, err = io.WriteString(c.OutOrStdout(), fileAgeText(args[0], s))
 			}
@@ -78,6 +79,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 
 		if err != nil {
 			return err
 		}
+		warnIfSuspect(c.ErrOrStderr(), store, v.files[0], v.Full.Suspect)
 		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], started), checkAge(args[0], started, v.AsOf(), limit))
 	}
 	return command

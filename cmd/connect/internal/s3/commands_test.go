@@ -210,7 +210,7 @@ func (s *store) testKilledFollower(t *testing.T) {
 	c.do("STRLEN large7", valueBytes)
 }
 
-// A backup --follow process without --keep is paused during a full backup, whose upload completes after a successor has taken over.
+// A backup --follow process with --keep 0 is paused during a full backup, whose upload completes after a successor has taken over.
 // When the process resumes, it must not prune the successor's history.
 func (s *store) testPausedFollower(t *testing.T) {
 	const dir = "s3://backups/paused"
@@ -227,7 +227,7 @@ func (s *store) testPausedFollower(t *testing.T) {
 		}
 		return forward
 	})
-	paused := c.follow(dir, "--whole=1s")
+	paused := c.follow(dir, "--whole=1s", "--keep=0")
 	await(t, "the first full backup is pruned", func() bool {
 		files, err := backup.List(s, dir)
 		return err == nil && files[0].Number > 1
