@@ -128,7 +128,8 @@ func TestBackupSavesOnlyTheNamedCluster(t *testing.T) {
 
 	// The first full backup discovers the advertised addresses, and the second one starts with them.
 	dir := t.TempDir()
-	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--whole", "1ms", "--admin", own.address(1))
+	follower := exec.Command(proctest.Self(t), "backup", "--follow", dir, "--whole", "1ms", "--keep", "1h",
+		"--admin", own.address(1))
 	must(follower.Start())
 	t.Cleanup(func() { _, _ = follower.Process.Kill(), follower.Wait() })
 	proctest.Within(t, waittest.Max, "there are two full backups", func() bool {
