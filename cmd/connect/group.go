@@ -154,21 +154,13 @@ func (c *cluster) printGroups(rows []groupRow) error {
 
 func newGroupCreate() *cobra.Command {
 	command := &cobra.Command{Use: "create ID...", Args: cobra.MinimumNArgs(1),
-		Short: "Create groups on all voters of group 1",
-		Long: `Create groups with the given IDs. Each new group has the same voters as group 1, and no learners:
-the command prints how to add them.
+		Short: "Create groups on all members of group 1",
+		Long: `Create groups with the given IDs. Each new group has the same voters and learners as group 1.
 The ID of a removed group cannot be reused.`}
 	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
-		hasCreated := false // also if a later group fails
-		err := c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
-			err := c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id}, new(admin.Done))
-			hasCreated = hasCreated || err == nil
-			return err
+		return c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
+			return c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id}, new(admin.Done))
 		})
-		if hasCreated || err == nil {
-			c.warnOfUnjoinedGroups(ctx)
-		}
-		return err
 	})
 }
 

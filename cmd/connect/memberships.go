@@ -22,8 +22,8 @@ func (c *cluster) memberships(ctx context.Context) (map[uint64]*admin.Membership
 	return newest, err
 }
 
-// warnOfUnjoinedGroups warns of each member of group 1 that lacks another group, and prints the command that adds it. A new
-// group gets only the voters, and a promotion or replacement changes only the groups that a member already has.
+// warnOfUnjoinedGroups warns of each member of group 1 that lacks another group, and prints the command that adds it. A
+// promotion or replacement changes only the groups that a member already has.
 func (c *cluster) warnOfUnjoinedGroups(ctx context.Context) {
 	groups, err := c.memberships(ctx)
 	first := groups[remote.FirstGroup]

@@ -29,7 +29,6 @@ func TestCommandsWarnOfUnjoinedGroups(t *testing.T) {
 		member  uint64 // the member that lacks group 20 afterward
 		votes   bool
 	}{
-		{"group create 20", 4, false},
 		{"member promote 4", 4, true},
 		{"member replace 4=FIVE", 5, false},
 		{"member add FOUR --learner --group 1", 4, false},
@@ -43,9 +42,6 @@ func TestCommandsWarnOfUnjoinedGroups(t *testing.T) {
 				t.Errorf("the learner has every group, but the command warns: %s", r.stderr)
 			}
 			f.set(func() { f.groups[20] = &admin.Membership{Group: 20, Version: 1, Voters: f.groups[1].Voters} })
-			if test.command == "group create 20" { // unlike a node, the fake would copy the learners
-				f.disturb(func(string) *admin.Error { return &admin.Error{Kind: admin.KindExists} }, nil)
-			}
 
 			command := strings.NewReplacer("FOUR", four.self.Admin, "FIVE", five.self.Admin).Replace(test.command)
 			r := expect(t, 0, append(strings.Fields(command), one)...)
@@ -53,7 +49,6 @@ func TestCommandsWarnOfUnjoinedGroups(t *testing.T) {
 				t.Fatalf("stderr = %q, want %q", r.stderr, want)
 			}
 
-			f.disturb(nil, nil)
 			if r := expect(t, 0, printedCommand(r.stderr, "connect member add")...); strings.Contains(r.stderr, "warning") {
 				t.Errorf("the printed command warns: %s", r.stderr)
 			}

@@ -13,14 +13,14 @@ func lostGroupRows() []row {
 			config: smallSegments + "[state]\nstorage = \"disk\"\n", advice: "no running member: 20.", command: "connect group remove 20 "}}
 }
 
-// recoverFromIncompleteLearner creates a group after a learner has joined, and then loses all voters.
+// recoverFromIncompleteLearner adds a learner to only one of two groups, and then loses all voters.
 func recoverFromIncompleteLearner(d *drill) {
 	learner := d.Add(1)[0]
 	d.enableBug(learner, usesTable)
 	d.Start(learner)
-	d.connect("member add --learner " + learner.Admin)
-	if d.connect("group create 20"); !strings.Contains(d.shown, "member 4 does not replicate group 20") {
-		d.t.Errorf("connect group create did not warn:\n%s", d.shown)
+	d.connect("group create 20")
+	if d.connect("member add --group 1 --learner " + learner.Admin); !strings.Contains(d.shown, "member 4 does not replicate group 20") {
+		d.t.Errorf("connect member add did not warn:\n%s", d.shown)
 	}
 	d.Await("the learner has the new catalog", func() bool { return len(learner.Report().Unjoined) > 0 })
 	d.connect("snapshot 4") // the entry is then durable
