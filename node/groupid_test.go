@@ -42,24 +42,22 @@ func TestStartGroupWithARemovedID(t *testing.T) {
 		}
 		c.stop(1)
 
-		// A program that starts the group before group 1 keeps its data.
+		// Before group 1 has started, the removal is unknown. The group fails later, and keeps its data.
 		for run := range uint64(2) {
-			var log bytes.Buffer
-			c.logTo = slog.NewTextHandler(&log, nil)
 			c.open(1)
 			c.startSum(1, 5)
-			c.serve(1)
-			if err := c.nodes[1].CreateGroup(ctx, 10+run); err != nil {
-				t.Fatal(err)
-			}
 			if got := c.addTo(1, 5, 1); got != run+1 {
 				t.Errorf("the sum is %d, want %d", got, run+1)
 			}
 
-			c.stop(1)
-			if got := strings.Count(log.String(), `msg="state warning" node=1 warning="group 5 has the ID of a removed group`); got != 1 {
-				t.Errorf("got %d warnings, want 1:\n%s", got, &log)
+			c.serve(1)
+			g := c.nodes[1].Group(5)
+			c.within("group 5 fails", func() bool { return strings.Contains(g.Status().Failed, "use another") })
+			c.createGroup(1, 10+run) // the catalog has been swept by now
+			if _, err := g.Propose(ctx, number(1)); !errors.Is(err, node.ErrGroupFailed) {
+				t.Errorf("got %v, want ErrGroupFailed", err)
 			}
+			c.stop(1)
 		}
 	})
 }
@@ -88,9 +86,31 @@ func TestCreateGroupRejectsTheIDOfAPeersGroup(t *testing.T) {
 
 		c.restart()
 		c.ready()
-		if err := c.nodes[2].CreateGroup(ctx, 2); err != nil {
-			t.Errorf("a log that is not running blocks CreateGroup: %v", err)
+		for id, n := range c.nodes { // only node 1 has the log
+			if err := n.CreateGroup(ctx, 2); !errors.Is(err, node.ErrInvalidChange) {
+				t.Errorf("node %d: got %v, want ErrInvalidChange", id, err)
+			}
 		}
+	})
+}
+
+// The start of node 1's log lists only node 1, but every voter has the data by now.
+func TestCreateGroupAdoptsAGroupThatEveryVoterHas(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, withMachines)
+		c.startSum(1, 2)
+		c.addTo(1, 2, 1000)
+		add := node.Change{Add: []node.Member{c.join(2)}}
+		c.change(1, add)
+		if _, err := c.nodes[2].StartGroup(2, new(sum)); err != nil {
+			t.Fatal(err)
+		}
+		changeMembers(t, c.nodes[1].Group(2), add)
+
+		c.restart()
+		c.ready()
+		c.createGroup(1, 2)
+		c.awaitSum(2, 2, 1000)
 	})
 }
 

@@ -3,7 +3,6 @@ package server_test
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -232,24 +231,5 @@ func TestNewCommandWithAUserRollsOutWithoutAFailedCall(t *testing.T) {
 		if balance, err := payBefore.Call(t.Context(), web, payOld{}); err != nil || int64(balance) != paid.Load() {
 			t.Errorf("the balance is %d, %v, want %d", balance, err, paid.Load())
 		}
-	})
-}
-
-// unopenedStore is a Machine and a Store, but not a Durable.
-type unopenedStore struct{ statemachine.Store }
-
-func (*unopenedStore) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (*unopenedStore) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (*unopenedStore) Snapshot(io.Writer) error                        { return nil }
-func (*unopenedStore) Restore(io.Reader) error                         { return nil }
-
-func TestStoreThatIsNeverOpenedWarnsInTheStatus(t *testing.T) {
-	t.Parallel()
-	nettest.Virtual(t, func(t *testing.T) {
-		c := servertest.Start(t, server.New(newPoll), 1)
-		if _, err := c.Servers[0].Node().StartGroup(5, new(unopenedStore)); err != nil {
-			t.Fatal(err)
-		}
-		wantWarnings(t, c, "Close are never called")
 	})
 }

@@ -138,15 +138,17 @@ func TestWarningOfUnlistedGroupsEnds(t *testing.T) {
 }
 
 // A new voter lacks the imported data, so creating the groups would start a second, empty history of them.
-func TestWarningOfUnlistedGroupsAfterAMemberWasAdded(t *testing.T) {
+func TestUnlistedGroupIsNotCreatedAfterAVoterWasAdded(t *testing.T) {
 	t.Parallel()
 	s := newImportedSite(t, 1, "memory")
 	s.addMember(2, "join = true\n")
 	s.startTally(2)
 	s.run("member", "add", s.admin(2))
 
-	status := s.run("status", "--wait")
-	if !strings.Contains(status, "Do not create them yet") || strings.Contains(status, "group create") {
-		t.Errorf("status does not advise against creating the groups:\n%s", status)
+	if r := s.try("group", "create", "2"); r.code != 1 || !strings.Contains(r.stderr, "voters 2 would start it empty") {
+		t.Errorf("exit code %d: %s", r.code, r.stderr)
 	}
+
+	s.run("member", "remove", "2")
+	s.run("group", "create", "2")
 }

@@ -21,11 +21,11 @@ var errSharded = errors.New("backup: the cluster is sharded: use the commands co
 // writes may continue. The backup has every write to those groups that any node acknowledged before the call. It takes a snapshot
 // of one group after another, so they do not share a point in time, and a group that is created meanwhile may be restored empty.
 //
-// Backup fails unless the node is a member of group 1 and of every group of [node.Node.CreateGroup]. Each group needs a quorum.
+// Backup fails unless the node is a member of group 1 and of every group of [node.Node.CreateGroup]. It also fails if the node has
+// data of another group of which it is still a member, and has not started that group. Each group needs a quorum.
 //
-// No catalog lists the other groups of [node.Node.StartGroup], so Backup cannot see those that only other nodes run. It also omits
-// those that this node has not started or is not a member of, and logs a warning. So start every group first, and check that the
-// result has the IDs that you expect.
+// No catalog lists the other groups of [node.Node.StartGroup], so Backup omits those of which this node is not a member. Back them
+// up on one of their members.
 //
 // After an error, the output is incomplete, and [Restore] rejects it. Backup neither fsyncs nor closes w.
 func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
@@ -54,9 +54,13 @@ func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
 	// Group 1 comes last, so that its catalog has the creation of each saved group, and the removal of each omitted one.
 	var saved []uint64
 	for _, id := range slices.Backward(slices.Compact(ids)) {
+		if n.Group(id) == nil && mayOmit(n, id) && private.Of(n).IsStoredMember(id) {
+			return nil, fmt.Errorf("backup: this node is a member of group %d, but has not started it: "+
+				"call StartGroup or CreateGroup first", id)
+		}
+
 		r, err := openSnapshot(ctx, n, id)
 		if err != nil && mayOmit(n, id) {
-			o.Logger.Warn("the backup omits a group that this node has not started or is not a member of", "group", id, "reason", err)
 			continue
 		}
 		if err == nil {

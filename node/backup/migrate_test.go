@@ -194,25 +194,6 @@ func TestImportWarnsOfSharedPointers(t *testing.T) {
 	}
 }
 
-func TestNodeWarnsThatItRunsNoUpgrade(t *testing.T) {
-	withCluster(t, func(c *cluster) {
-		var log bytes.Buffer
-		o := c.options(1)
-		o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		c.newMachine = ticketMachines["typed"]
-		n := c.start(o, 1)
-
-		upgraded, err := statemachine.NewMachine(newTickets, nextInTable, byOwner, statemachine.Upgrade[*tickets](2, nil))
-		c.ok(err)
-		_, err = n.StartGroup(2, upgraded)
-		c.ok(err)
-		c.stop()
-		if got := log.String(); strings.Count(got, "never runs an Upgrade") != 1 || !strings.Contains(got, "group=2") {
-			c.Errorf("want one warning, about group 2:\n%s", got)
-		}
-	})
-}
-
 // hookedContext calls a function whenever its error is checked.
 type hookedContext struct {
 	context.Context

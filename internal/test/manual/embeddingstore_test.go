@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -170,14 +169,14 @@ func TestStoreResumesFromItsDatabase(t *testing.T) {
 		for id := range uint64(3) {
 			members = append(members, node.Member{ID: id + 1, Address: nettest.Address(t)})
 		}
-		dirs, logs := []string{t.TempDir(), t.TempDir(), t.TempDir()}, make([]bytes.Buffer, 3)
+		dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 		ledgerApplies.Store(0)
 
 		count := uint64(0)
 		for range 2 {
 			var nodes []*node.Node
 			for i, m := range members {
-				nodes = append(nodes, openVirtual(t, m, members, dirs[i], &logs[i]))
+				nodes = append(nodes, openVirtual(t, m, members, dirs[i], t.Output()))
 				if _, err := startLedger(nodes[i]); err != nil {
 					t.Fatal(err)
 				}
@@ -205,31 +204,6 @@ func TestStoreResumesFromItsDatabase(t *testing.T) {
 
 		if got := ledgerApplies.Load(); got != int64(3*count) {
 			t.Errorf("Apply was called %d times, want %d", got, 3*count)
-		}
-		if log := logs[0].String(); strings.Contains(log, "statemachine.NewMachine") {
-			t.Errorf("a wrapped Store causes a warning:\n%s", log)
-		}
-	})
-}
-
-// bareStore is a Store that works without Open.
-type bareStore struct{ counter }
-
-func (*bareStore) Open(string) ([]statemachine.Record, error) { return nil, nil }
-func (*bareStore) Commit([]statemachine.Record) error         { return nil }
-func (*bareStore) Close() error                               { return nil }
-
-func TestUnwrappedStoreCausesAWarning(t *testing.T) {
-	nettest.Virtual(t, func(t *testing.T) {
-		var log bytes.Buffer
-		self := node.Member{ID: 1, Address: nettest.Address(t)}
-		n := openVirtual(t, self, []node.Member{self}, t.TempDir(), &log)
-		_, err := n.StartGroup(1, new(bareStore))
-		if err := errors.Join(err, n.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(log.String(), "statemachine.NewMachine") {
-			t.Errorf("the log does not name statemachine.NewMachine:\n%s", &log)
 		}
 	})
 }

@@ -181,7 +181,8 @@ func (m *Manager) CreateGroup(ctx context.Context, id uint64) error {
 		if _, err := m.reserve(ctx, id); err != nil { // Split may have run concurrently
 			return fmt.Errorf("%w: group %d was created, but may shadow the database with the same number: %v", node.ErrUnknown, id, err)
 		}
-	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups)):
+	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups) ||
+		errors.Is(err, node.ErrInvalidChange)):
 		_, failed := m.propose(ctx, splitCommand, "0", decimal(Only(id)))
 		err = errors.Join(err, failed)
 	}
