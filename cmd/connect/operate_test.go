@@ -48,31 +48,32 @@ func TestTransferAndDrain(t *testing.T) {
 	expect(t, 1, "drain", "1", one)
 }
 
-func TestDrainWarnsIfTheQuorumNeedsTheMember(t *testing.T) {
+func TestDrainFailsIfTheQuorumNeedsTheMember(t *testing.T) {
 	t.Parallel()
-	f := newFake(t, 3, 1)
-	warns := func() bool {
-		return strings.Contains(expect(t, 0, "drain", "3", "--admin", f.address(1)).stderr, "do not stop member 3")
-	}
-	if warns() {
-		t.Error("drain warns in a healthy cluster")
-	}
-	f.nodes[2].server.Close()
-	if !warns() {
-		t.Error("drain does not warn while member 2 is down")
+	oneIsDown, twoVoters := newFake(t, 3, 1), newFake(t, 2, 1)
+	oneIsDown.nodes[3].server.Close()
+
+	for _, f := range []*fake{oneIsDown, twoVoters} {
+		r := expect(t, 1, "drain", "2", "--admin", f.address(1))
+		if asked := f.changes(); !strings.Contains(r.stderr, "do not stop member 2") || len(asked) > 0 {
+			t.Errorf("drain printed %q, and requested %q", r.stderr, asked)
+		}
+
+		expect(t, 0, "drain", "2", "--force", "--admin", f.address(1))
+		if asked := f.changes(); !slices.Equal(asked, []string{"drain of 2"}) {
+			t.Errorf("drain --force requested %q", asked)
+		}
 	}
 }
 
-func TestDrainWarnsIfAnotherGroupNeedsTheMember(t *testing.T) {
+func TestDrainFailsIfAnotherGroupNeedsTheMember(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1, 20)
 	f.set(func() { f.groups[20].Voters = f.groups[20].Voters[1:] })
 
-	for id, want := range map[string]bool{"1": false, "3": true} {
-		r := expect(t, 0, "drain", id, "--admin", f.address(1))
-		if strings.Contains(r.stderr, "do not stop member "+id) != want {
-			t.Errorf("drain %s printed %q, want a warning: %v", id, r.stderr, want)
-		}
+	expect(t, 0, "drain", "1", "--admin", f.address(1))
+	if r := expect(t, 1, "drain", "3", "--admin", f.address(1)); !strings.Contains(r.stderr, "do not stop member 3") {
+		t.Errorf("drain printed %q", r.stderr)
 	}
 }
 

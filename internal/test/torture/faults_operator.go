@@ -62,7 +62,7 @@ func (r *run) drainLeader(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := r.cli.Run(ctx, r.cluster.cliArgs("drain", fmt.Sprint(leader.id()))); err != nil {
+	if _, err := r.cli.Run(ctx, r.cluster.cliArgs("drain", fmt.Sprint(leader.id()), "--force")); err != nil {
 		return "", notHappened("%v", err)
 	}
 	if s, err := leader.status(ctx); err == nil && s.Role == "leader" && s.Term == term {
