@@ -79,12 +79,12 @@ type fatalMachine struct {
 	statemachine.StateMachine[Command, any]
 }
 
-func (fatalMachine) Apply(statemachine.Meta, Command) (any, error) {
+func (*fatalMachine) Apply(statemachine.Meta, Command) (any, error) {
 	return nil, statemachine.Fatal(errors.New("broken"))
 }
 
 func TestFatalIsNoAnswer(t *testing.T) {
-	machine, err := RESP(fatalMachine{}, Write("set", 3)).NewMachine()
+	machine, err := RESP(new(fatalMachine), Write("set", 3)).NewMachine()
 	if err != nil {
 		t.Fatal(err)
 	}

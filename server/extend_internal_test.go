@@ -59,7 +59,7 @@ func TestInvalidExtendsIsRejected(t *testing.T) {
 func TestServicesShareCommandSpecs(t *testing.T) {
 	list := []CommandSpec{Write("push", 2), Write("push.many", -3).Extends("push")}
 	for i := range 2 {
-		if _, err := RESP(fatalMachine{}, list...).NewMachine(); err != nil {
+		if _, err := RESP(new(fatalMachine), list...).NewMachine(); err != nil {
 			t.Errorf("service %d: %v", i+1, err)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // A write that changes a copy is deterministic, so no comparison of states finds it. The code here looks for such lines.
 
 // lostToReceiver returns an error if a write has the state as a value receiver, and changes an exported field of it.
-// An unexported one may be meant to hold a value during the call.
+// An unexported one may be meant to hold a value during the call. statemachine.NewMachine has already rejected all such writes,
+// unless the state has an embedded field.
 func (s *subject) lostToReceiver(d *typed.Declaration) error {
 	if s.stateType.Kind() != reflect.Pointer || s.stateType.Elem().Kind() != reflect.Struct {
 		return nil

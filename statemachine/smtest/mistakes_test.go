@@ -156,7 +156,7 @@ func TestMistakesInWrites(t *testing.T) {
 			want: []string{`"limit":null`, nilPointerText, here, "Validate"}},
 		"negative count": {write: func(d *desk, _ meta, a order) (bool, error) { d.Last = strings.Repeat("x", a.Count); return true, nil },
 			want: []string{`"count":-1`, "called by mistakes_test.go:"}},
-		"value receiver": {write: (*desk).setInCopy, want: []string{"value receiver", "func (d *desk) setInCopy", "mistakes_test.go:"}},
+		"value receiver": {write: (*desk).setInCopy, want: []string{"value receiver", "setInCopy", "declare it on *desk"}},
 		"copy of an element": {write: func(d *desk, _ meta, a order) (bool, error) {
 			h := d.Holds.At(a.Key)
 			h.Who = a.Who

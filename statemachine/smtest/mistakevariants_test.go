@@ -221,7 +221,11 @@ type register struct {
 	mistake string
 	hidden  int
 	seed    maphash.Seed
+	embedded
 }
+
+// embedded keeps statemachine.NewMachine from rejecting addToCopy, which might be promoted.
+type embedded struct{}
 
 func newRegister(mistake string) *register {
 	g := &register{Totals: map[string]int{}, mistake: mistake, seed: hashSeed}
