@@ -43,17 +43,36 @@ func TestExistingDataDirectoryWithUnexpandedVariable(t *testing.T) {
 func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 	home := t.TempDir()
 	file := writeConfig(t, home, "")
-	for _, work := range []string{home, t.TempDir()} {
+	start := func(work string) (*program, *logBuffer) {
 		t.Chdir(work)
 		log := new(logBuffer)
-		p := startProgram(t, file, nil, log, "CONNECT_NODE_DATA=data")
+		return startProgram(t, file, nil, log, "CONNECT_NODE_DATA=data"), log
+	}
+	expectServing := func(p *program, log *logBuffer) {
 		p.within("it serves", func() bool { return strings.Contains(log.String(), "serving") })
 		p.signal(os.Kill)
 		p.end(waitMax)
-		if strings.Contains(log.String(), "relative paths are resolved from the working directory") == (work == home) {
-			t.Errorf("cluster file in %s, working directory %s: unexpected log:\n%s", home, work, log)
-		}
 	}
+	expectServing(start(home))
+
+	elsewhere := t.TempDir()
+	p, log := start(elsewhere)
+	if code := p.end(waitMax); code != 2 || !strings.Contains(log.String(), filepath.Join(home, "data")) {
+		t.Errorf("got exit code %d, want 2 and the other directory:\n%s", code, log)
+	}
+	if created, _ := os.ReadDir(elsewhere); len(created) > 0 {
+		t.Errorf("the node has created %v", created)
+	}
+
+	// The log next to the file does not matter to another cluster.
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file, []byte(strings.Replace(string(text), `"test"`, `"other"`, 1)), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectServing(start(elsewhere))
 }
 
 func TestClientOptionsWithStrayCharacters(t *testing.T) {

@@ -77,3 +77,15 @@ func TestUpgradeCheckNeedsTheClusterFileForPublicPorts(t *testing.T) {
 		t.Errorf("got %v, want a request for the cluster file", err)
 	}
 }
+
+func TestUpgradeCheckPredictsAnOldWAL(t *testing.T) {
+	const warning = "the node started on a WAL that the restore did not write, and may serve the state from before the restore"
+	status := &admin.Status{Self: admin.Member{ID: 1}, Warnings: []string{warning}}
+	for program, want := range map[rollout.Format]int{rollout.Format06: 0, rollout.NewestFormat: 1} {
+		var check admin.UpgradeCheckResponse
+		err := clusterWithFile(t, "127.0.0.1", "").checkPreviousRelease(&stored.Binary{FormatLevel: program}, status, &check)
+		if err != nil || len(check.Rejections) != want {
+			t.Errorf("format level %v: got %+v, %v, want %d rejections", program, check, err, want)
+		}
+	}
+}
