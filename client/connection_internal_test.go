@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,7 +51,8 @@ func (c *halfBroken) Close() error {
 // request as not sent.
 func TestNothingIsSentAfterAFailedWrite(t *testing.T) {
 	socket := newHalfBroken()
-	c := newConnection(socket, Options{Timeout: time.Minute, ReplyBytes: 1 << 20}, 0, func(*leaderMonitor) {})
+	o := Options{Timeout: time.Minute, ReplyBytes: 1 << 20, cluster: new(atomic.Pointer[wire.Lineage])}
+	c := newConnection(socket, o, 0, func(*leaderMonitor) {})
 	defer c.close()
 	if _, err := c.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil); err != nil {
 		t.Fatal(err)

@@ -98,7 +98,7 @@ func TestClientPartitionedFromLeader(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = conn.Close() })
 			if wire.ReadPreamble(conn) == nil {
-				if f, err := wire.ReadFrame(conn, 1<<20); err == nil {
+				if f, err := readRequest(conn); err == nil {
 					_, _ = conn.Write(wire.AppendFrame(nil, wire.Frame{ID: f.ID, Kind: wire.Reply}))
 				}
 			}

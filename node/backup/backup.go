@@ -46,7 +46,7 @@ func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
 	slices.Sort(ids)
 
 	out, err := format.NewWriter(w, format.Header{Cluster: o.ClusterID, Generation: n.Generation(), Member: o.ID,
-		Taken: n.Now().UTC(), UUID: n.Cluster().UUID})
+		Taken: n.Now().UTC(), UUID: n.Cluster().UUID, Root: private.Of(n).RootUUID()})
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}

@@ -353,7 +353,7 @@ func (r *Rejoin) peerToJoin() *NodeStatus {
 // pickReplicaID chooses the identity of the node's new log, in the cluster of the given identity, and reconnects with it.
 func (r *Rejoin) pickReplicaID(of *drive.Identity) {
 	n := r.node
-	next := &drive.Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member,
+	next := &drive.Identity{Cluster: of.Cluster, Created: of.Created, Root: of.Root, Origin: of.Origin, ID: n.Member,
 		Incarnation: n.AdvertisedIdentity().Incarnation}
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
@@ -398,7 +398,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 	}
 	r.inboundPeer = nil
 	r.writeDisk(func() error {
-		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(peer.Cluster) })
+		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(peer.Cluster, peer.Root) })
 	})
 }
 

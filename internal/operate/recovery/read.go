@@ -70,6 +70,7 @@ func read(dir string) (*Survivor, error) {
 		if err != nil {
 			return err
 		}
+		s.Root = record.Root
 		for group, log := range groups {
 			if _, isEvicted := record.Tombstones[group]; isEvicted { // its files may be partly deleted
 				continue

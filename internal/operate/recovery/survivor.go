@@ -42,6 +42,7 @@ type Survivor struct {
 	Cluster                string
 	Generation             generation.ID // after an interrupted recovery, still the old generation
 	UUID                   string        // cluster UUID; empty if unknown or if there is no data
+	Root                   string        // the root UUID that the WAL records, if any
 	Origin                 string        // distinguishes clusters bootstrapped by release 0.3; may be empty
 	Dir                    string        // data directory, if available
 	Admin                  string        // admin address, if the node is running

@@ -31,6 +31,17 @@ func Derive(name string, g generation.ID) ID {
 // IsDerived reports whether the ID is the result of Derive.
 func (c ID) IsDerived() bool { return c == Derive(c.Name, c.Generation) }
 
+// Root returns the UUID of the bootstrap that the cluster descends from, through any number of
+// restores and recoveries. recorded is the root that a log, a backup or a peer has, if any. The
+// result is empty if the root is unknown, as after an import, or a restore by release 0.13.
+func (c ID) Root(recorded string) string {
+	isDescendant := c.Generation != "" && c.IsDerived()
+	if recorded != "" || isDescendant {
+		return recorded
+	}
+	return c.UUID
+}
+
 // NewUUID returns a name-based UUID for text (RFC 9562 version 8, using SHA-256).
 func NewUUID(text string) string {
 	b := sha256.Sum256([]byte(text))
@@ -71,8 +82,10 @@ func Parse(text string) ID {
 type Record struct {
 	UUID string `json:"uuid,omitempty"`
 	// Generation is the generation in which UUID is valid. A recovery starts a new generation, which invalidates the
-	// UUID.
+	// UUID. Without a UUID, it is the generation that the log has joined, if any.
 	Generation generation.ID `json:"generation,omitempty"`
+	// Root is the [ID.Root] of a cluster whose UUID is derived. It is valid in every generation.
+	Root string `json:"root,omitempty"`
 	// Created is the time of the bootstrap, in Unix nanoseconds.
 	Created int64 `json:"created,omitempty"`
 	// Proposals lists the UUIDs that this node has proposed for bootstrapping a cluster that consists of Members.
@@ -84,7 +97,7 @@ type Record struct {
 
 // Encode returns the metadata for a log.
 func (r Record) Encode() []byte {
-	if r.UUID == "" && len(r.Proposals) == 0 && len(r.Tombstones) == 0 {
+	if r.UUID == "" && r.Root == "" && len(r.Proposals) == 0 && len(r.Tombstones) == 0 {
 		return nil
 	}
 	b, _ := json.Marshal(r) // cannot fail for these types
@@ -108,7 +121,7 @@ func Decode(metadata []byte, g generation.ID) (Record, error) {
 		return Record{}, fmt.Errorf("cluster UUID in the superblock: %w", err)
 	}
 	if r.UUID != "" && r.Generation < g {
-		return Record{}, nil
+		return Record{Root: r.UUID}, nil // only a bootstrap stores a UUID
 	}
 	return r, nil
 }

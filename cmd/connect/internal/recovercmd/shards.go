@@ -73,7 +73,8 @@ func (r *recoverRun) recoverShards(count int, saved, output string, abandon bool
 		return err
 	}
 	s := &shardRecovery{recoverRun: r, header: backup.Header{Cluster: v.Cluster, Generation: string(v.Target.Generation),
-		UUID: v.Target.UUID, Member: v.Target.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Shards: count, IsRecovered: true}}
+		UUID: v.Target.UUID, Root: v.Target.Root, Member: v.Target.ID,
+		Taken: time.Now().UTC().Truncate(time.Millisecond), Shards: count, IsRecovered: true}}
 	if saved != "" {
 		if err := s.loadOlder(saved); err != nil {
 			return err
