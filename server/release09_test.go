@@ -45,7 +45,7 @@ func TestStoredResponsesAndBackupTypes(t *testing.T) {
 		wantWarnings(t, c, "a replay has changed the result")
 
 		restoreOnlyMember(t, c, "testdata/warnings/minimal.backup")
-		c.RestartWith(0, server.New(func() *renumberedPoll { return new(renumberedPoll) }))
-		wantWarnings(t, c, "Votes was field 1 and is now field 2")
+		err := c.TryRestart(0, server.New(func() *renumberedPoll { return new(renumberedPoll) }))
+		wantRejection(t, err, "Votes was field 1 and is now field 2")
 	})
 }

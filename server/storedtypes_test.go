@@ -26,16 +26,20 @@ import (
 type (
 	putArgs     struct{ Key, Value string }
 	putSwapped  struct{ Value, Key string }
-	putRenamed  struct{ Name, Text string }
 	putLonger   struct{ Key, Value, Owner string }
 	putNumbered struct{ Key, Value int }
+	putReplaced struct{ Key, Owner string }
+	putRenamed  struct {
+		Name string `json:"key"`
+		Text string `json:"Value"`
+	}
 
 	rack        struct{ Items map[string]putArgs }
 	rackSwapped struct {
 		Items statemachine.Map[string, putSwapped]
 	}
 	rackRenamed struct {
-		All statemachine.Map[string, putRenamed]
+		All statemachine.Map[string, putRenamed] `json:"items"`
 	}
 	rackLimited struct {
 		Items map[string]putArgs
@@ -141,9 +145,7 @@ func (d directory) runs(service server.Service, actions ...action) string {
 func (d directory) rejects(service server.Service, substrings ...string) {
 	d.Helper()
 	before, _ := os.ReadFile(d.record())
-	self := d.cfg.Self()
-	s, err := server.OpenWith(d.cfg, service, server.Options{Dialer: nettest.Dialer(d.T), PeerListener: nettest.ListenAt(d.T, self.Peer),
-		ClientListener: nettest.ListenAt(d.T, self.Client), AdminListener: nettest.ListenAt(d.T, self.Admin)})
+	s, err := d.open(service, server.Options{})
 	if err == nil {
 		d.Fatal(errors.Join(errors.New("OpenWith succeeded, want an error"), s.Close()))
 	}
@@ -155,6 +157,14 @@ func (d directory) rejects(service server.Service, substrings ...string) {
 	if after, _ := os.ReadFile(d.record()); !bytes.Equal(before, after) {
 		d.Error("the rejected service modified the type record")
 	}
+}
+
+// open is like serveWith, but returns the error.
+func (d directory) open(service server.Service, o server.Options) (*server.Server, error) {
+	self := d.cfg.Self()
+	o.Dialer, o.PeerListener = nettest.Dialer(d.T), nettest.ListenAt(d.T, self.Peer)
+	o.ClientListener, o.AdminListener = nettest.ListenAt(d.T, self.Client), nettest.ListenAt(d.T, self.Admin)
+	return server.OpenWith(d.cfg, service, o)
 }
 
 func (d directory) record() string { return filepath.Join(d.cfg.Node.Data, "types") }
@@ -321,7 +331,7 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 	}
 }
 
-// Directories of earlier releases and restored directories have no type record.
+// Directories of earlier releases have no type record.
 func TestWrongBinaryOnOlderDataDoesNotLockOutCorrectBinary(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](), putOne)

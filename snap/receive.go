@@ -36,6 +36,13 @@ func (s *Store) Receive(m Manifest, body io.Reader) error {
 //
 // If the same file is already being received, ReceiveContext first waits until that transfer ends or ctx is done.
 func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) error {
+	return (*privateStore)(s).ReceiveChecked(ctx, m, body, nil)
+}
+
+// ReceiveChecked is like ReceiveContext. Unless check is nil, it is called with the verified file
+// before that becomes a snapshot, so not even a crash lets a restart load a file that it rejects.
+func (store *privateStore) ReceiveChecked(ctx context.Context, m Manifest, body io.Reader, check func(*Reader) error) error {
+	s := (*Store)(store)
 	if _, err := m.AppendBinary(nil); err != nil {
 		return err
 	}
@@ -44,7 +51,7 @@ func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) 
 	if err != nil {
 		return err
 	}
-	err = s.receive(filepath.Join(s.dir, p.name), m, body)
+	err = s.receive(filepath.Join(s.dir, p.name), m, body, check)
 
 	// Retain the partial file only if a later transfer can resume it.
 	_, interrupted := errors.AsType[*bodyError](err)
@@ -53,7 +60,7 @@ func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) 
 }
 
 // receive writes body to the partial file at path, and turns the file into a snapshot.
-func (s *Store) receive(path string, m Manifest, body io.Reader) error {
+func (s *Store) receive(path string, m Manifest, body io.Reader, check func(*Reader) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return &WriteError{Op: "create", File: path, Err: err}
@@ -64,6 +71,15 @@ func (s *Store) receive(path string, m Manifest, body io.Reader) error {
 	}
 	if duplicate || err != nil {
 		return err
+	}
+	if check != nil {
+		r := &Reader{store: s, entry: &entry{id: m.identity(), pins: 1}, path: path}
+		if err = r.open(readTrailer); err == nil {
+			err = check(r)
+		}
+		if err := errors.Join(err, r.Close()); err != nil {
+			return err
+		}
 	}
 	// Rename the file, add it to the store and fsync the directory.
 	return s.publish(path, &entry{id: m.identity(), manifest: m, isJustReceived: true})

@@ -3,6 +3,7 @@ package statemachine
 import (
 	"fmt"
 	"maps"
+	"slices"
 )
 
 // This file finds unsafe changes to the declarations of indexes. Nothing here affects how commands are applied.
@@ -13,14 +14,19 @@ const sampleRows = 64
 // verifySamples sets isOutdated for the indexes of a state that was just loaded.
 func (s *indexSet) verifySamples() {
 	for _, x := range s.all {
-		// The service version is not known yet, and the key function of an inactive index may not accept the rows.
-		isInUse := x.declaration.Since == 0 && x.declaration.Until == 0
-		for range s.withPrefix(x.forward) {
-			isInUse = x.work() != remove
-			break
-		}
-		x.isOutdated = isInUse && !x.matchesSample()
+		x.isOutdated = x.hasMismatch()
 	}
+}
+
+// hasMismatch reports whether the index is in use, and fails matchesSample.
+func (x *boundIndex) hasMismatch() bool {
+	// The service version may not be known yet, and the key function of an inactive index may not accept the rows.
+	isInUse := x.declaration.Since == 0 && x.declaration.Until == 0
+	for range x.set.withPrefix(x.forward) {
+		isInUse = x.work() != remove
+		break
+	}
+	return isInUse && !x.matchesSample()
 }
 
 // matchesSample reports whether the key function returns the stored keys of some rows. A table on disk has no random access. Its ends
@@ -61,6 +67,11 @@ func (m *machine) OutdatedIndex() string {
 		}
 	}
 	return ""
+}
+
+// HasIndexMismatch reports whether OutdatedIndex would return a name after a load of the current state. It is for package server.
+func (m *machine) HasIndexMismatch() bool {
+	return slices.ContainsFunc(m.allIndexes(), (*boundIndex).hasMismatch)
 }
 
 // CollectIndexEntries adds the entries of each active index to the map with its name. It is for package smtest.

@@ -25,12 +25,21 @@ import (
 type Data struct {
 	// OldestVersion is that of the starting binary, and is set only for Admit.
 	OldestVersion int
-	Log           *wal.Log
-	Snapshots     *snap.Store
+	// Override is that of the starting binary, and is set only for Admit.
+	Override  Override
+	Log       *wal.Log
+	Snapshots *snap.Store
 	// ActiveVersions holds the service version of each running group. Only CheckUpgrade uses it.
 	ActiveVersions map[uint64]int
 	// ReadCommit calls read with a group's on-disk state, if it has one. It is nil unless the node keeps its Maps on disk.
 	ReadCommit func(group uint64, read func(*diskstate.Commit) error) error
+}
+
+// Override is the setting with which an operator accepts one binary.
+type Override struct {
+	// Setting has the form NAME=VALUE.
+	Setting string
+	IsSet   bool
 }
 
 // groups returns the groups with data. It omits evicted shards, whose remaining entries are never applied.

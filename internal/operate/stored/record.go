@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -38,8 +39,8 @@ type Record struct {
 // Admit checks that a binary can read the data in dir, and records its types. The caller must hold the directory lock and must
 // not have started any group. If the binary is rejected, the record is unchanged.
 func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, error) {
-	path := filepath.Join(dir, FileName)
-	before, err := Read(dir)
+	path, backupPath := filepath.Join(dir, FileName), filepath.Join(dir, datadir.BackupTypes)
+	before, source, err := readPrevious(dir)
 	switch {
 	case vfs.IsIOError(err):
 		return nil, fmt.Errorf("read the stored type definitions: %w", err)
@@ -48,10 +49,18 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		fallthrough
 	case before == nil:
 		before = &Record{Types: *binary, Since: data.lastIndexes()}
-	case before.Program == binary.Digest()+obeysJSON:
+	case source == path && before.Program == binary.Digest()+obeysJSON:
 		return before, nil
+	case data.Override.IsSet:
+		before.RemoveJSONNames()
 	}
+
 	c := newCheck(before, binary)
+	if source == backupPath {
+		// These are the types of the full backup. A later program may have changed the arguments of
+		// an unused command, and then written the log of a continuous backup.
+		clear(c.writes)
+	}
 	if err := c.checkInitialRules(context.Background(), data); err != nil {
 		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %w", dir, err)
 	}
@@ -60,8 +69,8 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 	}
 	if problems := c.findings(certain); len(problems) > 0 {
 		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %s. Run the version that wrote "+
-			"the data. %s. If you are sure that this program reads the data correctly, remove %s",
-			dir, strings.Join(problems, "; "), c.advice(), path)
+			"the data. %s. If you are sure that this program reads the data correctly, remove %s; to confirm only renamed fields, "+
+			"set %s", dir, strings.Join(problems, "; "), c.advice(), source, data.Override.Setting)
 	}
 	if vfs.IsIOError(c.readErr) { // with a new record, no later start would check the unread data
 		return nil, fmt.Errorf("check this program's types against the stored data: %w", c.readErr)
@@ -70,14 +79,36 @@ func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, err
 		log.Warn("this binary and the previous binary decode older data differently; cannot determine which of them wrote the data",
 			"difference", text)
 	}
+
+	if !strings.HasSuffix(before.Program, obeysJSON) { // release 0.13 may have changed the rows since
+		_ = os.RemoveAll(filepath.Join(dir, datadir.MatchingIndexes))
+	}
 	next := c.nextRecord()
 	if err := next.write(path); err != nil {
 		if c.hasChanges() { // the old record would not match the data that this binary writes
-			err = errors.Join(err, os.Remove(path))
+			err = errors.Join(err, os.Remove(source))
 		}
 		log.Warn("failed to record the type definitions; will retry at the next start", "error", err)
+	} else {
+		_ = os.Remove(backupPath) // if it remained, it would take the place of a removed record
 	}
 	return next, nil
+}
+
+// readPrevious returns the record of a data directory, or else that of the backup from which it was
+// restored, and the file's path. The record is nil if there is neither.
+func readPrevious(dir string) (r *Record, path string, err error) {
+	if r, err = Read(dir); r != nil || err != nil {
+		return r, filepath.Join(dir, FileName), err
+	}
+
+	path = filepath.Join(dir, datadir.BackupTypes)
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, path, vfs.IgnoreMissing(err)
+	}
+	r = new(Record)
+	return r, path, errors.Join(json.Unmarshal(content, r), r.validate())
 }
 
 // DroppedBy returns Dropped plus the fields that binary removes. r may be nil.

@@ -5,6 +5,8 @@
 // to start if it finds one. A type difference alone is not an error: a type can change once no affected value remains, and a
 // binary that stored nothing cannot lock out another. The exception is a renamed effect: see checkEffects.
 //
+// A restored backup and a peer's snapshot get the same check, with the types of the node that sent them.
+//
 // The record is only a safeguard. If it is missing, any binary can start, as in releases that predate it.
 package stored
 
@@ -13,6 +15,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/connectraft/connect/internal/value"
 )
@@ -43,6 +47,17 @@ func (t *Types) validate() error {
 func (t *Types) Digest() string {
 	text, _ := json.Marshal(t) // cannot fail for strings, numbers and booleans
 	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// RemoveJSONNames modifies the layouts in place, and returns t. Without the names, every rename
+// passes the check, and the digest equals that of release 0.13.
+func (t *Types) RemoveJSONNames() *Types {
+	for _, l := range append(slices.Collect(maps.Values(t.Writes)), t.State) {
+		for i := range l {
+			l[i].JSONFields = nil
+		}
+	}
+	return t
 }
 
 const stateSubject = "the state"

@@ -15,8 +15,11 @@ const (
 	// Unread, followed by a group's ID, is a directory in Snap that keeps a snapshot which was only partly restored.
 	Unread = "unread-"
 	// BackupTypes is a file with the backup.Header.Types of a restored backup. It is in Snap, so that it is published and retired
-	// together with the data that it describes.
+	// together with the data that it describes. The first binary that starts on the data removes it.
 	BackupTypes = Snap + "/backup-types"
+	// MatchingIndexes has a file for each group whose indexes match their key functions. The file is
+	// named by the group, and holds the ID of the binary with those functions as 16 hexadecimal digits.
+	MatchingIndexes = Snap + "/indexes"
 	// Segment is the suffix of the WAL's segments, and Superblock is the prefix of the two copies of its superblock.
 	Segment    = ".wal"
 	Superblock = "superblock."
