@@ -177,7 +177,7 @@ func (d *Driver) handleQuiesceRequests(list []QuiesceRequest) {
 		if note.Term == 0 {
 			continue
 		}
-		if d.Failure() == nil && len(d.retries) == 0 && !d.hasSnapshotWork() && d.Node.Peers.Alive(note.From) &&
+		if d.Failure() == nil && !d.needsTicks() && d.Node.Peers.Alive(note.From) &&
 			d.core.QuiescesWith(note.From, note.Term, note.Index) {
 			d.quiesce()
 		} else {
@@ -194,7 +194,7 @@ func (d *Driver) tryQuiesce() {
 	if d.idleTicks++; d.idleTicks%(timeout+1) != 0 || !d.IsLeader() {
 		return
 	}
-	if len(d.retries) > 0 || d.Node.Disk.Stalled.Load() || d.Node.Disk.RejectsWrites() || len(d.pins) > 0 || d.hasSnapshotWork() {
+	if d.needsTicks() || d.Node.Disk.Stalled.Load() || d.Node.Disk.RejectsWrites() || len(d.pins) > 0 {
 		return
 	}
 	rest, ok := d.core.Quiesce(d.Node.Peers.Alive)
@@ -205,6 +205,11 @@ func (d *Driver) tryQuiesce() {
 		d.loop.queueQuiesce(peer, d, rest.Term, rest.Index)
 	}
 	d.quiesce()
+}
+
+// needsTicks reports whether the replica has work that would stop if it quiesced.
+func (d *Driver) needsTicks() bool {
+	return len(d.retries) > 0 || d.hasSnapshotWork() || d.Applier.overdueWait.hasReads.Load()
 }
 
 func (d *Driver) quiesce() {
