@@ -1,17 +1,11 @@
 package node
 
 import (
-	"io"
-	"log/slog"
 	"os"
-	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/test/fsynctest"
-	"github.com/connectraft/connect/snap"
 )
 
 func TestRetiringADirectoryIsDurable(t *testing.T) {
@@ -76,29 +70,5 @@ func TestRecreatedSnapshotDirectoryIsDurable(t *testing.T) {
 			w.checkSnapshotDir()
 			return nil
 		}).After("create snap").WantSynced(".")
-	})
-}
-
-// readsNothing is a state whose Restore ignores the snapshot.
-type readsNothing struct{ drive.ReplicatedState }
-
-func (readsNothing) Restore(apply.Position, io.Reader) error { return nil }
-
-func TestPartlyRestoredSnapshotIsKeptDurably(t *testing.T) {
-	fsynctest.Run(t, func() {
-		d := emptyDirectory(t)
-		w, err := d.node.snaps.Create(snap.Meta{Group: 1, Index: 5, Term: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Commit(); err != nil {
-			t.Fatal(err)
-		}
-		g := &Group{id: 1, node: d.node, log: slog.New(slog.DiscardHandler)}
-		g.snapshotHealth.init(g, readsNothing{})
-
-		fsynctest.Record(t, d.path("snap"), func() error {
-			return g.snapshotHealth.Restore(apply.Position{Index: 5, Term: 1}, strings.NewReader(strings.Repeat("unread", 100)))
-		}).After("create unread-1/*.snap").WantSynced("unread-1")
 	})
 }

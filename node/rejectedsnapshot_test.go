@@ -98,6 +98,41 @@ func TestRestoreWarningLastsUntilALaterSnapshotIsLoaded(t *testing.T) {
 	}
 }
 
+func TestFallbackSnapshotOutlivesRejectedOnes(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		c.addAndSnapshot(1, 5)
+		c.addAndSnapshot(1, 8)
+		fallback := c.snapshotFiles(1, firstGroup)[0]
+		restart := func() {
+			c.stop(1)
+			c.startStrict(1, new(strictSum))
+			c.ready()
+		}
+		wantFiles := func(count int, hasFallback bool) {
+			t.Helper()
+			synctest.Wait()
+			if files := c.snapshotFiles(1, firstGroup); len(files) != count || (files[0] == fallback) != hasFallback {
+				t.Fatalf("snapshots = %v, want %d; with %s: %t", files, count, fallback, hasFallback)
+			}
+		}
+
+		for range 2 {
+			restart()
+			for range 3 {
+				c.addAndSnapshot(1, 0)
+			}
+			wantFiles(3, true)
+		}
+
+		c.addAndSnapshot(1, 1)
+		restart()
+		c.addAndSnapshot(1, 1)
+		wantFiles(2, false)
+	})
+}
+
 func TestSnapshotFromTheLeaderEndsTheRestoreWarning(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)

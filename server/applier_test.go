@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -89,8 +90,8 @@ func TestMachineWithoutSnapshotMethodsSurvivesEdits(t *testing.T) {
 // ownPoll is poll with snapshot methods.
 type ownPoll struct{ poll }
 
-func (*ownPoll) Snapshot(io.Writer) error { return nil }
-func (*ownPoll) Restore(io.Reader) error  { return nil }
+func (p *ownPoll) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(p) }
+func (p *ownPoll) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(p) }
 
 func TestSnapshotMethodsCannotChangeAfterASnapshot(t *testing.T) {
 	t.Parallel()

@@ -36,18 +36,11 @@ func wantLogged(t *testing.T, log *logBuffer, text string, want int) {
 	}
 }
 
-// unsavedJournal writes a constant snapshot, and rejects empty commands.
+// unsavedJournal writes a constant snapshot.
 type unsavedJournal struct {
 	stubJournal
 	snapshot string
 	freezes  bool
-}
-
-func (j *unsavedJournal) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	if len(command) == 0 {
-		return nil, errors.New("empty command")
-	}
-	return j.Journal.Apply(meta, command)
 }
 
 func (j *unsavedJournal) Snapshot(w io.Writer) error {
@@ -62,38 +55,71 @@ func (j *unsavedJournal) Freeze() func(io.Writer) error {
 	return j.Snapshot
 }
 
-func TestEmptySnapshotWarnsOnce(t *testing.T) {
+func TestEmptySnapshotOfAStateWithDataFails(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		machine  unsavedJournal
-		warnings int
+		machine unsavedJournal
+		fails   bool
 	}{
-		"stub":        {unsavedJournal{}, 1},
-		"frozen JSON": {unsavedJournal{snapshot: "{}\n", freezes: true}, 1},
-		"JSON stream": {unsavedJournal{snapshot: "{}\n1\n"}, 0},
+		"stub":        {unsavedJournal{}, true},
+		"frozen JSON": {unsavedJournal{snapshot: "{}\n", freezes: true}, true},
+		"JSON stream": {unsavedJournal{snapshot: "{}\n1\n"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				service := server.New(func() *unsavedJournal { return new(test.machine) })
-				c := servertest.Start(t, service, 1)
-				log := restartWithLog(t, c, service)
-				for _, command := range []string{"", "x", "y"} {
-					want := test.warnings
-					if command == "" {
-						want = 0
-					}
-					_, err := client.For[[]byte, []byte](c.Servers[0]).Apply(t.Context(), []byte(command))
-					if (err != nil) != (command == "") {
-						t.Fatalf("Apply(%q) = %v", command, err)
-					}
-					if err := snapshotJournal(t, c.Servers[0]); err != nil {
-						t.Fatal(err)
-					}
-					wantLogged(t, log, "snapshot is empty", want)
+				c := servertest.Start(t, server.New(func() *unsavedJournal { return new(test.machine) }), 1)
+				s := c.Servers[0]
+				awaitReady(t, s)
+				if err := snapshotJournal(t, s); err != nil {
+					t.Fatalf("the snapshot of the initial state failed: %v", err)
+				}
+
+				appendToJournal(t, s, "x")
+				err := snapshotJournal(t, s)
+				report := s.Node().Group(1).Status().SnapshotError
+				if (err != nil) != test.fails || strings.Contains(report, "Journal.data holds data") != test.fails {
+					t.Fatalf("got the error %v and the report %q, want a failure: %t", err, report, test.fails)
+				}
+				if test.fails {
+					c.Kill(0)
+					c.Restart(0)
+					wantJournal(t, c.Servers[0], "x")
 				}
 			})
 		})
 	}
+}
+
+// unsavedCounter has no collection, so its empty snapshots may be correct.
+type unsavedCounter struct{ count int }
+
+func (c *unsavedCounter) Apply(_ statemachine.Meta, n int) (int, error) {
+	if n == 0 {
+		return 0, errors.New("nothing to add")
+	}
+	c.count += n
+	return c.count, nil
+}
+
+func (*unsavedCounter) Snapshot(io.Writer) error { return nil }
+func (*unsavedCounter) Restore(io.Reader) error  { return nil }
+
+func TestEmptySnapshotWarnsOnce(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.New(func() *unsavedCounter { return new(unsavedCounter) })
+		c := servertest.Start(t, service, 1)
+		log := restartWithLog(t, c, service)
+		for n := range 3 {
+			if _, err := client.For[int, int](c.Servers[0]).Apply(t.Context(), n); (err != nil) != (n == 0) {
+				t.Fatalf("Apply(%d) = %v", n, err)
+			}
+			if err := snapshotJournal(t, c.Servers[0]); err != nil {
+				t.Fatal(err)
+			}
+			wantLogged(t, log, "snapshot is empty", min(n, 1))
+		}
+	})
 }
 
 // jsonJournal clears its state before it finds that a snapshot is empty.

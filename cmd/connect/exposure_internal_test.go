@@ -34,6 +34,15 @@ func clusterWithFile(t *testing.T, host, more string) *cluster {
 	return c
 }
 
+func TestUpgradeCheckPredictsAnIncompleteRestore(t *testing.T) {
+	var check admin.UpgradeCheckResponse
+	status := &admin.Status{Self: admin.Member{ID: 1}, PartialRestore: "the snapshot is kept in snap/unread-1"}
+	err := clusterWithFile(t, "127.0.0.1", "").checkPreviousRelease(&stored.Binary{FormatLevel: rollout.NewestFormat}, status, &check)
+	if err != nil || len(check.Rejections) != 1 || !strings.Contains(check.Advice, "partly-restored") {
+		t.Errorf("got %+v, %v, want one rejection with advice", check, err)
+	}
+}
+
 func TestUpgradeCheckPredictsOpenPorts(t *testing.T) {
 	const previous, newest = rollout.Format06, rollout.NewestFormat
 	const public, local = "192.0.2.1", "127.0.0.1"

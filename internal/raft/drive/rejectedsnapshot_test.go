@@ -76,3 +76,21 @@ func TestRejectionLastsUntilTheNewestRejectedSnapshotIsLoaded(t *testing.T) {
 		}
 	}
 }
+
+func TestFallbackIsRetainedUnlessTheDiskIsShort(t *testing.T) {
+	for _, hasUserRestore := range []bool{true, false} {
+		_, d := newFake(t, 1)
+		d.HasUserRestore = hasUserRestore
+		s, rejected := &d.Snapshots, errors.New("rejected")
+		_ = s.recordRestore(30, rejected)
+		_ = s.recordRestore(20, nil)
+		if got := s.retainedFallback(); got != 20 || !errors.Is(s.Rejection.Load().(Rejection), rejected) {
+			t.Errorf("the fallback is %d and the rejection %v, want 20 and the error", got, s.Rejection.Load())
+		}
+
+		d.Node.Disk.SetShortage(Tight)
+		if got := s.retainedFallback(); got != 0 {
+			t.Errorf("on a short disk, the fallback is %d, want none", got)
+		}
+	}
+}

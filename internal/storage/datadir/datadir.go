@@ -12,7 +12,7 @@ const (
 	// WAL and Snap hold the log and the snapshots of all groups.
 	WAL  = "wal"
 	Snap = "snap"
-	// Unread, followed by a group's ID, is a directory in Snap that keeps a snapshot which was only partly restored.
+	// Unread, followed by a group's ID, is a directory in Snap that keeps a snapshot which an earlier release restored only in part.
 	Unread = "unread-"
 	// BackupTypes is a file with the backup.Header.Types of a restored backup. It is in Snap, so that it is published and retired
 	// together with the data that it describes. The first binary that starts on the data removes it.

@@ -48,7 +48,6 @@ const (
 	lags           = ".lags" // each write takes 50 ms
 	miscounts      = ".miscounts"
 	failsSnapshots = ".fails-snapshots"
-	stopsEarly     = ".stops-early"   // Restore does not read the padding that bloats adds
 	rejectsState   = ".rejects-state" // Restore rejects a count above 10
 	bloats         = ".bloats"        // snapshots have 3.5 MiB of padding
 	hoards         = ".hoards"        // the next write leaves 750 MiB of live heap, which is never touched
@@ -93,7 +92,7 @@ func (c *counter) Restore(r io.Reader) error {
 	if c.n > 10 && isEnabled(rejectsState) {
 		return errors.New("the count is too high")
 	}
-	if err == nil && !isEnabled(stopsEarly) {
+	if err == nil {
 		_, err = io.Copy(io.Discard, r)
 	}
 	return err

@@ -2,6 +2,7 @@ package situations
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -69,16 +70,14 @@ func serviceRows() []row {
 			d.wantFailure("status")
 			d.connect("status --wait")
 		}},
-		{situation: overview.PartlyRestored, advice: "drain the reader", manualFix: fixBug(stopsEarly), cause: func(d *drill) {
-			d.enableBug(d.Nodes[0], bloats)
-			d.enableBug(d.Nodes[0], stopsEarly)
-			d.write()
-			d.connect("snapshot 1")
+		{situation: overview.PartlyRestored, advice: "the only copy", cause: func(d *drill) {
 			d.Kill(d.Nodes[0])
+			d.must(os.Mkdir(unreadDir(d), 0o700))
+			d.must(os.WriteFile(filepath.Join(unreadDir(d), "kept.snap"), nil, 0o600))
 			d.StartAll()
 			d.connect("status --wait --may-differ")
 			d.wantFailure("status --wait")
-		}},
+		}, manualFix: func(d *drill) { d.must(os.RemoveAll(unreadDir(d))) }},
 		{situation: overview.MembersDiverged, advice: "Member 3 has diverged from the majority", manualFix: fixBug(miscounts), cause: func(d *drill) {
 			d.enableBug(d.Nodes[2], miscounts)
 			d.await("the members detect the divergence", func() bool {
@@ -88,6 +87,9 @@ func serviceRows() []row {
 		}},
 	}
 }
+
+// unreadDir is where release 0.13 keeps a snapshot that the first node has restored only in part.
+func unreadDir(d *drill) string { return filepath.Join(d.Nodes[0].Dir, "snap", "unread-1") }
 
 func (d *drill) wantFailure(command string) {
 	if d.try("connect "+command+d.flags) == 0 {

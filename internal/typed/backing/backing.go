@@ -64,6 +64,8 @@ type Machine interface {
 	// ReadState decodes a snapshot into the initial state. Reschedule must be called once the state is complete.
 	ReadState(io.Reader) error
 	Reschedule()
+	// CheckReadable returns an error if a field outside the Maps could be encoded, but not restored.
+	CheckReadable() error
 	// SnapshotHeader returns the bytes that precede the encoded state in a snapshot.
 	SnapshotHeader() []byte
 	State() any
