@@ -1,7 +1,6 @@
 package value
 
 import (
-	"errors"
 	"fmt"
 	"unsafe"
 )
@@ -17,7 +16,6 @@ const (
 var (
 	errDepth      = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", depthMax)
 	errStateDepth = fmt.Errorf("value: the state is nested deeper than %d: use a slice or a Map instead of a long linked list", stateDepthMax)
-	errCycle      = errors.New("value: the state has a cycle of pointers: refer to values by key")
 )
 
 // depthError returns the error, if any, for a composite value at a depth of at least depthMax.
@@ -56,6 +54,6 @@ func (t *Type) checkDepth(e *encoder, at unsafe.Pointer) {
 	i := e.depth - depthMax
 	e.path = append(e.path[:i], this)
 	if i > 0 && e.path[i/2] == this {
-		e.fail(errCycle)
+		e.fail(fmt.Errorf("value: %v is part of a cycle of pointers: refer to values by key", e.field))
 	}
 }

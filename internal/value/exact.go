@@ -20,7 +20,7 @@ import (
 //
 // Arguments and responses need neither, because every node decodes the same bytes.
 
-// tagExact is the only CBOR tag in a state. It has no meaning outside of this package.
+// tagExact is the only CBOR tag in a state, apart from itemNote. It has no meaning outside of this package.
 const tagExact = 6
 
 var floatType = reflect.TypeFor[big.Float]()

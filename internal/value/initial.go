@@ -19,6 +19,8 @@ import (
 // Write includes these fields even if they were never set. A binary that lacks such a field may skip it if it still has its
 // initial value, because a binary that has the field restores that value when it is absent from a snapshot. Checking for zero is
 // not enough, since the initial value may be nonzero.
+//
+// The digests ignore notes, so they depend neither on the format level nor on what other fields share.
 type Initial map[string]string
 
 // rootPosition is the position of the state itself.
@@ -146,15 +148,16 @@ func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
 	u.position = of
 }
 
-// consume reads one item of any type without a depth limit, and hashes it if w is set.
-func (d *decoder) consume(w hash.Hash) {
+// consume reads one item of any type without a depth limit, and writes it without notes if w is set.
+func (d *decoder) consume(w io.Writer) {
 	write := func(b []byte) {
 		if w != nil {
-			w.Write(b)
+			_, _ = w.Write(b) // a hash or a buffer
 		}
 	}
 	var head []byte
 	for items := uint64(1); items > 0 && d.err == nil; items-- {
+		d.skipNote()
 		major, n := d.head()
 		switch {
 		case w == nil:

@@ -61,11 +61,11 @@ func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
 }
 
 // IsZero reports whether v, which must be addressable, equals the zero value after an encoding round trip.
-func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), false, nil) }
+func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), &encoder{}) }
 
 // isZero implements IsZero. It compares logically, so that equal values have equal encodings: an emptied Sorted, or a big.Int
-// after a subtraction, can be zero although its memory is not.
-func (t *Type) isZero(at unsafe.Pointer, isState bool, r *cowState) bool {
+// after a subtraction, can be zero although its memory is not. e selects the kind of encoding.
+func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	switch t.kind {
 	case kindInt, kindDuration:
 		return t.int(at) == 0
@@ -80,27 +80,30 @@ func (t *Type) isZero(at unsafe.Pointer, isState bool, r *cowState) bool {
 	case kindSorted:
 		return t.sorted(at).Len() == 0
 	case kindBinary, kindText:
+		if e.isExact && t.fieldsForm != nil {
+			return t.fieldsForm.isZero(at, e) && !t.zeroForm().needsInit
+		}
 		if t.variable(at).IsZero() {
 			return true
 		}
-		if isZero, isKnown := r.wasZero(t, at); isKnown {
+		if isZero, isKnown := e.cowState.wasZero(t, at); isKnown {
 			return isZero
 		}
-		if isState && t.underlying != nil && !t.isSame(at, address(reflect.New(t.goType).Elem())) {
+		if e.isState && t.underlying != nil && !t.isSame(at, address(reflect.New(t.goType).Elem())) {
 			return false
 		}
 		encoded, err := t.marshal(at)
 		return err == nil && t.zeroForm().is(encoded)
 	case kindStruct:
 		for i := range t.fields {
-			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset), isState, r) {
+			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset), e) {
 				return false
 			}
 		}
 		return true
 	case kindArray:
 		for i := range t.goType.Len() {
-			if !t.elem.isZero(unsafe.Add(at, uintptr(i)*t.elem.size), isState, r) {
+			if !t.elem.isZero(unsafe.Add(at, uintptr(i)*t.elem.size), e) {
 				return false
 			}
 		}

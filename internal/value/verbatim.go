@@ -4,7 +4,7 @@ import "reflect"
 
 // EncodedMap is a Sorted that may store its entries in encoded form.
 //
-// Such a map receives the bytes of a snapshot's entries unchanged. A snapshot does not identify the types that wrote it, so the
+// Such a map receives the bytes of a snapshot's entries, without the notes of sharing. A snapshot does not identify the types that wrote it, so the
 // decoder still checks each element against its type, but it builds no strings or byte slices, and nothing is encoded again.
 type EncodedMap interface {
 	// AcceptsEncoded reports whether PutEncoded may be called. The result may become true whenever the decoder reads more input.
@@ -24,6 +24,21 @@ type recording struct {
 
 // consumed returns the input of the entry so far. It does not alias the decoder's buffer.
 func (r *recording) consumed(d *decoder) []byte { return append(r.bytes, d.buffer[r.from:d.at]...) }
+
+// size returns the length of the entry so far. r may be nil.
+func (r *recording) size(d *decoder) int {
+	if r == nil {
+		return 0
+	}
+	return len(r.bytes) + d.at - r.from
+}
+
+// truncate drops the input that was consumed after the entry had the given size. r may be nil.
+func (r *recording) truncate(d *decoder, size int) {
+	if r != nil {
+		r.bytes, r.from = r.consumed(d)[:size], d.at
+	}
+}
 
 func (d *decoder) discards() bool { return d.recording != nil && d.recording.discards }
 

@@ -25,7 +25,7 @@ const (
 
 func fieldsOf(state any) fields { return walkFields(state, false) }
 
-// fieldsWithZones also shows the zones of times, which a snapshot does not preserve.
+// fieldsWithZones also shows the zones of times, because a snapshot does not preserve time.Local.
 func fieldsWithZones(state any) fields { return walkFields(state, true) }
 
 func walkFields(state any, hasZones bool) fields {

@@ -47,8 +47,8 @@ func (c *check) checkDiskStorage() error {
 		return fmt.Errorf("%w\nKeep the key instead of the element, and look it up again", err)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nOn disk, the elements of a Map are encoded after every command, which preserves neither pointer aliasing "+
-			"nor time zones. Store each value in one place and refer to it by key", err)
+		return fmt.Errorf("%w\nOn disk, each element of a Map is a copy after every command, which ends any aliasing, and the "+
+			"constructor's elements are in UTC. Store each value in one place and refer to it by key", err)
 	}
 	return nil
 }

@@ -4,7 +4,7 @@
 // field a table (see package backing). A table holds its uncommitted changes in memory, over a read transaction. All other fields stay
 // in memory, and are encoded at each commit. Commits usually run concurrently with commands (background.go), as do snapshots (frozen.go).
 //
-// Invariant: the Maps behave as if they were restored from a snapshot after every command, wherever commits and crashes fall.
+// Invariant: after every command, each element of a Map is a separate copy, decoded as from a snapshot, wherever commits and crashes fall.
 // Snapshots have the format of an in-memory state, so one cluster can mix both kinds of node.
 //
 // # File format
