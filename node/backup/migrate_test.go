@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"runtime"
 	"strings"
@@ -172,26 +171,26 @@ func TestEntryBytesOfOneGivesEachCommandAnIndex(t *testing.T) {
 }
 
 // This test is not parallel, because it replaces the default logger.
-func TestImportWarnsOfSharedPointers(t *testing.T) {
-	type accounts struct{ ByID, ByName map[string]*int }
-	var log bytes.Buffer
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+func TestImportKeepsSharedPointers(t *testing.T) {
+	type accounts struct{ ByID, ByName *int }
+	deposit := statemachine.Write("deposit", func(a *accounts, _ statemachine.Meta, n int) (int, error) {
+		*a.ByID += n
+		return *a.ByName, nil
+	})
+	withCluster(t, func(c *cluster) {
+		balance := new(100)
+		loaded, err := statemachine.NewMachine(func() *accounts { return &accounts{balance, balance} }, deposit)
+		c.ok(err)
+		c.restore(c.imported(loaded))
 
-	machineOf := func(byID, byName *int) statemachine.Machine {
-		machine, err := statemachine.NewMachine(func() *accounts {
-			return &accounts{map[string]*int{"1": byID}, map[string]*int{"ann": byName}}
-		}, statemachine.Write("touch", func(*accounts, statemachine.Meta, int) (int, error) { return 0, nil }))
-		check(err)
-		return machine
-	}
-	shared := new(100)
-	if err := backup.Import(io.Discard, 1, machineOf(new(100), new(100)), machineOf(shared, shared)); err != nil {
-		t.Fatal(err)
-	}
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "group=2") || !strings.Contains(got, "ByName") {
-		t.Errorf("want one warning, about ByName in group 2:\n%s", got)
-	}
+		c.newMachine = func() (statemachine.Machine, error) {
+			return statemachine.NewMachine(func() *accounts { return new(accounts) }, deposit)
+		}
+		c.start(c.options(1), 1)
+		if got, err := deposit.Call(c.ctx, caller{c.group(1, 1)}, 5); err != nil || got != 105 {
+			c.Errorf("the balance is %d (%v), want 105", got, err)
+		}
+	})
 }
 
 // hookedContext calls a function whenever its error is checked.

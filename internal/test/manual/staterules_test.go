@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"math"
@@ -295,13 +294,7 @@ func TestRuleOfDataInTheState(t *testing.T) {
 
 type Account struct{ Cents int }
 
-// Wrong: both maps point to the same accounts, but only until a snapshot is loaded.
-type BankWrong struct {
-	ByID    map[int]*Account
-	ByEmail map[string]*Account
-}
-
-// Right: each account is stored once, and the second map holds its key.
+// Each account is stored once, and the second Map holds its key.
 type Bank struct {
 	ByID      statemachine.Map[int, Account]
 	IDByEmail statemachine.Map[string, int]
@@ -323,18 +316,15 @@ func (s *Bank) deposit(_ statemachine.Meta, id int) (int, error) {
 }
 
 func TestRuleOfSharedValues(t *testing.T) {
+	type bank struct {
+		ByID    map[int]*Account
+		ByEmail map[string]*Account
+	}
 	shared := new(Account)
-	wrong := restart(t, &BankWrong{map[int]*Account{1: shared}, map[string]*Account{"ann": shared}}, zeroState[BankWrong])
-	wrong.ByID[1].Cents += 100
-
-	right := new(Bank)
-	right.ByID.Set(1, Account{})
-	right.IDByEmail.Set("ann", 1)
-	right = restart(t, right, zeroState[Bank])
-	_, _ = right.deposit(entryMeta, 1)
-
-	compareExamples(t, "a lookup by email has the deposit",
-		wrong.ByEmail["ann"].Cents == 100, right.ByID.At(right.IDByEmail.At("ann")).Cents == 100)
+	s := restart(t, &bank{map[int]*Account{1: shared}, map[string]*Account{"ann": shared}}, zeroState[bank])
+	if s.ByID[1] != s.ByEmail["ann"] {
+		t.Error("the restart has copied the account")
+	}
 }
 
 func TestRuleOfCopies(t *testing.T) {
@@ -345,35 +335,6 @@ func TestRuleOfCopies(t *testing.T) {
 		return s.ByID.At(1).Cents == 100
 	}
 	compareExamples(t, "the deposit is stored", isStored((*Bank).depositWrong), isStored((*Bank).deposit))
-}
-
-// Wrong: a child points to its parent, and the parent to the child.
-type FolderWrong struct {
-	Parent   *FolderWrong
-	Children []*FolderWrong
-}
-
-// Right: the folders are in one Map, and refer to each other by key.
-type Folders struct {
-	ByID statemachine.Map[int, Folder]
-}
-
-type Folder struct {
-	Parent   int
-	Children []int
-}
-
-func TestRuleOfCycles(t *testing.T) {
-	wrong := new(FolderWrong)
-	wrong.Children = []*FolderWrong{{Parent: wrong}}
-
-	right := new(Folders)
-	right.ByID.Set(1, Folder{Children: []int{2}})
-	right.ByID.Set(2, Folder{Parent: 1})
-
-	compareExamples(t, "a snapshot succeeds",
-		newReplica(t, func() *FolderWrong { return wrong }).Snapshot(io.Discard) == nil,
-		newReplica(t, func() *Folders { return right }).Snapshot(io.Discard) == nil)
 }
 
 type Chat struct {
@@ -410,31 +371,12 @@ func TestRuleOfNestedMaps(t *testing.T) {
 	compareExamples(t, "the member is stored", isStored((*Chat).joinWrong), isStored((*Chat).join))
 }
 
-type Plan struct{ Due time.Time }
-
-var tokyo = time.FixedZone("JST", 9*60*60)
-
-// Wrong: this relies on Due being in the zone tokyo, but after a restart it is in UTC.
-func (s *Plan) extendWrong(_ statemachine.Meta, months int) (time.Time, error) {
-	s.Due = s.Due.AddDate(0, months, 0)
-	return s.Due, nil
-}
-
-// Right: Due is always in UTC, and is converted for the calculation.
-func (s *Plan) extend(_ statemachine.Meta, months int) (time.Time, error) {
-	s.Due = s.Due.In(tokyo).AddDate(0, months, 0).UTC()
-	return s.Due, nil
-}
-
 func TestRuleOfTimeZones(t *testing.T) {
-	agrees := func(running *Plan, extend func(*Plan, statemachine.Meta, int) (time.Time, error)) bool {
-		afterRestart, _ := extend(restart(t, running, zeroState[Plan]), entryMeta, 1)
-		due, _ := extend(running, entryMeta, 1)
-		return due.Equal(afterRestart)
+	march := time.Date(2026, 3, 1, 0, 0, 0, 0, time.FixedZone("JST", 9*60*60))
+	got := *restart(t, &[]time.Time{march, march.Local()}, zeroState[[]time.Time])
+	if got[0].String() != march.String() || got[1] != march.UTC() {
+		t.Errorf("got %v, want the zone and then UTC", got)
 	}
-	march := time.Date(2026, 3, 1, 0, 0, 0, 0, tokyo)
-	compareExamples(t, "a restarted replica has the same date",
-		agrees(&Plan{march}, (*Plan).extendWrong), agrees(&Plan{march.UTC()}, (*Plan).extend))
 }
 
 type Queue struct{ Jobs []string }
