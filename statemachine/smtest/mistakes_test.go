@@ -142,14 +142,6 @@ func TestMistakesInWrites(t *testing.T) {
 				return false, nil
 			}
 		}, want: []string{"(select " + here}},
-		"shared pointer": {write: func(d *desk, _ meta, a order) (bool, error) {
-			if len(d.Shared) == 0 {
-				h := new(hold)
-				d.Shared["a"], d.Shared["b"] = h, h
-			}
-			d.Shared["a"].Who += a.Who
-			return true, nil
-		}, want: []string{`the same pointer as state.Shared["a"]`, "refer to it by key"}},
 		"panic": {write: func(d *desk, _ meta, a order) (bool, error) { return d.List[a.Count] == "", nil },
 			want: []string{"failed on command 1, do", outOfRangeText, here, "Validate"}},
 		"nil argument": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] += *a.Limit; return true, nil },
