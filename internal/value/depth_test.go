@@ -53,7 +53,7 @@ func TestCyclesInStates(t *testing.T) {
 	ring.Next.Next.Next, maps["a"], lists[1] = ring.Next, nest{"b": maps}, lists
 	for _, state := range []any{ring, maps, lists} {
 		err := typeOf(t, state).Write(io.Discard, variableOf(state))
-		if err == nil || !strings.Contains(err.Error(), "has a cycle") {
+		if err == nil || !strings.Contains(err.Error(), "part of a cycle") {
 			t.Errorf("Write(%T) = %v, want a cycle error", state, err)
 		}
 	}
