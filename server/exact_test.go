@@ -61,7 +61,7 @@ func TestRestartKeepsZonesAndSharing(t *testing.T) {
 						t.Fatalf("after payment %d, the snapshot returned %v, and status %q", i+1, err, report)
 					}
 					c.Kill(0)
-					c.Restart(0)
+					c.RestartWith(0, service, withStorage(storage))
 				}
 			})
 		})

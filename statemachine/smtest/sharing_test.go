@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-type shelf struct {
+type priceList struct {
 	Prices, Listed []int
 	Queue          []int
 	Last, Standard *int
@@ -18,10 +18,10 @@ var standardPrice = new(5)
 
 func TestSharingAcrossRestarts(t *testing.T) {
 	for name, test := range map[string]struct {
-		write func(s *shelf, n int) int
+		write func(s *priceList, n int) int
 		want  string
 	}{
-		"a shared pointer": {write: func(s *shelf, n int) int {
+		"a shared pointer": {write: func(s *priceList, n int) int {
 			if s.Last == nil {
 				s.Last = new(int)
 				s.Standard = s.Last
@@ -29,14 +29,14 @@ func TestSharingAcrossRestarts(t *testing.T) {
 			*s.Last += n
 			return *s.Standard
 		}},
-		"a shared constant": {write: func(s *shelf, n int) int {
+		"a shared constant": {write: func(s *priceList, n int) int {
 			if s.Last = standardPrice; s.Standard == nil {
 				s.Standard = standardPrice
 			}
 			s.Queue = append(s.Queue, n)
 			return *s.Standard
 		}},
-		"a shared slice": {want: "slices that share memory", write: func(s *shelf, n int) int {
+		"a shared slice": {want: "slices that share memory", write: func(s *priceList, n int) int {
 			if s.Prices == nil {
 				s.Prices = make([]int, 1)
 				s.Listed = s.Prices
@@ -44,17 +44,17 @@ func TestSharingAcrossRestarts(t *testing.T) {
 			s.Prices[0] += n
 			return s.Listed[0]
 		}},
-		"the constructor's capacity": {want: "the capacity of a slice", write: func(s *shelf, n int) int {
+		"the constructor's capacity": {want: "the capacity of a slice", write: func(s *priceList, n int) int {
 			if len(s.Queue) < cap(s.Queue) {
 				s.Queue = append(s.Queue, n)
 			}
 			return len(s.Queue)
 		}},
 	} {
-		write := statemachine.Write("write", func(s *shelf, _ statemachine.Meta, n int) (int, error) { return test.write(s, n), nil })
+		write := statemachine.Write("write", func(s *priceList, _ statemachine.Meta, n int) (int, error) { return test.write(s, n), nil })
 		wantReport(t, name, test.want, func(t testing.TB) {
 			smtest.OneProcess(t)
-			smtest.Check(t, func() *shelf { return &shelf{Queue: make([]int, 0, 1000)} },
+			smtest.Check(t, func() *priceList { return &priceList{Queue: make([]int, 0, 1000)} },
 				func(r *rand.Rand) (statemachine.Request, error) { return write.With(1 + r.IntN(100)) })
 		})
 	}
