@@ -77,6 +77,8 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 		return *(*string)(at) == ""
 	case kindTime:
 		return (*time.Time)(at).IsZero()
+	case kindPointer, kindMap, kindSlice, kindBytes:
+		return *(*unsafe.Pointer)(at) == nil // the first word of each is the address of its target
 	case kindSorted:
 		return t.sorted(at).Len() == 0
 	case kindBinary, kindText:

@@ -36,6 +36,7 @@ type sharing struct {
 	labels     map[uintptr]int
 	usesLabels bool
 	counted    int64 // the contribution to sharingBytes
+	prefetched byte  // see visitVariable
 }
 
 // mark is an occurrence of a pointer, slice or Go map.
@@ -129,10 +130,20 @@ func (t *Type) markOf(at unsafe.Pointer, in *field) mark {
 	return m
 }
 
+// visitVariable calls visit for a variable. It first loads a byte of the target, which the encoder needs
+// next, so that the cache miss overlaps with the search.
+func (e *encoder) visitVariable(t *Type, at unsafe.Pointer) {
+	m := t.markOf(at, e.field)
+	if m.target != 0 && m.length > 0 {
+		e.sharing.prefetched = **(**byte)(at)
+		e.visit(m)
+	}
+}
+
 // visit must precede the encoding of a reference. It appends the note if the reference is shared.
 func (e *encoder) visit(m mark) {
 	s, offset := e.sharing, e.flushed+len(e.out)
-	if s == nil || m.target == 0 || m.length == 0 {
+	if s == nil {
 		return
 	}
 	if s.isDeferred {
