@@ -24,7 +24,8 @@ func (d *digester) sampleByKey(t *Type, s Sorted, budget int) uint64 {
 	visited := 0
 	visit := func(key, elem reflect.Value) bool {
 		sum = Mix(sum, d.entry(t, key, elem, budget/picks))
-		bytesLeft = t.subtractEntry(key, elem, bytesLeft, true)
+		limit := min(bytesLeft, digestValues*valueBytes) // also bounds the recursion in a cycle
+		bytesLeft -= limit - t.subtractEntry(key, elem, limit, true)
 		visited++
 		return visited < picks && bytesLeft >= 0
 	}
