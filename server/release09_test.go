@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -39,10 +41,12 @@ func TestStoredResponsesAndBackupTypes(t *testing.T) {
 		c := servertest.Start(t, server.New(newPoll), 1)
 		c.Kill(0)
 		c.Dirs[0] = releasedDirectory(t, "warnings/minimal.zip")
-		c.Restart(0)
+		c.RestartWith(0, pollWithResult(func(votes int) int { return -votes }))
+		if err := c.Servers[0].Node().Group(1).CatchUp(t.Context()); !strings.Contains(fmt.Sprint(err), "another result") {
+			t.Errorf("got %v, want a stop at a changed result", err)
+		}
+		restartWithLog(t, c, server.New(newPoll))
 		wantWarnings(t, c)
-		restartWithLog(t, c, pollWithResult(func(votes int) int { return -votes }))
-		wantWarnings(t, c, "a replay has changed the result")
 
 		restoreOnlyMember(t, c, "testdata/warnings/minimal.backup")
 		err := c.TryRestart(0, server.New(func() *renumberedPoll { return new(renumberedPoll) }))

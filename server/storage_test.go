@@ -287,8 +287,8 @@ func TestDiskStorageWithANewBinary(t *testing.T) {
 		s = serveWith(d.T, d.cfg, changed, server.AsBinary(2))
 		_ = s.Node().Group(1).CatchUp(d.Context()) // fails when the group stops
 		synctest.Wait()
-		if failure := fmt.Sprint(s.Node().Group(1).Status().Failed); !strings.Contains(failure, "rebuild this node") {
-			d.Errorf("Failed = %q, want advice to rebuild the node", failure)
+		if failure := fmt.Sprint(s.Node().Group(1).Status().Failed); !strings.Contains(failure, "originally succeeded") {
+			d.Errorf("Failed = %q, want a changed outcome", failure)
 		}
 	})
 }

@@ -47,6 +47,3 @@ func otherFormat(what string, found, read byte) error {
 	return fmt.Errorf("%w: %s of format %d, this version reads format %d: written by a different version of Connect", ErrOtherVersion,
 		what, found, read)
 }
-
-// ErrSnapshotPostponed is the error of a snapshot that package server has declined. It does not indicate a faulty state machine.
-var ErrSnapshotPostponed = errors.New("snapshot postponed until this binary has replayed the log")

@@ -262,7 +262,9 @@ func (o *operator) replaceCA() {
 
 // upgrade deploys the tutorial's change. The restarts also load the renewed certificates.
 func (o *operator) upgrade() {
-	o.run("TERMINALS=/dev/null" + prelude + editStep(blocks(o.T, "tutorial.md", "diff")[0]))
+	for _, diff := range blocks(o.T, "tutorial.md", "diff") { // the second corrects the first
+		o.run("TERMINALS=/dev/null" + prelude + editStep(diff))
+	}
 	steps := o.steps("upgrades.md", "Upgrade the service", 3)
 	o.runRepeatable(steps[0])
 	o.upload("bin/queue bin/connect", "/root/", o.members...)

@@ -45,7 +45,7 @@ kib=$({ du -skc .connect/[1-4] || true; } | tail -n 1 | cut -f 1)
 ((kib > 0 && kib * 1024 < 150000000)) || { echo "the nodes store $kib KiB, want less than 150 MB"; exit 1; }
 `
 
-// TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, saves the complete Go files, applies the diff
+// TestTutorial follows the tutorial in a temporary directory. It runs the sh blocks, saves the complete Go files, applies the diffs
 // to the service, appends the toml block to the cluster file, and waits until another terminal has printed the lines of each text block.
 func TestTutorial(t *testing.T) {
 	if !*tutorial {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/system/warnings"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -46,19 +48,35 @@ func must(t testing.TB, err error) {
 
 // fakeNode runs group 1.
 type fakeNode struct {
-	dir            string
-	history        int64 // the time of all entries
-	committed      uint64
-	first, applied atomic.Uint64
+	dir                  string
+	history              int64 // the time of all entries
+	first, last, applied atomic.Uint64
+	// state is a pointer to the state, which no command changes, or nil if that has no checksums.
+	state any
+	// stop is the last error of a hook.
+	stop *applyerror.Reason
+}
+
+func (n *fakeNode) Sample(sum value.DigestFunc) value.Digest {
+	if n.state == nil {
+		return value.Digest{}
+	}
+	t, err := value.Of(reflect.TypeOf(n.state).Elem())
+	if err != nil {
+		panic(err)
+	}
+	return sum(t, reflect.ValueOf(n.state).Elem())
 }
 
 func (n *fakeNode) Applied(group uint64) (uint64, bool) { return n.applied.Load(), group == 1 }
-func (n *fakeNode) Committed(uint64) uint64             { return n.committed }
-func (n *fakeNode) Logs() map[uint64]Range              { return map[uint64]Range{1: {n.first.Load(), 1 << 40}} }
+func (n *fakeNode) Inspect(_ uint64, f func())          { f() }
+func (n *fakeNode) Logs() map[uint64]Range {
+	return map[uint64]Range{1: {n.first.Load(), n.last.Load()}}
+}
 
 func (n *fakeNode) open(binary uint64) *Recorder {
 	n.applied.Store(0)
-	r, err := Open(n.dir, binary, n, slog.New(slog.DiscardHandler))
+	r, err := Open(n.dir, binary, false, n, slog.New(slog.DiscardHandler))
 	if err != nil {
 		panic(err)
 	}
@@ -68,15 +86,25 @@ func (n *fakeNode) open(binary uint64) *Recorder {
 
 // apply applies entries that are separated by spaces, and returns the index at which the hook stopped, or 0. "!" is a panic.
 func (n *fakeNode) apply(h *Hook, log string) uint64 {
+	h.State = n
 	for entry := range strings.FieldsSeq(log) {
 		meta := statemachine.Meta{Index: n.applied.Load() + 1, Time: time.Unix(0, n.history)}
+		n.last.Store(max(n.last.Load(), meta.Index))
+		var err error
 		for _, c := range entry {
+			h.BeforeApply()
 			if c == '!' {
 				return 0
 			}
-			if reason, ok := errors.AsType[*applyerror.Reason](h.AfterApply(meta, writes[c][0], writes[c][1])); ok {
-				return reason.Index
+			if err = h.AfterApply(meta, writes[c][0], writes[c][1]); err != nil {
+				break
 			}
+		}
+		if err == nil {
+			err = h.AfterEntry(meta.Index, n.history)
+		}
+		if n.stop, _ = errors.AsType[*applyerror.Reason](err); n.stop != nil {
+			return n.stop.Index
 		}
 		n.applied.Add(1)
 	}
@@ -121,7 +149,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-func TestChangedResultsWarn(t *testing.T) {
+func TestChangedResultsOfAnAcceptedBinaryWarn(t *testing.T) {
+	t.Setenv(OverrideVariable, "0000000000000002")
 	n := &fakeNode{dir: t.TempDir()}
 	for _, run := range []struct {
 		what     string
@@ -132,8 +161,9 @@ func TestChangedResultsWarn(t *testing.T) {
 		{"the first run", 1, ".", 0},
 		{"a restart records what a crash has left unrecorded", 1, ". +7", 0},
 		{"the results have changed places", 2, ". 7+ 7", 1},
-		{"the rollback is not compared with the replay of binary 2", 1, ". +7 +", 0},
-		{"an accepted binary changes an outcome", 1, ". +7 -", 1},
+		{"a restart is not compared with the results of binary 1", 2, ". 7+ 7", 0},
+		{"a restart changes a result", 2, ". 7+ +", 1},
+		{"a rollback changes an outcome", 1, ". +7 -", 1},
 	} {
 		r := n.open(run.binary)
 		stoppedAt := n.apply(r.NewHook(1), run.log)
@@ -149,21 +179,6 @@ func TestResponsesAreAnEntryOfRelease09(t *testing.T) {
 	const want = "\x00\x04\x03\x02\x01\x00" + "\x05\x09\x00\x00\x00\x01\x80"
 	if got := appendEntry(nil, 5, 9, 0x01020304, []byte{0x80}); string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// After a crash, the persisted commit index can be lower than the last recorded entry.
-func TestSnapshotsDoNotWaitForUncommittedEntries(t *testing.T) {
-	n := &fakeNode{dir: t.TempDir(), committed: 2}
-	n.expect(t, 1, "+ + +", 0)
-	r := n.open(2)
-	defer r.Close()
-	h := r.NewHook(1)
-	for _, want := range []bool{true, false} {
-		n.apply(h, "+")
-		if got := h.MayStop(); got != want {
-			t.Errorf("at index %d: MayStop = %v, want %v", n.applied.Load(), got, want)
-		}
 	}
 }
 
@@ -196,7 +211,7 @@ func TestUnusableFileDoesNotStopReplay(t *testing.T) {
 
 func TestBackgroundFlushAndCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const entries = slackBytes / 10
+		const entries = slackBytes / 20
 		n := &fakeNode{dir: t.TempDir()}
 		r := n.open(1)
 		defer r.Stop()
@@ -205,11 +220,11 @@ func TestBackgroundFlushAndCompaction(t *testing.T) {
 		for range 2 {
 			n.apply(h, strings.Repeat("+ ", entries))
 			n.first.Store(n.applied.Load())
-			time.Sleep(flushInterval)
+			time.Sleep(flushInterval + checkpointDelay)
 			synctest.Wait()
 		}
-		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 100 || len(r.hooks) != 1 {
-			t.Errorf("got %d bytes, %d hooks, %v, %v; want at most 100 bytes, 1 hook, 1 entry", r.size, len(r.hooks), records, err)
+		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 200 || len(r.hooks) != 1 {
+			t.Errorf("got %d bytes, %d hooks, %v, %v; want at most 200 bytes, 1 hook, 1 entry", r.size, len(r.hooks), records, err)
 		}
 	})
 }
@@ -233,7 +248,9 @@ func BenchmarkAfterApply(b *testing.B) {
 	h, response := r.NewHook(1), []byte{0, 7}
 	b.ReportAllocs()
 	for meta := (statemachine.Meta{Index: 1}); b.Loop(); meta.Index++ {
+		h.BeforeApply()
 		_ = h.AfterApply(meta, add, response)
+		_ = h.AfterEntry(meta.Index, 0)
 		if meta.Index%10_000 == 0 {
 			r.collect()
 		}

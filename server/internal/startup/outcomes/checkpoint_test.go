@@ -1,0 +1,266 @@
+package outcomes
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden file")
+
+type tally struct {
+	Votes int
+	Stamp int64
+	Rows  []int
+}
+
+// large has more rows than a checkpoint reads.
+var large = tally{Rows: make([]int, periodicBudget+1)}
+
+func TestReplayOfStatesAndResults(t *testing.T) {
+	t.Setenv(OverrideVariable, "0000000000000009")
+	const killed, stopped = true, false
+	type run struct {
+		binary   uint64
+		log      string
+		state    tally
+		isKilled bool
+		stopsAt  uint64
+	}
+	one, ten := tally{Votes: 1}, tally{Votes: 10}
+	for name, runs := range map[string][]run{
+		"changed state": {
+			{1, "+ +", one, stopped, 0}, {2, "+ +", ten, stopped, 2},
+			{2, "+ +", ten, stopped, 2}, {3, "+ +", one, stopped, 0},
+		},
+		"changed after a crash": {
+			{1, "+ +", one, killed, 0}, {2, "+ +", ten, killed, 2},
+			{1, "+ +", one, killed, 0}, {2, "+ +", ten, killed, 2},
+		},
+		"changed by a tick": {{1, "+ .", one, stopped, 0}, {2, "+ .", ten, stopped, 2}},
+		"reworded":          {{1, "+ +", one, killed, 0}, {2, "7 +", one, killed, 0}},
+		"reworded, sampled": {
+			{1, "+ +", large, killed, 0}, {2, "7 +", large, killed, 1},
+			{2, "+ +", large, killed, 0},
+		},
+		"reworded, clean stop": {{1, "+ +", large, stopped, 0}, {2, "7 +", large, stopped, 0}},
+		"reworded, then grown": {
+			{1, "+", one, killed, 0}, {2, "7", one, killed, 0},
+			{2, "7", large, killed, 0}, {3, "7", large, killed, 0},
+		},
+		"accepted": {
+			{1, "+", one, killed, 0}, {9, "7 +", large, killed, 0},
+			{2, "7 +", large, killed, 0}, {3, "7 7", large, killed, 2},
+		},
+		"accepted, then panic": {
+			{1, "+", one, killed, 0}, {9, "7 !", ten, killed, 0},
+			{2, "7", one, killed, 1}, {2, "7 -", ten, killed, 0},
+		},
+		"panic at a clean stop": {
+			{1, "+", one, stopped, 0}, {1, "+ +!", one, stopped, 0},
+			{2, "+ +-", one, stopped, 0},
+		},
+		"rollback": {
+			{1, "+", one, stopped, 0}, {2, "+", one, stopped, 0},
+			{1, "7", ten, stopped, 0}, {3, "+", one, stopped, 1},
+		},
+		"nondeterministic field": {
+			{1, "+", tally{Stamp: 1}, killed, 0}, {1, "+ !", tally{Stamp: 2}, killed, 0},
+			{2, "+", tally{Stamp: 3}, killed, 0}, {3, "+", tally{Stamp: 4}, killed, 0},
+			{4, "+", tally{Votes: 1}, killed, 1},
+		},
+		"corrected field": {
+			{1, "+", tally{Stamp: 1}, killed, 0}, {1, "+", tally{Stamp: 2}, killed, 0},
+			{2, "+", tally{}, killed, 0}, {2, "+", tally{}, killed, 0},
+			{3, "+", tally{Stamp: 3}, killed, 1},
+		},
+		"omitted field": {
+			{1, "+", tally{Stamp: 1}, killed, 0}, {1, "+", tally{Stamp: 2}, killed, 0},
+			{2, "7", tally{Stamp: 3}, killed, 1},
+		},
+		"nondeterministic reply": {
+			{1, "+", large, killed, 0}, {1, "7", large, killed, 0},
+			{2, "7", large, killed, 0}, {3, "7", large, killed, 0},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := &fakeNode{dir: t.TempDir()}
+				for i, run := range runs {
+					n.state = &run.state
+					r := n.open(run.binary)
+					if got := n.apply(r.NewHook(1), run.log); got != run.stopsAt {
+						t.Errorf("run %d stopped at index %d, want %d: %v", i, got, run.stopsAt, n.stop)
+					}
+					if run.isKilled {
+						awaitFlush()
+						r.Stop()
+					} else {
+						r.Close()
+					}
+				}
+			})
+		})
+	}
+}
+
+func awaitFlush() {
+	time.Sleep(flushInterval + checkpointDelay)
+	synctest.Wait()
+}
+
+func TestOutcomesAreFlushedWithTheirCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+		r := n.open(1)
+		h := r.NewHook(1)
+		n.apply(h, "+")
+		time.Sleep(flushInterval + checkpointDelay/2)
+		n.apply(h, "+") // between the checkpoint and the flush
+		time.Sleep(checkpointDelay)
+		r.Stop()
+
+		n.expect(t, 2, "- +", 1)
+		n.expect(t, 2, "7 7", 0)
+	})
+}
+
+func TestFieldsThatDifferBetweenMembersAreOmitted(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), state: &tally{Stamp: 1}}
+	r := n.open(1)
+	h := r.NewHook(1)
+	n.apply(h, "+")
+	h.MarkUnstable([]string{"stamp"}, true)
+	r.Close()
+
+	n.state = &tally{Votes: 1, Stamp: 2}
+	n.expect(t, 2, "7", 1)
+	if !strings.Contains(n.stop.Message, `["votes"]`) {
+		t.Errorf("got %q, want only the field votes", n.stop.Message)
+	}
+	n.state = &tally{Stamp: 2}
+	n.expect(t, 2, "7", 0)
+}
+
+func TestSnapshotFromTheLeaderEndsTheCheck(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+	n.expect(t, 1, "+ + +", 0)
+	r := n.open(2)
+	defer r.Close()
+	h := r.NewHook(1)
+	n.apply(h, "7")
+
+	h.BeforeRestore()
+	n.applied.Store(10)
+	if n.apply(h, "7") != 0 {
+		t.Errorf("stopped for a state that was replaced: %v", n.stop)
+	}
+}
+
+func TestFailedCheckStopsOtherGroupsAtTheirNextWrite(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir()}
+	n.expect(t, 1, "+", 0)
+	r := n.open(2)
+	defer r.Close()
+	n.apply(r.NewHook(1), "7")
+	if n.apply(r.NewHook(2), ". +") != 2 || !strings.Contains(n.stop.Message, "of group 1") {
+		t.Errorf("got %v, want a stop because of group 1", n.stop)
+	}
+}
+
+// Release 0.13 keeps the results of the first binary, and either skips or drops a checkpoint.
+func TestOnlyThePreviousBinaryIsTheReference(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+	n.expect(t, 1, "+", 0)
+	path := filepath.Join(n.dir, fileName)
+	content, err := os.ReadFile(path)
+	must(t, err)
+	must(t, os.WriteFile(path, appendFrame(content, 1, 2, nil), 0o600))
+
+	n.state = &tally{Votes: 10}
+	n.expect(t, 3, "7", 0)
+}
+
+type level int
+
+func (l level) MarshalText() ([]byte, error)  { return []byte{'a' + byte(l)}, nil }
+func (l *level) UnmarshalText(b []byte) error { *l = level(b[0] - 'a'); return nil }
+
+type goldenRow struct {
+	Level level
+	Tags  []string
+}
+
+type goldenState struct {
+	Rows  statemachine.Map[string, goldenRow]
+	Count map[string]float64
+	Stamp int64
+}
+
+// In the golden file, binary 1 has found that Stamp is not deterministic.
+func TestGoldenCheckpoint(t *testing.T) {
+	const golden = "testdata/release-0.14/outcomes"
+	state := func(l level, stamp int64) *goldenState {
+		s := &goldenState{Count: map[string]float64{"a": 1.5}, Stamp: stamp}
+		s.Rows.Set("a", goldenRow{l, []string{"x"}})
+		return s
+	}
+	n := &fakeNode{dir: t.TempDir(), history: 1_800_000_000}
+	path := filepath.Join(n.dir, fileName)
+	if *update {
+		for stamp := range int64(2) {
+			n.state = state(1, stamp)
+			n.expect(t, 1, "+ -7", 0)
+		}
+		content, err := os.ReadFile(path)
+		must(t, err)
+		must(t, os.WriteFile(golden, content, 0o644))
+	}
+
+	n.last.Store(2)
+	content, err := os.ReadFile(golden)
+	must(t, err)
+	for _, run := range []struct {
+		state   *goldenState
+		log     string
+		stopsAt uint64
+	}{{state(2, 1), "+ -7", 2}, {state(1, 1), "7 -7", 0}, {state(1, 5), "+ -7", 0}, {state(1, 5), "7 -7", 1}} {
+		must(t, os.WriteFile(path, content, 0o600))
+		n.state = run.state
+		n.expect(t, 2, run.log, run.stopsAt)
+	}
+}
+
+func TestCompactionKeepsTheCheckpoint(t *testing.T) {
+	logs := map[uint64]Range{1: {1, 9}}
+	before := record{entries: []entry{{index: 5}}, binaries: []uint64{1, 2}, checkpoint: `{"binary":2,"index":5,"results_after":3}`}
+	records, err := decode(encode(map[uint64]record{1: before}, 0), logs)
+	must(t, err)
+	after := records[1]
+	if got := after.baseline(logs[1]); got.Index != 5 || got.ResultsAfter != 3 {
+		t.Errorf("baseline = %+v, want that of %s", got, before.checkpoint)
+	}
+}
+
+// BenchmarkCheckpoint measures the largest Map that a periodic checkpoint reads in full.
+func BenchmarkCheckpoint(b *testing.B) {
+	state := new(struct{ Rows statemachine.Map[int, string] })
+	for i := range 2048 {
+		state.Rows.Set(i, "a value of thirty-two bytes, ....")
+	}
+	n := &fakeNode{dir: b.TempDir(), state: state}
+	r := n.open(1)
+	r.Stop()
+	h := r.NewHook(1)
+	n.apply(h, "+")
+	for b.Loop() {
+		h.saveCheckpoint(periodicBudget)
+		h.pending = nil
+	}
+}
