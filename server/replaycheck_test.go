@@ -141,6 +141,27 @@ func TestConstructorMayChangeBeforeTheFirstWrite(t *testing.T) {
 	})
 }
 
+func TestCrashFixMayInitializeAField(t *testing.T) {
+	type lazy struct{ Total *int }
+	add := statemachine.Write("add", func(s *lazy, _ statemachine.Meta, n int) (bool, error) {
+		if n != 0 {
+			*s.Total += n
+		}
+		return true, nil
+	})
+	onDirectory(t, func(d directory) {
+		d.deploys(1, server.Typed(func() *lazy { return new(lazy) }, add), sent(add, 0), func(t *testing.T, s *server.Server) {
+			time.Sleep(2 * time.Second) // for a checkpoint
+			if _, err := add.Call(t.Context(), s, 1); err == nil {
+				t.Error("want a panic")
+			}
+		})
+		if failure := d.deploys(2, server.Typed(func() *lazy { return &lazy{new(0)} }, add), sent(add, 1)); failure != "" {
+			d.Error(failure)
+		}
+	})
+}
+
 // stepCounter is the state of a RESP service.
 type stepCounter struct{ step, count int }
 

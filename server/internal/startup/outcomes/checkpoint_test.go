@@ -62,6 +62,10 @@ func TestReplayOfStatesAndResults(t *testing.T) {
 			{1, "+", one, killed, 0}, {9, "7 !", ten, killed, 0},
 			{2, "7", one, killed, 1}, {2, "7 -", ten, killed, 0},
 		},
+		"fix of the constructor": {
+			{1, "+", one, killed, 0}, {1, "+ !", one, killed, 0},
+			{2, "+ +", ten, killed, 0}, {3, "+ +", one, killed, 2},
+		},
 		"panic at a clean stop": {
 			{1, "+", one, stopped, 0}, {1, "+ +!", one, stopped, 0},
 			{2, "+ +-", one, stopped, 0},
@@ -71,7 +75,7 @@ func TestReplayOfStatesAndResults(t *testing.T) {
 			{1, "7", ten, stopped, 0}, {3, "+", one, stopped, 1},
 		},
 		"nondeterministic field": {
-			{1, "+", tally{Stamp: 1}, killed, 0}, {1, "+ !", tally{Stamp: 2}, killed, 0},
+			{1, "+", tally{Stamp: 1}, killed, 0}, {1, "+", tally{Stamp: 2}, killed, 0},
 			{2, "+", tally{Stamp: 3}, killed, 0}, {3, "+", tally{Stamp: 4}, killed, 0},
 			{4, "+", tally{Votes: 1}, killed, 1},
 		},

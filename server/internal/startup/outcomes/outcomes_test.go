@@ -94,6 +94,7 @@ func (n *fakeNode) apply(h *Hook, log string) uint64 {
 		for _, c := range entry {
 			h.BeforeApply()
 			if c == '!' {
+				h.RecordCrash()
 				return 0
 			}
 			if err = h.AfterApply(meta, writes[c][0], writes[c][1]); err != nil {
@@ -250,6 +251,7 @@ func BenchmarkAfterApply(b *testing.B) {
 	for meta := (statemachine.Meta{Index: 1}); b.Loop(); meta.Index++ {
 		h.BeforeApply()
 		_ = h.AfterApply(meta, add, response)
+		h.RecordCrash()
 		_ = h.AfterEntry(meta.Index, 0)
 		if meta.Index%10_000 == 0 {
 			r.collect()
