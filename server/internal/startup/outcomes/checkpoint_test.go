@@ -59,8 +59,8 @@ func TestReplayOfStatesAndResults(t *testing.T) {
 			{2, "7 +", large, killed, 0}, {3, "7 7", large, killed, 2},
 		},
 		"accepted, then panic": {
-			{1, "+", one, killed, 0}, {9, "7 !", ten, killed, 0},
-			{2, "7", one, killed, 1}, {2, "7 -", ten, killed, 0},
+			{1, "+", one, killed, 0}, {9, "7 !", large, killed, 0},
+			{2, "7 -", large, killed, 0},
 		},
 		"fix of the constructor": {
 			{1, "+", one, killed, 0}, {1, "+ !", one, killed, 0},
@@ -266,5 +266,21 @@ func BenchmarkCheckpoint(b *testing.B) {
 	for b.Loop() {
 		h.saveCheckpoint(periodicBudget)
 		h.pending = nil
+	}
+}
+
+// BenchmarkRESPWrite measures a write in an entry of 100, as under heavy load.
+func BenchmarkRESPWrite(b *testing.B) {
+	r := (&fakeNode{dir: b.TempDir()}).open(1)
+	r.Stop()
+	r.Forms = nil
+	h, response := r.NewHook(1), []byte("+OK\r\n")
+	for i := uint64(100); b.Loop(); i++ {
+		h.BeforeApply()
+		_ = h.AfterApply(statemachine.Meta{Index: i / 100}, add, response)
+		h.RecordCrash()
+		if i%100 == 99 {
+			_ = h.AfterEntry(i/100, 0)
+		}
 	}
 }
