@@ -11,7 +11,6 @@ type hazard struct {
 
 const (
 	inArguments = "Perform the operation in the caller, and pass the result in the arguments."
-	passRandom  = "Pass the value as an argument, or use a counter in the state. If the command is a read, declare it Volatile()."
 	outside     = "Add the task to a statemachine.Outbox, or run it in a worker that watches a read. Pass external inputs as arguments."
 )
 
@@ -21,36 +20,28 @@ var (
 	concurrency = &hazard{write, false, "introduces concurrency that the Raft log does not order",
 		"Do the work in the command itself. Use NextWake and Wake for deferred work, and watches to notify clients.",
 		"sync.WaitGroup.Go golang.org/x/sync/errgroup.Group.Go"}
-
-	// These two cover the functions that Go 1.27 adds.
-	newerRandom = &hazard{write | read, true, "is a random source", passRandom,
-		"uuid.New uuid.NewV4 uuid.NewV7 crypto/mldsa.GenerateKey crypto/mldsa.PrivateKey.Sign"}
 	jsonMapOrder = &hazard{write | read, true, "encodes Go maps in random order", "Pass the option json.Deterministic(true).", ""}
-
-	// processorMath lists the functions that are not rounded exactly. They use assembly or fused multiply-add on some processors.
-	processorMath = &hazard{write, true, "rounds differently on different processors",
-		"Use integers or math/big, or compute the value in the caller and pass it in the arguments.",
-		`math.Pow math.Exp* math.Log math.Log10 math.Log1p math.Log2 math.Sin* math.Cos* math.Tan* math.Asin* math.Acos* math.Atan*
-		math.Hypot math.Cbrt math.Erf* math.Gamma math.Lgamma math.J0 math.J1 math.Jn math.Y0 math.Y1 math.Yn`}
 )
-
-// isAdvice reports whether an earlier release accepted the hazard.
-func (h *hazard) isAdvice() bool { return h == newerRandom || h == jsonMapOrder || h == processorMath }
 
 // hazards is the table of rules for what commands call.
 var hazards = []*hazard{
 	zone,
 	concurrency,
-	newerRandom,
-	processorMath,
+	// These functions are not rounded exactly. They use assembly or fused multiply-add on some processors.
+	{write, true, "rounds differently on different processors",
+		"Use integers or math/big, or compute the value in the caller and pass it in the arguments.",
+		`math.Pow math.Exp* math.Log math.Log10 math.Log1p math.Log2 math.Sin* math.Cos* math.Tan* math.Asin* math.Acos* math.Atan*
+		math.Hypot math.Cbrt math.Erf* math.Gamma math.Lgamma math.J0 math.J1 math.Jn math.Y0 math.Y1 math.Yn`},
 	{write | read, true, "reads the local clock", "In a write, use meta.Time. In a read, return the deadline, or declare the read Volatile().",
 		"time.Now time.Since time.Until"},
 	{write | read, false, "waits on the local clock", "Store the deadline in a statemachine.Timers, or implement NextWake and Wake.",
 		"time.Sleep time.After time.AfterFunc time.Tick time.NewTimer time.NewTicker context.WithTimeout* context.WithDeadline*"},
-	{write | read, true, "is a random source", passRandom,
+	{write | read, true, "is a random source",
+		"Pass the value as an argument, or use a counter in the state. If the command is a read, declare it Volatile().",
 		`math/rand.Int* math/rand.Uint* math/rand.Float* math/rand.Perm math/rand.Shuffle math/rand.Read math/rand.NormFloat64 math/rand.ExpFloat64
 		math/rand/v2.Int* math/rand/v2.Uint* math/rand/v2.Float* math/rand/v2.Perm math/rand/v2.Shuffle math/rand/v2.N
 		math/rand/v2.NormFloat64 math/rand/v2.ExpFloat64 crypto/rand.* hash/maphash.MakeSeed golang.org/x/crypto/bcrypt.GenerateFromPassword
+		uuid.New uuid.NewV4 uuid.NewV7 crypto/mldsa.GenerateKey crypto/mldsa.PrivateKey.Sign
 		github.com/google/uuid.New github.com/google/uuid.NewString github.com/google/uuid.NewRandom github.com/google/uuid.NewUUID
 		github.com/google/uuid.NewV* github.com/oklog/ulid/v2.Make github.com/rs/xid.New github.com/segmentio/ksuid.New`},
 	{write | read, true, "depends on the host or the process", "Store the setting in the state and change it with a write, or make it a constant.",

@@ -4,11 +4,11 @@ package vet_test
 
 import "testing"
 
-func TestFunctionsOfGo127AreWarnings(t *testing.T) {
+func TestFunctionsOfGo127AreErrors(t *testing.T) {
 	t.Parallel()
 	for _, f := range checkWantComments(t, "testdata/newer", "testdata/newer/newer.go") {
-		if !f.IsAdvice {
-			t.Errorf("got the error %s, want a warning", f)
+		if f.IsAdvice {
+			t.Errorf("got the warning %s, want an error", f)
 		}
 	}
 }

@@ -27,7 +27,7 @@ type Finding struct {
 	Problem, Remedy string
 	// Chain leads from the command to the function with the line. It is empty for a mistake outside commands.
 	Chain []string
-	// IsAdvice is set if an earlier release accepted the line. Such a finding is a warning, so that existing builds keep passing.
+	// IsAdvice is set if the line is a likely mistake, but no certain nondeterminism. Such a finding is a warning.
 	IsAdvice bool
 	// IsUncertain marks advice that correct code can also get. It stays a warning if the user treats other advice as errors.
 	IsUncertain bool
@@ -132,7 +132,7 @@ func (p *program) report(n ast.Node, chain []string, problem, remedy string) {
 	p.add(n, Finding{Problem: problem, Remedy: remedy, Chain: chain})
 }
 
-// advise is like report, but adds a warning. Every new rule that can match an existing program must use it, or set IsUncertain.
+// advise is like report, but adds a warning. Certain nondeterminism is never a warning.
 func (p *program) advise(n ast.Node, problem, remedy string) {
 	p.add(n, Finding{Problem: problem, Remedy: remedy, IsAdvice: true})
 }

@@ -98,7 +98,6 @@ func TestCheckRunsEvents(t *testing.T) {
 	t.Setenv("CONNECT_SEED", "1")
 	smtest.Results(t, bill, func(*rand.Rand, int) (string, error) { return "paid", nil })
 	t.Run("correct", func(t *testing.T) {
-		smtest.Strict(t)
 		smtest.Declare(t, endRental, rentals2)
 		r := &recorder{TB: t}
 		smtest.Check(r, newRentals, drawRental)

@@ -26,17 +26,20 @@ func RealClock(t testing.TB) { configure(t, func(o *options) { o.hasRealClock = 
 // the test does something that must not happen twice.
 func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess = true }) }
 
+// Strict has no effect, because its checks are the default.
+func Strict(testing.TB) {}
+
 // Thorough makes [Check] fail, instead of warn, if a write panics or violates an [Invariant] after unusual commands that any client can
 // send: repeated ones, and those with zero, negative, nil or unknown values anywhere in their arguments. It applies to this test and
 // its subtests.
 func Thorough(t testing.TB) { configure(t, func(o *options) { o.isThorough = true }) }
 
-// Pedantic enables [Strict] and [Thorough] in this test and its subtests. It also makes [Check] fail, instead of warn, if a zero, large
+// Pedantic enables [Thorough] in this test and its subtests. It also makes [Check] fail, instead of warn, if a zero, large
 // or unusual value stops a state that has its own Snapshot method, or does not survive Restore. The same applies to misused
 // tables, to IDs taken from Meta, to the probes with shared indexes, short reads and uncommitted changes, and to the advice of [Vet].
 // The warnings of Vet about map order remain warnings. Later releases may add findings.
 func Pedantic(t testing.TB) {
-	configure(t, func(o *options) { o.isStrict, o.isThorough, o.isPedantic = true, true, true })
+	configure(t, func(o *options) { o.isThorough, o.isPedantic = true, true })
 }
 
 // options are the settings of one test.
@@ -44,7 +47,6 @@ type options struct {
 	exempt        []string
 	hasRealClock  bool
 	hasOneProcess bool
-	isStrict      bool
 	isThorough    bool
 	isPedantic    bool
 	invariants    []func(state any) error
@@ -89,7 +91,6 @@ func optionsOf(t testing.TB) (all options) {
 			maps.Copy(all.results, o.results)
 			all.hasRealClock = all.hasRealClock || o.hasRealClock
 			all.hasOneProcess = all.hasOneProcess || o.hasOneProcess
-			all.isStrict = all.isStrict || o.isStrict
 			all.isThorough = all.isThorough || o.isThorough
 			all.isPedantic = all.isPedantic || o.isPedantic
 			all.invariants = append(all.invariants, o.invariants...)

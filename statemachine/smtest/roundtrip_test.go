@@ -120,7 +120,6 @@ func TestCustomSnapshotRoundTrip(t *testing.T) {
 				})
 				return r
 			}
-			smtest.Strict(t)
 			smtest.Thorough(t)
 			if !c.alwaysFails {
 				r := check()

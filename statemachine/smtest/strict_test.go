@@ -22,7 +22,7 @@ func highest(values map[string]int) (best string) {
 	return best
 }
 
-func TestStrictCheck(t *testing.T) {
+func TestCheckRestartsAndProvokesTiesByDefault(t *testing.T) {
 	fulltest.Only(t)
 	const restartSeed, tieSeed = "1", "21"
 	// These maps stand for the package variables of a library: they outlive replicas, and are empty in a new process.
@@ -72,7 +72,6 @@ func TestStrictCheck(t *testing.T) {
 			t.Setenv("CONNECT_SEED", c.seed)
 			command := statemachine.Write("do", c.write)
 			r := &recorder{TB: t}
-			smtest.Strict(t)
 			smtest.Check(r, newDesk, func(r *rand.Rand) (statemachine.Request, error) {
 				last, _ := smtest.Earlier(r, command)
 				return command.With(order{Key: string(rune('a' + r.IntN(5))), Who: last, Count: r.Int()})
@@ -85,7 +84,7 @@ func TestStrictCheck(t *testing.T) {
 	}
 }
 
-func TestStrictVet(t *testing.T) {
+func TestVetAnalyzesTheWholeModule(t *testing.T) {
 	t.Setenv("CONNECT_ADVICE", "") // the default, which CI overrides
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{ // a stand-in for Connect, so that little has to be compiled
@@ -105,9 +104,7 @@ func TestStrictVet(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dir + "/example/app/service")
-	smtest.Vet(t) // without Strict, Vet reports nothing here
 	r := &recorder{TB: t}
-	smtest.Strict(t)
 	smtest.Vet(r)
 	if len(r.failures) != 2 || !strings.Contains(r.failures[0], "cannot match ErrEmpty") || !strings.Contains(r.failures[1], "os.Getenv") {
 		t.Errorf("got %q, want findings for ErrEmpty and Prefix", r.failures)

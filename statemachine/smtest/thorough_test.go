@@ -65,8 +65,7 @@ func TestUnusualCommandsOnlyWarnWithoutThorough(t *testing.T) {
 			_ = d.Parcels.Put(key, new(parcel))
 		},
 	} {
-		wantReport(t, name+", strict", "warning: smtest.Thorough", func(t testing.TB) {
-			smtest.Strict(t)
+		wantReport(t, name+", default", "warning: smtest.Thorough", func(t testing.TB) {
 			smtest.OneProcess(t)
 			smtest.Check(t, newTerminal, drawShipments(ship))
 		})

@@ -16,24 +16,19 @@ import (
 	"github.com/connectraft/connect/internal/vet"
 )
 
-// Vet statically analyzes the package under test and the packages that it imports from the same module. It fails the
+// Vet statically analyzes every package of the module or workspace, as connect vet --strict does. It fails the
 // test for each finding: a command that uses a clock, a random source, a file or other input outside its state; a lost
 // or partial update; an unsafe use of bbolt; or an incorrect call in client code. To suppress a finding, end its line
 // with the comment //connect:allow REASON. Advice is only a warning, except with [Pedantic] or CONNECT_ADVICE=fail.
 // A possible dependence on the order of a Go map is always a warning.
 //
-// It skips the test if there is no go command or no source. After [Strict] it analyzes the whole module, as the
-// command connect vet --strict does.
+// It skips the test if there is no go command or no source.
 func Vet(t testing.TB) {
 	t.Helper()
 	if os.Getenv(processVariable) != "" { // the parent process reports the findings
 		return
 	}
-	analyze, pattern := vet.Check, "."
-	if optionsOf(t).isStrict {
-		analyze, pattern = vet.CheckStrict, "work" // the go command's name for all packages of the main modules
-	}
-	findings, err := analyze(t.Context(), ".", pattern)
+	findings, err := vet.CheckStrict(t.Context(), ".", "work") // the go command's name for all packages of the main modules
 	if errors.Is(err, vet.ErrNoSource) {
 		t.Skipf("smtest.Vet: %v", err)
 	}

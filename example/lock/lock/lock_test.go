@@ -59,5 +59,3 @@ func testLeaseExpires(t *testing.T) {
 		t.Errorf("got %+v, %v, want bob and %v", lease, err, lock.ErrHeld)
 	}
 }
-
-func TestSource(t *testing.T) { smtest.Vet(t) }

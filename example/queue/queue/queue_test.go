@@ -96,5 +96,3 @@ func TestInvalidArguments(t *testing.T) {
 		}
 	}
 }
-
-func TestSource(t *testing.T) { smtest.Vet(t) }

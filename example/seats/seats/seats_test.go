@@ -25,5 +25,3 @@ func TestState(t *testing.T) { smtest.Check(t, seats.New, draw) }
 func service() server.Service { return server.Typed(seats.New, seats.Reserve, seats.Holder) }
 
 func TestFaults(t *testing.T) { smtest.Simulate(t, service(), draw) }
-
-func TestSource(t *testing.T) { smtest.Vet(t) }

@@ -2,38 +2,19 @@ package smtest
 
 import (
 	"math/rand/v2"
-	"testing"
 	"time"
 )
 
-// Strict enables further checks in this test and its subtests. The tests that connect new generates use it.
-//
-// [Vet] analyzes every package of the module or workspace, including main packages and clients. It also reports exported
-// errors that a command returns and that remote callers cannot match.
-//
-// [Check] and [CheckMachine] restore snapshots in new processes, which finds state that is kept in the package variables
-// of any module. Each of these processes runs TestMain and the test again, up to the call; [OneProcess] prevents that.
-// They also run additional seeds in which random numbers and times repeat. This produces ties, such as two equal bids,
-// whose resolution may depend on the order of a Go map.
-func Strict(t testing.TB) { configure(t, func(o *options) { o.isStrict = true }) }
-
 const (
-	// tieSeeds is the number of seeds that Strict adds after the first checkSeeds.
+	// tieSeeds is the number of seeds that CheckMachine runs after the first checkSeeds. Random numbers and times repeat in them.
+	// This produces ties, such as two equal bids, whose resolution may depend on the order of a Go map.
 	tieSeeds = 30
 	// tieBatch is the average number of consecutive commands with the same time in those seeds.
 	tieBatch = 4
 )
 
-// seedCount returns the number of seeds that CheckMachine runs.
-func (o options) seedCount() int {
-	if o.isStrict {
-		return checkSeeds + tieSeeds
-	}
-	return checkSeeds
-}
-
 // provokesTies reports whether random numbers and times repeat in this seed.
-func (c *check) provokesTies() bool { return c.isStrict && !c.isSimulated && c.seed > checkSeeds }
+func (c *check) provokesTies() bool { return !c.isSimulated && c.seed > checkSeeds }
 
 // newRandom returns the generator that the Draw function receives.
 func (c *check) newRandom() *rand.Rand {
