@@ -22,7 +22,6 @@ func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 
 func (s groupEnvironment) OnCaughtUp() {
 	s.divergence.OnCaughtUp()
-	signal(s.node.divergence.Wake)
 	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {
 		s.node.membershipLoop.kick() // publishes a new address hint without delay

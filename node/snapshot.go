@@ -12,7 +12,7 @@ import (
 // Snapshot first waits for any snapshot in progress and, after a restart, for the node to catch up. It returns
 // [ErrDiskFull] if the snapshot does not fit on the disk.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
-	if err = g.Ready(); errors.Is(err, errCatchingUp) {
+	if err = g.replicaReady(); errors.Is(err, errCatchingUp) {
 		err = g.CatchUp(ctx)
 	}
 	if err != nil && !errors.Is(err, errBlockedBySnapshot) {

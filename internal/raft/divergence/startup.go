@@ -17,6 +17,7 @@ func (g *Group) OnCaughtUp() {
 		awaitLastWrite := func() { g.awaitedIndex.Store(max(1, g.Machine.index)) }
 		time.AfterFunc(observationPeriod, func() { g.host.Inspect(awaitLastWrite) })
 	}
+	signal(g.detector.wake)
 }
 
 // IsComparing reports whether the replica has just started, and has no result for any peer yet. A rolling restart waits for that
@@ -35,8 +36,16 @@ func (g *Group) IsComparing() bool {
 }
 
 // covers reports whether everything that the replicas can compare was compared at or after index. It is false for the index 0.
-func (c *comparison) covers(index uint64) bool {
-	awaitsState := c.comparesStates && max(c.stateAt, c.settledAt) < index
-	awaitsRows := c.needsRows && c.rowsAt < index
-	return index != 0 && c.comparedUpTo >= index && !awaitsState && !awaitsRows
+func (c *comparison) covers(index uint64) bool { return index != 0 && c.coveredUpTo() >= index }
+
+// coveredUpTo returns the highest index that the comparison covers, or 0.
+func (c *comparison) coveredUpTo() uint64 {
+	index := c.comparedUpTo
+	if c.comparesStates {
+		index = min(index, max(c.stateAt, c.settledAt))
+	}
+	if c.needsRows {
+		index = min(index, c.rowsAt)
+	}
+	return index
 }

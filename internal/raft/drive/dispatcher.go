@@ -104,7 +104,7 @@ func deliverLocally(local *Group, c *Call) bool {
 		return false
 	}
 	isRead := c.ResponseMemory.IsRead
-	followerMayServe := isRead && local.BlockedBySnapshotFor() == 0
+	followerMayServe := isRead && local.BlockedBySnapshotFor() == 0 && !local.withholdsRead(c)
 	if !local.IsLeader() && !followerMayServe {
 		return false
 	}

@@ -39,7 +39,7 @@ func (g *Group) Suspect(peer uint64, informed ...uint64) {
 		return
 	}
 	g.Do(func(r *replica.Replica) {
-		mayCampaign := !g.Removal.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot()
+		mayCampaign := !g.Removal.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot() && !g.IsOutvoted()
 		r.Suspect(peer, mayCampaign, informed...)
 	})
 }

@@ -55,6 +55,8 @@ type Input struct {
 	Groups func() []Group    // not called while all is well
 	Began  []uint64          // the groups whose hand-over has begun since the last step
 	Full   bool              // the disk has no room, so this node must get no leadership
+	// Outvoted is set if a quorum contradicts one of the replicas. It has the same effect as Full.
+	Outvoted bool
 	// SteppedDown is set if the node has given up a leadership because it could not replicate. That counts as a hand-over.
 	SteppedDown bool
 }
@@ -104,8 +106,8 @@ func (j *Judge) Step(in Input) (v Verdict) {
 		v.Own = own
 	}
 	if len(j.samples) >= samplesBad || j.avoids() {
-		v.Report = &Report{Delays: j.samples.bad(), Slow: j.slow, Avoids: j.avoids() || in.Full}
-		v.Report.Fallback = j.avoids() && !j.handed && !j.isEarly && !in.Full
+		v.Report = &Report{Delays: j.samples.bad(), Slow: j.slow, Avoids: j.avoids() || in.Full || in.Outvoted}
+		v.Report.Fallback = j.avoids() && !j.handed && !j.isEarly && !in.Full && !in.Outvoted
 	}
 	return v
 }

@@ -79,6 +79,7 @@ const (
 	faultRival                      // a second planner sends steps
 	faultStaleMap                   // a node receives no gossip
 	faultSuspect                    // nodes get a wrong hint that a process has died
+	faultOutvote                    // a quorum contradicts the replicas of node 1, until it restarts
 	faultKinds
 )
 
@@ -87,7 +88,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint", "late disk", "rejoin", "early", "late majority", "resize", "rival", "stale map", "suspect"}[k]
+		"joint", "late disk", "rejoin", "early", "late majority", "resize", "rival", "stale map", "suspect", "outvote"}[k]
 }
 
 // drawPlan draws a plan. Each run has a random subset of the kinds of faults, and its own pace. If kinds
@@ -189,6 +190,8 @@ func (w *world) inject(f fault) {
 		h.dropGossip(2 * f.lasts)
 	case faultSuspect:
 		w.suspect(f, r)
+	case faultOutvote:
+		w.setOutvoted(true)
 	case faultMove:
 		w.move(f, r)
 	case faultWander:

@@ -62,7 +62,7 @@ func (a *Port) storedShards(logBytes map[uint64]int64) []admin.ShardReplica {
 			continue
 		}
 		stateBytes := cmp.Or(private.Of(g).StateBytes(), g.Status().SnapshotBytes)
-		r := admin.ShardReplica{Group: g.ID(), Ready: g.Ready() == nil, Bytes: stateBytes + logBytes[g.ID()],
+		r := admin.ShardReplica{Group: g.ID(), Ready: private.Of(g).ReplicaReady() == nil, Bytes: stateBytes + logBytes[g.ID()],
 			WriteRate: a.recorder.writeRate(g.ID()), Effects: a.options.Effects.Status(g.ID())}
 		for _, t := range g.SnapshotTransfers() {
 			r.Transfers = append(r.Transfers, admin.SnapshotTransfer(t))

@@ -31,6 +31,8 @@ type Request struct {
 	Span               trace.Span // nil if tracing is off, or the port has skipped StartSpan
 	// MinIndex, if not 0, lets Do run a read without a ReadIndex round, as soon as this node has applied that index.
 	MinIndex uint64
+	// IsStale lets Do run a read on this node's current state, however old.
+	IsStale bool
 	// Term, if not 0, lets Start propose a write only as the leader of that term. Do takes it from its context.
 	Term uint64
 }
@@ -67,6 +69,8 @@ func (r *Request) Do(ctx context.Context) (node.Result, error) {
 	switch {
 	case r.MinIndex != 0:
 		return r.Group.Read(ctx, r.Command, node.AtLeast(r.MinIndex))
+	case r.Kind == commands.Read && r.IsStale:
+		return r.Group.Read(ctx, r.Command, node.Stale(0))
 	case r.Kind == commands.Read:
 		return r.Group.Read(ctx, r.Command, node.Linearizable)
 	case idempotency.FromContext(ctx) != nil:

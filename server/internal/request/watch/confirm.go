@@ -1,10 +1,12 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -33,6 +35,7 @@ func (n *notifier) confirm() {
 		added := n.takeJoining()
 		// Allow at least one timeout, in case the process was suspended.
 		err := n.catchUp(max(time.Until(last.Add(maxUnconfirmedTimeouts*timeout)), timeout), !isFirst)
+		err = cmp.Or(err, private.Of(n.group).OutvotedError()) // the responses that the watchers have may be wrong
 		h.mu.Lock()
 		switch {
 		case n.hasMoved():
