@@ -1,6 +1,7 @@
 package smtest_test
 
 import (
+	"cmp"
 	"encoding/gob"
 	"encoding/json"
 	"fmt"
@@ -41,7 +42,7 @@ func (q *queue) put(m statemachine.Meta, name string) (time.Time, error) {
 func (q *queue) take(statemachine.Meta, struct{}) (string, error) {
 	first := ""
 	for name, at := range q.Items {
-		if first == "" || at.Before(q.Items[first]) {
+		if first == "" || cmp.Or(at.Compare(q.Items[first]), cmp.Compare(name, first)) < 0 {
 			first = name
 		}
 		if q.mistake == "map" {
