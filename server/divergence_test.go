@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"encoding/gob"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
@@ -80,10 +82,20 @@ func (c *mixedCluster) serve(i int, service func() server.Service) *server.Serve
 	return serveWith(c.T, c.configs[i], service(), options)
 }
 
+// restart waits until the member is ready or outvoted.
 func (c *mixedCluster) restart(i int, service func() server.Service) {
 	closeServer(c.T, c.servers[i])
 	c.servers[i] = c.serve(i, service)
-	awaitReady(c.T, c.servers[i])
+
+	ctx, cancel := context.WithCancel(c.Context())
+	cancel() // so that WaitReady checks once
+	g := private.Of(c.servers[i].Node().Group(1))
+	for deadline := time.Now().Add(waitMax); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if c.servers[i].WaitReady(ctx) == nil || g.OutvotedError() != nil {
+			return
+		}
+	}
+	c.Fatalf("member %d is not ready: %v", i+1, g.ReplicaReady())
 }
 
 func (c *mixedCluster) book(from, to int, pause time.Duration) {
@@ -347,6 +359,9 @@ func TestIdleClusterIsComparedOnce(t *testing.T) {
 				frames += p.SentFrames
 			}
 			return frames
+		}
+		if err := c.transfer(1, 1); err != nil { // member 3 would give up leadership, which appends an entry
+			t.Fatal(err)
 		}
 		heartbeats := idle()
 		c.book(1, 1, 0)
