@@ -32,7 +32,7 @@ func TestNeverAppliedCommandIsReported(t *testing.T) {
 	r := &recorder{TB: t}
 	smtest.Check(r, newShelf, draw)
 	wantFailure(t, r, "add (tally_test.go:", "never applied", `want a maximum\x1b`)
-	if !regexp.MustCompile(`add +0 +0 +\d{4} +skipped: \d+ "want a maximum.*\nshelve +\d{4} +0 +0`).MatchString(r.log) {
+	if !regexp.MustCompile(`add +0 +0 +\d{4,5} +skipped: \d+ "want a maximum.*\nshelve +\d{4,5} +0 +0`).MatchString(r.log) {
 		t.Errorf("the log lacks the counts:\n%s", r.log)
 	}
 	smtest.Exempt(t, "add")

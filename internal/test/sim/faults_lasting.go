@@ -99,7 +99,8 @@ func (w *world) removeRest(core []*host) func() string {
 			}
 			why = "group " + idString(o.id) + " still has members that are broken"
 			if g := w.someGroup(o.id, w.rng.check); g.leads() && !stays(g.p.h.id) {
-				g.requestTransfer(s.GetVoters()[slices.IndexFunc(s.GetVoters(), stays)])
+				mayLead := func(id uint64) bool { return stays(id) && !w.isOutvoted(id, o.id) }
+				g.requestTransfer(s.GetVoters()[slices.IndexFunc(s.GetVoters(), mayLead)])
 			}
 		}
 		return why

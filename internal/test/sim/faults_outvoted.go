@@ -7,12 +7,14 @@ const outvotedHost = 1
 func (w *world) setOutvoted(is bool) {
 	if p := w.host(outvotedHost).proc; p != nil {
 		for _, g := range p.groups {
-			g.drive.SetOutvoted(is)
+			if g != nil {
+				g.drive.SetOutvoted(is)
+			}
 		}
 	}
 }
 
 func (w *world) isOutvoted(host, group uint64) bool {
 	p := w.host(host).proc
-	return p != nil && p.group(group).drive.IsOutvoted()
+	return p != nil && p.group(group) != nil && p.group(group).drive.IsOutvoted()
 }
