@@ -121,15 +121,15 @@ func TestMistakesInWrites(t *testing.T) {
 			return known[a.Key], nil
 		}, want: []string{"cause is a package-level variable (known " + here}},
 		"random initializer": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = instanceID; return true, nil },
-			want: []string{"another process", "state.Last", "(crand.Text " + here}},
+			want: []string{"a new process", "state.Last", "(crand.Text " + here}},
 		"variable from init": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = bootID; return true, nil },
-			want: []string{"another process", "(crand.Text " + here}},
+			want: []string{"a new process", "(crand.Text " + here}},
 		"pid": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] = os.Getpid(); return true, nil },
-			want: []string{"another process", "(os.Getpid " + here}},
+			want: []string{"a new process", "(os.Getpid " + here}},
 		"host": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last, _ = os.Hostname(); return true, nil },
 			want: []string{"(os.Hostname " + here}},
 		"environment": {write: func(*desk, meta, order) (bool, error) { return os.Getenv("SMTEST_DISCOUNT") == "", nil },
-			want: []string{"another process", "$SMTEST_DISCOUNT " + here}},
+			want: []string{"a new process", "$SMTEST_DISCOUNT " + here}},
 		"address": {write: func(d *desk, _ meta, _ order) (bool, error) { d.Last = fmt.Sprintf("%p", d); return true, nil },
 			want: []string{"the address of a pointer (%p " + here}},
 		"select": {write: func(*desk, meta, order) (bool, error) {
@@ -155,7 +155,7 @@ func TestMistakesInWrites(t *testing.T) {
 			return h.Who != "", nil
 		}, warning: "never changed the state.\nThe write may be modifying a copy of an element"},
 		"always rejected": {write: func(*desk, meta, order) (bool, error) { return false, errNo },
-			want: []string{"do (mistakes_test.go:", "never applied", `8000 "NO not now"`, "Earlier", `Exempt(t, "do")`}},
+			want: []string{"do (mistakes_test.go:", "never applied", `20000 "NO not now"`, "Earlier", `Exempt(t, "do")`}},
 		"error after a change": {write: func(d *desk, _ meta, a order) (bool, error) {
 			if d.Counts[a.Key] += a.Count; a.Count > 50 {
 				return false, errNo

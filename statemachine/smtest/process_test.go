@@ -142,6 +142,7 @@ func runUserProcess(t *testing.T, dir, subtest string) (output string, runs int)
 	return string(text), len(marks)
 }
 
+// Each count includes the parent, and the child of the restart check.
 func TestChildProcessRunsOnlyWhenNeeded(t *testing.T) {
 	fulltest.Only(t)
 	t.Parallel()
@@ -152,7 +153,7 @@ func TestChildProcessRunsOnlyWhenNeeded(t *testing.T) {
 	for _, c := range []struct {
 		dir, subtest string
 		runs         int
-	}{{".", "plain", 1}, {".", "stamp", 2}, {withMain, "stamp", 1}} {
+	}{{".", "plain", 2}, {".", "stamp", 3}, {withMain, "stamp", 2}} {
 		if output, runs := runUserProcess(t, c.dir, c.subtest); runs != c.runs || !strings.Contains(output, "--- PASS: TestUserProcess/") {
 			t.Errorf("%s in %s ran %d times, want %d:\n%s", c.subtest, c.dir, runs, c.runs, output)
 		}

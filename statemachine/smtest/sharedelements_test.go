@@ -21,6 +21,9 @@ type club struct {
 func TestElementsThatShareMemory(t *testing.T) {
 	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "") // correct sharing gets advice, but must not fail
+
+	// A child process would run the cases in another order.
+	smtest.OneProcess(t)
 	for name, test := range map[string]struct {
 		store func(c *club, id int, m *member, isNew bool)
 		want  string
