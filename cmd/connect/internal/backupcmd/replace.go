@@ -74,10 +74,15 @@ func (t *backupClient) protect(path string, old previousFile, own *backup.Summar
 		return nil, err
 	}
 
-	// A cluster without a generation was bootstrapped, so it cannot descend from one that has a generation.
+	// Equal roots prove that two clusters are related. Without them, a cluster that has no generation
+	// was bootstrapped, so it descends from no other.
 	var history backup.History
 	mismatch := errors.Join(history.Add(&old.Header), history.Add(&own.Header))
 	mayDescend := own.Cluster == old.Cluster && own.Generation != "" && !errors.Is(mismatch, backup.ErrHistoryReset)
+	if own.Root != "" && old.Root != "" {
+		mayDescend = own.Cluster == old.Cluster && own.Root == old.Root
+	}
+
 	switch {
 	case mismatch != nil && !mayDescend:
 		return nil, fmt.Errorf("the file may be the only copy of another cluster's data, and was not replaced: %w; "+
