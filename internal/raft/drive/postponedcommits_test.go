@@ -177,3 +177,24 @@ func TestBacklogOfOtherCommandsAdmitsDeletes(t *testing.T) {
 		t.Errorf("at rejectExempt: delete rejected: %v, paused: %v; want true, false", rejects("delete"), d.Applier.IsPaused())
 	}
 }
+
+// checkedStage is a fullStage whose replay by a new binary is checked up to entry 20.
+type checkedStage struct{ *fullStage }
+
+func (checkedStage) CheckEnd() uint64 { return 20 }
+
+// Only a commit ends a pause, and no commit starts before the end of the check.
+func TestCheckedReplayEndsAlthoughTheStateLacksSpace(t *testing.T) {
+	d, s := newFullStage(t, false)
+	d.Applier.state, s.lacksSpace = checkedStage{s}, true // as after a load that could not finish the last commit
+	d.Commit.Store(30)
+
+	applyRange(d, 2, 30)
+	if d.Applier.Applied() > 20 || s.attempts != 0 {
+		t.Fatalf("applied %d entries with %d commits, want at most 20 and none", d.Applier.Applied(), s.attempts)
+	}
+	d.Applier.Do(Task{commit: true})
+	if got := d.Applier.PersistedIndex(); got != 20 {
+		t.Errorf("PersistedIndex() = %d, want 20", got)
+	}
+}
