@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -217,6 +216,23 @@ func TestRestoreExcludesASecondRestore(t *testing.T) {
 		c.start(o, 1)
 		if r, err := c.group(1, 1).Propose(c.ctx, nil); err != nil || string(r.Answer) != "8" {
 			c.Errorf("got %q, %v; want 8", r.Answer, err)
+		}
+	})
+}
+
+func TestImportedGroupGetsTheLearners(t *testing.T) {
+	withCluster(t, func(c *cluster) {
+		c.newMachine = func() (statemachine.Machine, error) { return new(journal), nil }
+		c.restore(c.imported(new(journal), &journal{make([]byte, 20)}))
+		c.start(c.options(1), 1)
+		c.start(c.options(2), 1)
+		learn := node.Change{Learn: []node.Member{c.member(2)}}
+		_, err := c.group(1, 1).ChangeMembership(c.ctx, learn, nil)
+		c.ok(err)
+
+		c.ok(c.nodes[1].CreateGroup(c.ctx, 2))
+		if r, err := c.group(2, 2).Read(c.ctx, nil, node.Linearizable); err != nil || len(r.Answer) != 20 {
+			c.Fatalf("the learner has %d bytes (%v), want 20", len(r.Answer), err)
 		}
 	})
 }
