@@ -64,9 +64,11 @@ func isPlainData(t reflect.Type) bool {
 // noteFields appends the note of a struct, unless it equals back, the result of unmarshaling its
 // output. back is invalid if that result is unknown.
 func (t *Type) noteFields(e *encoder, at unsafe.Pointer, back reflect.Value) {
+	if back.IsValid() && back.Equal(t.variable(at)) {
+		return
+	}
 	isWrappedTime := wrapped(t.goType) == reflect.TypeFor[time.Time]()
-	isLocal := isWrappedTime && (*time.Time)(at).Location() == time.Local // keeps only its offset
-	if isLocal || back.IsValid() && back.Equal(t.variable(at)) {
+	if isWrappedTime && (*time.Time)(at).Location() == time.Local { // keeps only its offset
 		return
 	}
 

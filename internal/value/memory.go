@@ -76,7 +76,7 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	case kindString:
 		return *(*string)(at) == ""
 	case kindTime:
-		return (*time.Time)(at).IsZero()
+		return (*time.Time)(at).IsZero() && !e.keepsZone((*time.Time)(at))
 	case kindPointer, kindMap, kindSlice, kindBytes:
 		return *(*unsafe.Pointer)(at) == nil // the first word of each is the address of its target
 	case kindSorted:

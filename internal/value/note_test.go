@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -321,6 +322,41 @@ func TestUnknownZones(t *testing.T) {
 	err := of.Read(bytes.NewReader(bytes.Replace(encoded, []byte("Tokyo"), []byte("Kyoto"), 1)), v)
 	if !strings.Contains(fmt.Sprint(err), `"Asia/Kyoto", which this host does not know`) {
 		t.Errorf("Read returned %v", err)
+	}
+}
+
+// The search for a zone reads files, so a snapshot must not repeat it for each time.
+func TestUnknownZoneIsSearchedOnce(t *testing.T) {
+	type state struct {
+		Due []time.Time `snapshot:"unchecked"`
+	}
+	const count = 100
+	of, v := exactType(t, &state{slices.Repeat([]time.Time{time.Unix(1e9, 0).In(customZone(t))}, count)})
+
+	allocations := testing.AllocsPerRun(1, func() {
+		if err := of.Write(io.Discard, v); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if allocations > 6*count { // each time still creates an error, which the tag discards
+		t.Errorf("%v allocations for %d times", allocations, count)
+	}
+}
+
+// A program may convert an unset deadline to its zone, and then format it or derive a key from it.
+func TestZeroTimeKeepsItsZone(t *testing.T) {
+	type row struct{ Due time.Time }
+	type wrapper struct{ time.Time }
+	type state struct {
+		Due      time.Time
+		Rows     []row // omits trailing zero fields
+		Wrappers []struct{ Day wrapper }
+	}
+	zero := time.Time{}.In(mustLoad(t, "America/New_York"))
+	s := &state{zero, []row{{zero}}, []struct{ Day wrapper }{{wrapper{zero}}}}
+
+	if got := readAs[state](t, writeExact(t, s)); fmt.Sprint(got) != fmt.Sprint(s) {
+		t.Errorf("got  %v\nwant %v", got, s)
 	}
 }
 
