@@ -1,6 +1,6 @@
 # Builds an image with an example and connect. From the repository root:
 #   docker build -t bank -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 ARG EXAMPLE=kv
 WORKDIR /src
 COPY . .

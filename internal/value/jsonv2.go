@@ -1,4 +1,4 @@
-//go:build go1.27 && goexperiment.jsonv2
+//go:build goexperiment.jsonv2
 
 package value
 
@@ -7,5 +7,5 @@ import (
 	"reflect"
 )
 
-// Since Go 1.27, encoding/json also calls the methods of these interfaces.
+// Package encoding/json also calls the methods of these interfaces.
 var unmarshalerFrom, marshalerTo = reflect.TypeFor[json.UnmarshalerFrom](), reflect.TypeFor[json.MarshalerTo]()

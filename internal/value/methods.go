@@ -14,7 +14,7 @@ import (
 // Direction selects the methods that encoding/json calls for a type.
 type Direction struct {
 	json, text reflect.Type // interfaces with one method
-	jsonV2     reflect.Type // the interface of encoding/json/v2; nil before Go 1.27
+	jsonV2     reflect.Type // the interface of encoding/json/v2; nil if that is disabled
 }
 
 // The directions of arguments and of responses.

@@ -14,7 +14,7 @@ func TestTypeAliasInConnectSignature(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
-		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.26\n")},
+		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.27\n")},
 		"statemachine/machine.go": {Data: []byte(`package statemachine
 			type On[S any] interface{}
 			type Alias[S any] = On[S]

@@ -88,7 +88,7 @@ func TestVetAnalyzesTheWholeModule(t *testing.T) {
 	t.Setenv("CONNECT_ADVICE", "") // the default, which CI overrides
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{ // a stand-in for Connect, so that little has to be compiled
-		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.26\n")},
+		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.27\n")},
 		"statemachine/read.go": {Data: []byte(`package statemachine
 			func Read[S, A, R any](string, func(S, A) (R, error)) any { return nil }`)},
 		"example/app/service/service.go": {Data: []byte(`package service
@@ -114,7 +114,7 @@ func TestVetAnalyzesTheWholeModule(t *testing.T) {
 func TestVetOnlyWarnsOfMapOrder(t *testing.T) {
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{ // a stand-in for Connect, so that little has to be compiled
-		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.26\n")},
+		"go.mod": {Data: []byte("module github.com/connectraft/connect\ngo 1.27\n")},
 		"statemachine/write.go": {Data: []byte(`package statemachine
 			func Write[S, A, R any](string, func(S, int, A) (R, error)) any { return nil }`)},
 		"example/app/app.go": {Data: []byte(`package app

@@ -50,7 +50,7 @@ func TestTypeScriptClient(t *testing.T) {
 	for _, args := range [][]string{
 		{"curl", "-fsS", "--noproxy", "*", "--oauth2-bearer", token, "-O", urls[0] + "/openapi.json"},
 		{"node_modules/.bin/openapi-typescript", "openapi.json", "-o", "api.ts"},
-		{"node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "openapi.mts"},
+		{"node_modules/typescript-7/bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--types", "node", "openapi.mts"},
 		append([]string{"node", "openapi.mjs", token}, urls...),
 	} {
 		step := command(t, args[0], args[1:]...)

@@ -107,7 +107,7 @@ func TestDevWatchesBuildInputs(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a [b]")
 	for name, text := range map[string]string{
-		"service/go.mod":             "module service\n\ngo 1.26\n\nrequire lib v0.0.0\n\nreplace lib => ../lib\n",
+		"service/go.mod":             "module service\n\ngo 1.27\n\nrequire lib v0.0.0\n\nreplace lib => ../lib\n",
 		"service/cmd/main.go":        "package main\n\nimport (\n_ \"lib\"\n_ \"service/state\"\n_ \"service/later\"\n)\n",
 		"service/state/state.go":     "package state\n\nimport \"embed\"\n\n//go:embed pages\nvar pages embed.FS\n",
 		"service/state/pages/a.html": "", "lib/go.mod": "module lib\n", "lib/lib.go": "package lib\n",

@@ -1,5 +1,3 @@
-//go:build go1.27
-
 // Package newer calls the functions that Go 1.27 adds.
 package newer
 
