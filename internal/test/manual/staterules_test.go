@@ -617,7 +617,7 @@ type ItemV1 struct {
 	Price int
 }
 
-// Wrong: Stock has the position of Price, so each item's price becomes its stock.
+// Wrong: Stock has the position of Price, so each item's price would become its stock.
 type ItemWrong struct {
 	Name  string
 	Stock int

@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -206,7 +207,24 @@ func (c keysConn) Write(b []byte) (int, error) {
 	if isProbe := bytes.HasSuffix(b, []byte("leader")); !isProbe { // the client probes while it waits, as during a leader change
 		c.dialer.writes.Add(1)
 	}
-	return c.Conn.Write(b)
+	_, err := c.Conn.Write(withoutExpectations(b))
+	return len(b), err
+}
+
+// withoutExpectations removes the frames that name the client's cluster. Separately bootstrapped clusters
+// can then take the place of one cluster's splits and restores.
+func withoutExpectations(written []byte) []byte {
+	frames, _ := bytes.CutPrefix(written, wire.AppendPreamble(nil))
+	kept := bytes.Clone(written[:len(written)-len(frames)])
+	for in := bufio.NewReader(bytes.NewReader(frames)); ; {
+		f, err := wire.ReadFrame(in, len(frames))
+		if err != nil {
+			return kept
+		}
+		if !f.IsExpectation() {
+			kept = wire.AppendFrame(kept, f)
+		}
+	}
 }
 
 func (c keysConn) Read(b []byte) (int, error) {

@@ -96,8 +96,8 @@ var sourceMutants = []sourceMutant{
 			"(records) == 0 {\n		return false, applyerror.Printable(err)\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"log truncated further than its state", []mutanttest.Edit{
-		{"internal/raft/drive/statecommits.go", "	if err := a.group.DiskState.Commit(); err != nil {\n",
-			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.DiskState.Commit(); err != nil {\n"}},
+		{"internal/raft/drive/statecommits.go", "	err := a.group.DiskState.Commit()\n",
+			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	err := a.group.DiskState.Commit()\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"session responses not stored", []mutanttest.Edit{
 		{"internal/raft/apply/state.go", "	s.sessions.storeResponse(session, c.Sequence, response)\n", ""}},
