@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.opentelemetry.io/otel"
@@ -41,13 +42,23 @@ func Start(ctx context.Context) (provider trace.TracerProvider, shutdown func(co
 	if exporter == nil {
 		return noop.NewTracerProvider(), func(context.Context) error { return nil }, nil
 	}
-	installErrorHandler() // the SDK itself warns of invalid sampler and resource variables, except for NaN
-	if strings.EqualFold(value("OTEL_TRACES_SAMPLER_ARG"), "NaN") {
-		warn("OTEL_TRACES_SAMPLER_ARG is NaN: want a number from 0 to 1")
-	}
+	installErrorHandler() // the SDK itself warns of invalid resource variables
+	checkSampler()
 	p := sdk.NewTracerProvider(sdk.WithBatcher(exporter, batchOptions), sdk.WithRawSpanLimits(spanLimits()))
 	otel.SetTracerProvider(p)
 	return p, p.Shutdown, nil
+}
+
+// checkSampler warns of invalid sampler variables. The SDK names neither them nor their values, and accepts NaN.
+func checkSampler() {
+	choices("OTEL_TRACES_SAMPLER", "always_on", "always_off", "traceidratio",
+		"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio")
+
+	text := cmp.Or(value("OTEL_TRACES_SAMPLER_ARG"), "1")
+	ratio, err := strconv.ParseFloat(text, 64)
+	if isValid := err == nil && ratio >= 0 && ratio <= 1; !isValid {
+		warn("OTEL_TRACES_SAMPLER_ARG is %q: want a ratio from 0 to 1", text)
+	}
 }
 
 // newExporter returns nil if tracing is off.
