@@ -50,7 +50,7 @@ func wantVotes(t *testing.T, s *server.Server, want int) {
 
 // editedPoll is poll after a field was renamed, and a map and a field with a default were added.
 type editedPoll struct {
-	Counts map[string]int
+	Counts map[string]int `json:"votes"`
 	Seen   map[string]bool
 	Bonus  int
 }

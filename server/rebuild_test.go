@@ -245,7 +245,7 @@ func TestFailedStartsKeepTheLastCopyOfAState(t *testing.T) {
 		for _, injectFault := range []func() error{
 			func() error { return os.Rename(c.file(0), c.file(0)+".hidden") },      // the directory seems to have no commit
 			func() error { return os.WriteFile(c.file(0), []byte("torn"), 0o600) }, // its replacement is corrupt
-			func() error { return nil },                                            // the next one is merely empty
+			func() error { return nil }, // the next one is merely empty
 		} {
 			if err := injectFault(); err != nil {
 				t.Fatal(err)

@@ -172,10 +172,10 @@ func TestDiskDifferenceVariants(t *testing.T) {
 		"time zone": func(s *state, m meta) string {
 			before := s.Times.At(0)
 			if s.Times.Len() == 0 {
-				m.Time = m.Time.In(time.FixedZone("east", 3600))
+				m.Time = m.Time.Local() // named zones are preserved
 			}
 			s.Times.Set(0, m.Time)
-			return before.String()
+			return before.Location().String()
 		},
 	} {
 		command := statemachine.Write("do", func(s *state, m meta, _ bool) (string, error) { return write(s, m), nil })
