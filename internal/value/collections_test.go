@@ -35,7 +35,7 @@ func TestFindGrownCountsOnlyData(t *testing.T) {
 		"a member of a set": {func(s *ownState) { s.set = map[string]struct{}{"a": {}} }, ".set"},
 		"a further entry":   {func(s *ownState) { s.seeded["b"] = 1 }, ".seeded"},
 		"a map in an array": {func(s *ownState) { s.stripes[1] = map[int]string{1: "a"} }, ".stripes"},
-		"behind a pointer":  {func(s *ownState) { s.inner.rows = []*row{{[]string{"a"}}} }, ".inner.rows"},
+		"behind a pointer":  {func(s *ownState) { s.inner.rows = []*row{{tags: []string{"a"}}} }, ".inner.rows"},
 		"the initial data":  {func(*ownState) {}, ""},
 		"drained queues":    {func(s *ownState) { s.queues = map[string][]string{"a": {}, "b": nil} }, ""},
 		"a zero element":    {func(s *ownState) { s.seeded["b"] = 0 }, ""},

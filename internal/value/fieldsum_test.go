@@ -1,9 +1,11 @@
-package value
+package value_test
 
 import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/connectraft/connect/internal/value"
 )
 
 // sizeBefore and sizeAfter are stored by name. The second has a new first constant.
@@ -34,8 +36,8 @@ func TestCompareFieldAcrossReleases(t *testing.T) {
 		swapped  struct{ Debt, Credit int }
 		renamed  struct{ Assets, Debt int }
 	)
-	codec := func(state any) (*Type, reflect.Value) {
-		of, err := Of(reflect.TypeOf(state).Elem())
+	codec := func(state any) (*value.Type, reflect.Value) {
+		of, err := value.Of(reflect.TypeOf(state).Elem())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,7 +17,7 @@ type club struct {
 	ByID, ByCard statemachine.Map[int, *member]
 }
 
-// Elements that share memory become separate copies after a restore, so a command that modifies one must store it in both Maps.
+// A restore preserves a pointer that two elements share, but gives each slice its own array.
 func TestElementsThatShareMemory(t *testing.T) {
 	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "") // correct sharing gets advice, but must not fail
@@ -33,7 +33,7 @@ func TestElementsThatShareMemory(t *testing.T) {
 			if isNew {
 				c.ByCard.Set(id, m)
 			}
-		}, "by key"},
+		}, ""},
 		"stored after each change": {func(c *club, id int, m *member, _ bool) { c.ByCard.Set(id, m) }, ""},
 		"a part of a slice": {func(c *club, id int, m *member, _ bool) {
 			c.ByCard.Set(id, &member{m.Visits[:1]})

@@ -19,15 +19,16 @@ func (o *operator) printedCommand(output, prefix string) string {
 	return command
 }
 
-// failOverAndReturn follows standby.md. The standby replicates group 20, but the operator ignores the warning about group 21.
+// failOverAndReturn follows standby.md. The standby replicates group 20, but the operator removes it from group 21.
 func (o *operator) failOverAndReturn() {
 	primary := slices.Clone(o.members)
 	o.startNewNode(standby)
 	o.members = primary
 	o.runRepeatable(o.steps("standby.md", "Set up", 1)[0])
-	o.runRepeatable(o.printedCommand(o.runRepeatable("connect group create 20"), "connect member add"))
+	o.runRepeatable("connect group create 20")
 	o.checkStandby()
 	o.runRepeatable("connect group create 21")
+	o.runRepeatable("connect member remove 9 --group 21")
 
 	o.push("replicated")
 	o.call(standby, "size", "") // a linearizable read waits for the preceding writes

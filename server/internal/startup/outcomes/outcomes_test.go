@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,6 +56,8 @@ type fakeNode struct {
 	state any
 	// stop is the last error of a hook.
 	stop *applyerror.Reason
+	// stage serializes the calls of a hook, as the apply stage does.
+	stage sync.Mutex
 }
 
 func (n *fakeNode) Sample(sum value.DigestFunc) value.Digest {
@@ -69,7 +72,13 @@ func (n *fakeNode) Sample(sum value.DigestFunc) value.Digest {
 }
 
 func (n *fakeNode) Applied(group uint64) (uint64, bool) { return n.applied.Load(), group == 1 }
-func (n *fakeNode) Inspect(_ uint64, f func())          { f() }
+
+func (n *fakeNode) Inspect(_ uint64, f func()) {
+	n.stage.Lock()
+	defer n.stage.Unlock()
+	f()
+}
+
 func (n *fakeNode) Logs() map[uint64]Range {
 	return map[uint64]Range{1: {n.first.Load(), n.last.Load()}}
 }
@@ -86,6 +95,8 @@ func (n *fakeNode) open(binary uint64) *Recorder {
 
 // apply applies entries that are separated by spaces, and returns the index at which the hook stopped, or 0. "!" is a panic.
 func (n *fakeNode) apply(h *Hook, log string) uint64 {
+	n.stage.Lock()
+	defer n.stage.Unlock()
 	h.State = n
 	for entry := range strings.FieldsSeq(log) {
 		meta := statemachine.Meta{Index: n.applied.Load() + 1, Time: time.Unix(0, n.history)}
