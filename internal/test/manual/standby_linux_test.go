@@ -27,8 +27,10 @@ func (o *operator) failOverAndReturn() {
 	o.runRepeatable(o.steps("standby.md", "Set up", 1)[0])
 	o.runRepeatable("connect group create 20")
 	o.checkStandby()
+	o.stop(standby, syscall.SIGTERM) // so that it gets no data of that group
 	o.runRepeatable("connect group create 21")
 	o.runRepeatable("connect member remove 9 --group 21")
+	o.start(standby)
 
 	o.push("replicated")
 	o.call(standby, "size", "") // a linearizable read waits for the preceding writes
