@@ -198,3 +198,59 @@ func TestCheckedReplayEndsAlthoughTheStateLacksSpace(t *testing.T) {
 		t.Errorf("PersistedIndex() = %d, want 20", got)
 	}
 }
+
+// newLaggingReplay returns a replica that has applied its stored commit index, 10, which a crash has
+// left below the end of the check.
+func newLaggingReplay(t *testing.T) *Driver {
+	d, s := newFullStage(t, false)
+	d.Applier.state = checkedStage{s}
+	d.Commit.Store(10)
+	applyRange(d, 2, 10)
+	return d
+}
+
+// A node that is short of space makes such a request as soon as the group has started.
+func TestRequestStoresNoUncheckedStateUnlessTheLogIsFull(t *testing.T) {
+	d := newLaggingReplay(t)
+	d.Node.Peers.now.Add(1000)
+	request := func() (err error) {
+		d.Applier.Do(Task{snapshotWaiter: func(_ uint64, result error) { err = result }})
+		return err
+	}
+
+	if err := request(); err == nil || d.Applier.PersistedIndex() != 0 {
+		t.Errorf("got %v and a commit at index %d, want an error and none", err, d.Applier.PersistedIndex())
+	}
+	d.Node.Disk.full.Store(true)
+	if err := request(); err != nil || d.Applier.PersistedIndex() != 10 {
+		t.Errorf("with a full log: got %v and a commit at index %d, want nil and 10", err, d.Applier.PersistedIndex())
+	}
+}
+
+func TestPeerGetsUncheckedStateOnlyIfTheReplayMakesNoProgress(t *testing.T) {
+	d := newLaggingReplay(t)
+	d.Node.Peers.now.Add(1000)
+
+	for range 3 * d.Node.ElectionTicks {
+		d.Applier.Do(Task{snapshotForPeer: true})
+		d.Node.Peers.now.Add(1)
+	}
+	if got := d.Applier.PersistedIndex(); got != 0 {
+		t.Errorf("PersistedIndex() = %d during the wait, want 0", got)
+	}
+	d.Applier.Do(Task{snapshotForPeer: true})
+	if got := d.Applier.PersistedIndex(); got != 10 {
+		t.Errorf("PersistedIndex() = %d after the wait, want 10", got)
+	}
+}
+
+// After a WAL reset, the recorded entries may be ahead of the group's whole log.
+func TestCatchingUpEndsTheWaitForTheReplayCheck(t *testing.T) {
+	d := newLaggingReplay(t)
+	d.Applier.Do(Task{Reads: []replica.ReadRound{{Index: 10, Reads: []replica.Read{probe{}}}}})
+
+	d.Applier.Do(Task{commit: true})
+	if got := d.Applier.PersistedIndex(); got != 10 {
+		t.Errorf("PersistedIndex() = %d, want 10", got)
+	}
+}
