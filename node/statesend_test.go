@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"net/url"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,13 +47,50 @@ func TestStateFileWaitsForThePeriodicCommit(t *testing.T) {
 	})
 }
 
+// The write that corrects the value may need the recipient for its quorum.
+func TestLastCommitIsSentWhileAValuePreventsCommits(t *testing.T) {
+	type webhook struct {
+		Calls sm.Map[int, string]
+		URL   url.URL
+	}
+	setHost := sm.Write("set", func(s *webhook, _ sm.Meta, host string) (bool, error) {
+		s.URL = url.URL{Scheme: "http", Host: host}
+		return true, nil
+	})
+
+	virtual(t, func(t *testing.T) {
+		g := startStateOnDisk(t, func() (sm.Machine, error) {
+			return sm.NewMachine(func() *webhook { return new(webhook) }, setHost)
+		})
+		set, err := setHost.With("my host")
+		if err != nil {
+			t.Fatal(err)
+		}
+		result, err := g.Propose(t.Context(), set.Command)
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // until the applied index is published
+
+		if committed, err := node.AwaitStateCommit(g); err != nil || committed >= result.Index {
+			t.Errorf("got index %d and %v, want an index below %d and nil", committed, err, result.Index)
+		}
+	})
+}
+
 // startOnDisk starts a single node whose Maps are on disk.
 func startOnDisk(t *testing.T) *node.Group {
+	return startStateOnDisk(t, func() (sm.Machine, error) {
+		return sm.NewMachine(func() *texts { return new(texts) }, addTexts)
+	})
+}
+
+func startStateOnDisk(t *testing.T, newMachine func() (sm.Machine, error)) *node.Group {
 	c := newTestCluster(t, 0, func(o *node.Options) {
 		o.Members, o.Tick = []node.Member{{ID: 1, Address: network.Address()}}, 200*time.Millisecond
 		private.Of(o).SetStateTypes("texts")
 	})
-	typed, err := sm.NewMachine(func() *texts { return new(texts) }, addTexts)
+	typed, err := newMachine()
 	if err != nil {
 		t.Fatal(err)
 	}
