@@ -135,6 +135,48 @@ func TestOutcomesAreFlushedWithTheirCheckpoint(t *testing.T) {
 	})
 }
 
+// applyEachInterval applies one write in the middle of each of the next flush intervals.
+func (n *fakeNode) applyEachInterval(h *Hook, intervals int) {
+	for range intervals {
+		time.Sleep(flushInterval / 2)
+		n.apply(h, "+")
+		time.Sleep(flushInterval / 2)
+	}
+}
+
+func TestOneSlowCheckpointDoesNotSuppressTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+		r := n.open(1)
+		h := r.NewHook(1)
+		time.Sleep(flushInterval / 4)
+		n.delay.Store(int64(100 * time.Millisecond))
+		n.applyEachInterval(h, 1)
+		n.delay.Store(0)
+		n.applyEachInterval(h, 2)
+		r.Stop()
+
+		n.expect(t, 2, "7 7 7", 0)
+	})
+}
+
+func TestSlowCheckpointsBecomeRare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+		r := n.open(1)
+		defer r.Stop()
+		h := r.NewHook(1)
+		n.delay.Store(int64(100 * time.Millisecond))
+		n.applyEachInterval(h, 60)
+
+		n.samples.Store(0)
+		n.applyEachInterval(h, 100)
+		if got := n.samples.Load(); got < 4 || got > 5 {
+			t.Errorf("%d checkpoints in 100 s, want one every 20 s", got)
+		}
+	})
+}
+
 func TestFieldsThatDifferBetweenMembersAreOmitted(t *testing.T) {
 	n := &fakeNode{dir: t.TempDir(), state: &tally{Stamp: 1}}
 	r := n.open(1)

@@ -54,6 +54,8 @@ type fakeNode struct {
 	first, last, applied atomic.Uint64
 	// state is a pointer to the state, which no command changes, or nil if that has no checksums.
 	state any
+	// delay is how long Sample takes, and samples counts its calls.
+	delay, samples atomic.Int64
 	// stop is the last error of a hook.
 	stop *applyerror.Reason
 	// stage serializes the calls of a hook, as the apply stage does.
@@ -61,6 +63,8 @@ type fakeNode struct {
 }
 
 func (n *fakeNode) Sample(sum value.DigestFunc) value.Digest {
+	n.samples.Add(1)
+	time.Sleep(time.Duration(n.delay.Load()))
 	if n.state == nil {
 		return value.Digest{}
 	}
