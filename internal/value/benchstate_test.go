@@ -58,6 +58,20 @@ func BenchmarkState(b *testing.B) {
 			s.Set(i, map[int]int{i: i})
 		}
 	})
+	type optional struct {
+		Name, Email *string
+		Age, Score  *int
+	}
+	benchmarkState(b, "pointersInSlice", func(s *[]optional) {
+		for i := range count {
+			*s = append(*s, optional{new("name"), new("a@example.com"), new(i), new(i)})
+		}
+	})
+	type blob struct {
+		Data  []byte
+		Level *uint8
+	}
+	benchmarkState(b, "bytesAndPointer", func(s *blob) { *s = blob{make([]byte, 64<<20), new(uint8)} })
 }
 
 func benchmarkState[F any](b *testing.B, name string, fill func(*F)) {

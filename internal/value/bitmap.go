@@ -1,24 +1,33 @@
 package value
 
 // bitmap is a sparse set of shifted addresses. It does not keep their targets alive.
-type bitmap map[uintptr]*chunk
+type bitmap struct {
+	chunks map[uintptr]*chunk
+	// last is chunks[lastKey], or nil. Consecutive targets were often allocated together.
+	last    *chunk
+	lastKey uintptr
+}
+
+func newBitmap() *bitmap { return &bitmap{chunks: map[uintptr]*chunk{}} }
 
 const chunkBits = 4096
 
 type chunk [chunkBits / 64]uint64
 
 // word returns the word that holds the bit n.
-func (b bitmap) word(n uintptr) *uint64 {
-	c := b[n/chunkBits]
-	if c == nil {
-		c = new(chunk)
-		b[n/chunkBits] = c
+func (b *bitmap) word(n uintptr) *uint64 {
+	if key := n / chunkBits; b.last == nil || key != b.lastKey {
+		b.last, b.lastKey = b.chunks[key], key
 	}
-	return &c[n%chunkBits/64]
+	if b.last == nil {
+		b.last = new(chunk)
+		b.chunks[b.lastKey] = b.last
+	}
+	return &b.last[n%chunkBits/64]
 }
 
 // add sets a bit, and reports whether it was set before.
-func (b bitmap) add(n uintptr) (wasSet bool) {
+func (b *bitmap) add(n uintptr) (wasSet bool) {
 	word, bit := b.word(n), uint64(1)<<(n%64)
 	wasSet = *word&bit != 0
 	*word |= bit
@@ -26,17 +35,26 @@ func (b bitmap) add(n uintptr) (wasSet bool) {
 }
 
 // addRange sets the bits from first to last, inclusive.
-func (b bitmap) addRange(first, last uintptr) {
+func (b *bitmap) addRange(first, last uintptr) {
 	for n := first; n <= last; n = (n | 63) + 1 {
 		count := min(last, n|63) - n + 1
 		*b.word(n) |= (1<<count - 1) << (n % 64)
 	}
 }
 
-func (b bitmap) intersects(other bitmap) bool {
-	for key, c := range b {
-		for i := 0; other[key] != nil && i < len(c); i++ {
-			if c[i]&other[key][i] != 0 {
+// addRangeNear is like addRange, but skips the chunks in which other has no bits.
+func (b *bitmap) addRangeNear(first, last uintptr, other *bitmap) {
+	for key := first / chunkBits; key <= last/chunkBits; key++ {
+		if other.chunks[key] != nil {
+			b.addRange(max(first, key*chunkBits), min(last, (key+1)*chunkBits-1))
+		}
+	}
+}
+
+func (b *bitmap) intersects(other *bitmap) bool {
+	for key, c := range b.chunks {
+		for i := 0; other.chunks[key] != nil && i < len(c); i++ {
+			if c[i]&other.chunks[key][i] != 0 {
 				return true
 			}
 		}

@@ -64,7 +64,7 @@ func isPlainData(t reflect.Type) bool {
 // noteFields appends the note of a struct, unless it equals back, the result of unmarshaling its
 // output. back is invalid if that result is unknown.
 func (t *Type) noteFields(e *encoder, at unsafe.Pointer, back reflect.Value) {
-	if back.IsValid() && back.Equal(t.variable(at)) {
+	if back.IsValid() && (t.fieldsForm.hasSameBytes(at, address(back)) || back.Equal(t.variable(at))) {
 		return
 	}
 	isWrappedTime := wrapped(t.goType) == reflect.TypeFor[time.Time]()
@@ -85,6 +85,22 @@ func (t *Type) noteFields(e *encoder, at unsafe.Pointer, back reflect.Value) {
 	}
 	e.startNote()
 	e.bytes(fields)
+}
+
+// hasSameBytes is a fast test for equal structs. It may return false if they are equal too.
+func (f *fieldsForm) hasSameBytes(a, b unsafe.Pointer) bool {
+	bytesOf := func(at unsafe.Pointer, of *field) string {
+		if of.kind == kindString {
+			return *(*string)(unsafe.Add(at, of.offset))
+		}
+		return unsafe.String((*byte)(unsafe.Add(at, of.offset)), of.size)
+	}
+	for i := range f.fields {
+		if bytesOf(a, &f.fields[i]) != bytesOf(b, &f.fields[i]) {
+			return false
+		}
+	}
+	return true
 }
 
 // noteFieldsInPlace is like noteFields, for a struct that is restored in place. See also [ReadBack].

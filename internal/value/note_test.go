@@ -477,3 +477,16 @@ func TestUncheckedTagKeepsTheStoredType(t *testing.T) {
 		}
 	}
 }
+
+func TestPointerIntoALongSlice(t *testing.T) {
+	const start, end = 5000, 1 << 20
+	array := make([]bool, end+1)
+	for index, isInside := range map[int]bool{start - 1: false, start: true, end / 2: true, end - 1: true, end: false} {
+		of, v := exactType(t, &interior{Flags: array[start:end], Flag: &array[index]})
+
+		var w peakWriter
+		if err := of.Write(&w, v); (err != nil) != isInside || w.peak > 4096 {
+			t.Errorf("pointer to element %d: got %v, with %d bytes for the search", index, err, w.peak)
+		}
+	}
+}

@@ -59,7 +59,7 @@ type encoded struct {
 // tracker holds the targets of one class. A state without sharing needs no lookup except in seen.
 type tracker struct {
 	*class
-	seen bitmap
+	seen *bitmap
 	// The first occurrence of each target is in recent, in offsets, or in both. scanned counts the
 	// comparisons of all searches in recent.
 	recent  list[occurrence]
@@ -68,8 +68,10 @@ type tracker struct {
 
 	// interior has the addresses at which a target would be part of a slice or a struct. pointers has
 	// the targets of each checked field. Both are empty unless isHeld is set.
-	interior bitmap
-	pointers map[*field]bitmap
+	interior *bitmap
+	pointers map[*field]*bitmap
+	// long has the ranges that would need more memory in interior. check adds their relevant parts to it.
+	long list[extent]
 }
 
 type occurrence struct {
@@ -83,6 +85,8 @@ const (
 	scanFactor = 8
 	// offsetBytes estimates the memory of an entry of tracker.offsets.
 	offsetBytes = 40
+	// rangeBytes is the size of an element of tracker.long.
+	rangeBytes = 16
 )
 
 // sharingBytes is the result of SharingBytes.
@@ -99,8 +103,8 @@ func (t *Type) newSharing(root unsafe.Pointer) *sharing {
 	}
 	s := &sharing{root: mark{of: t.pointerToRoot, target: uintptr(root), length: 1}}
 	for _, c := range t.classes {
-		s.classes = append(s.classes, tracker{class: c, seen: bitmap{}, offsets: map[uintptr]int{},
-			interior: bitmap{}, pointers: map[*field]bitmap{}})
+		s.classes = append(s.classes, tracker{class: c, seen: newBitmap(), offsets: map[uintptr]int{},
+			interior: newBitmap(), pointers: map[*field]*bitmap{}})
 	}
 	return s
 }
@@ -185,10 +189,12 @@ func (s *sharing) add(m mark, offset int) (note int, isShared bool) {
 
 	t := &s.classes[m.of.class.index]
 	if t.isHeld && !m.field.isUnchecked() {
-		if t.pointers[m.field] == nil {
-			t.pointers[m.field] = bitmap{}
+		targets := t.pointers[m.field]
+		if targets == nil {
+			targets = newBitmap()
+			t.pointers[m.field] = targets
 		}
-		t.pointers[m.field].add(m.target >> t.shift)
+		targets.add(m.target >> t.shift)
 	}
 
 	if wasSeen := t.seen.add(m.target >> t.shift); wasSeen {
@@ -208,8 +214,13 @@ func (s *sharing) addInterior(m mark) {
 		return
 	}
 	for _, c := range m.of.holds {
-		last := m.target + uintptr(m.length)*m.of.elem.size - c.size
-		s.classes[c.index].interior.addRange(m.target>>c.shift, last>>c.shift)
+		end := m.target + uintptr(m.length)*m.of.elem.size
+		t, first, last := &s.classes[c.index], m.target>>c.shift, (end-c.size)>>c.shift
+		if last-first > 8*rangeBytes {
+			t.long.add(extent{first, last + 1})
+		} else {
+			t.interior.addRange(first, last)
+		}
 	}
 }
 
@@ -248,6 +259,9 @@ func (s *sharing) check() error {
 
 	var fields []string
 	for _, t := range s.classes {
+		for i := range t.long.count {
+			t.interior.addRangeNear(t.long.at(i).start, t.long.at(i).end-1, t.seen)
+		}
 		for f, targets := range t.pointers {
 			if targets.intersects(t.interior) {
 				fields = append(fields, f.String())
@@ -274,12 +288,12 @@ func (s *sharing) count() {
 	}
 	var bytes int64
 	for _, t := range s.classes {
-		chunks := len(t.seen) + len(t.interior)
+		chunks := len(t.seen.chunks) + len(t.interior.chunks)
 		for _, targets := range t.pointers {
-			chunks += len(targets)
+			chunks += len(targets.chunks)
 		}
 		bytes += int64(chunks)*int64(unsafe.Sizeof(chunk{})) + int64(len(t.offsets))*offsetBytes
-		bytes += int64(t.recent.count) * int64(unsafe.Sizeof(occurrence{}))
+		bytes += int64(t.recent.count)*int64(unsafe.Sizeof(occurrence{})) + int64(t.long.count)*rangeBytes
 	}
 	sharingBytes.Add(bytes - s.counted)
 	s.counted = bytes
