@@ -51,6 +51,19 @@ func (appliedCopy) Apply(statemachine.Meta, int) (int, error)   { return 0, nil 
 func (mapReceiver) Apply(statemachine.Meta, int) (int, error)   { return 0, nil }
 func (emptyReceiver) Apply(statemachine.Meta, int) (int, error) { return 0, nil }
 
+// These states embed types from which only some methods can be promoted.
+type (
+	NoMethods    struct{ N int }
+	embedsPlain  struct{ NoMethods }
+	embedsMap    struct{ statemachine.Map[int, int] }
+	HiddenMethod struct{ N int }
+	embedsHidden struct{ HiddenMethod }
+)
+
+func (embedsPlain) Add(statemachine.Meta, int) (int, error)   { return 0, nil }
+func (embedsMap) add(statemachine.Meta, int) (int, error)     { return 0, nil }
+func (*HiddenMethod) add(statemachine.Meta, int) (int, error) { return 0, nil }
+
 func declarationError[S any](declarations ...statemachine.On[*S]) error {
 	_, err := statemachine.NewMachine(func() *S { return new(S) }, declarations...)
 	return err
@@ -72,6 +85,8 @@ func TestMethodsThatChangeACopyAreRejected(t *testing.T) {
 		{"addToCopy", declarationError(statemachine.Write("add", (*mixedReceivers).addToCopy))},
 		{"upgradeCopy", declarationError(add, statemachine.Upgrade(2, (*mixedReceivers).upgradeCopy))},
 		{"setInCopy", declarationError(statemachine.Write("set", (*genericReceivers[int]).setInCopy))},
+		{"Add", declarationError(statemachine.Write("add", (*embedsPlain).Add))},
+		{"add", declarationError(statemachine.Write("add", (*embedsMap).add))},
 		{"Apply", methodsError(new(mixedReceivers))},
 		{"Apply", methodsError(new(appliedCopy))},
 		{"Restore", methodsError(new(restoredCopy))},
@@ -90,6 +105,7 @@ func TestHarmlessValueReceiversAreAccepted(t *testing.T) {
 		"a method value":              declarationError(statemachine.Write("add", new(mixedReceivers).addTo)),
 		"a generic state":             declarationError(statemachine.Write("set", (*genericReceivers[int]).set)),
 		"a promoted write":            declarationError(statemachine.Write("add", (*promotedMethods).Apply)),
+		"promoted and unexported":     declarationError(statemachine.Write("add", (*embedsHidden).add)),
 		"Snapshot":                    methodsError(new(PointerMethods)),
 		"promoted to a pointer":       methodsError(new(promotedMethods)),
 		"promoted to a value":         methodsError(promotedMethods{}),
