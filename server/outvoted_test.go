@@ -163,8 +163,11 @@ func TestOutvotedLeaderGivesNoResultsUntilItAgrees(t *testing.T) {
 		if total := c.sell(2); total != 4 {
 			t.Errorf("write = %d, want the leader's result", total)
 		}
-		if err := c.transfer(1, 3); !errors.Is(err, node.ErrTransferFailed) {
-			t.Errorf("transfer = %v", err)
+		for i, s := range c.servers {
+			err := s.Node().Group(1).TransferLeadership(t.Context(), 3)
+			if !errors.Is(err, node.ErrInvalidChange) || !strings.Contains(err.Error(), "diverged") {
+				t.Errorf("transfer through member %d = %v", i+1, err)
+			}
 		}
 
 		// The operator can still see and save its state.
