@@ -221,11 +221,11 @@ type register struct {
 	mistake string
 	hidden  int
 	seed    maphash.Seed
-	embedded
+	Embedded `json:"-"`
 }
 
-// embedded keeps statemachine.NewMachine from rejecting addToCopy, which might be promoted.
-type embedded struct{}
+// Embedded keeps statemachine.NewMachine from rejecting addToCopy, which might be promoted.
+type Embedded struct{}
 
 func newRegister(mistake string) *register {
 	g := &register{Totals: map[string]int{}, mistake: mistake, seed: hashSeed}
