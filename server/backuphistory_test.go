@@ -68,24 +68,3 @@ func TestBackupDistinguishesNewClusterFromReplacedMembers(t *testing.T) {
 		}
 	})
 }
-
-// The header of an emptied source would end a continuous backup, as if the cluster had been bootstrapped again.
-func TestEmptiedMemberSendsNoLogBackup(t *testing.T) {
-	t.Parallel()
-	nettest.Virtual(t, func(t *testing.T) {
-		servers, configs := openThree(t, groupsService)
-		awaitRegistered(t, configs[0])
-		closeServer(t, servers[2])
-		if err := os.RemoveAll(configs[2].Node.Data); err != nil {
-			t.Fatal(err)
-		}
-		serve(t, configs[2], groupsService)
-
-		const request = `{"have":[{"group":1,"index":1,"term":1}]}`
-		for i, want := range map[int]int{0: http.StatusOK, 2: http.StatusServiceUnavailable} {
-			if code, body := operate(t, configs[i], "POST", "/v1/backup/log", request); code != want {
-				t.Errorf("member %d: got status %d, %q; want %d", i+1, code, body, want)
-			}
-		}
-	})
-}

@@ -1,6 +1,7 @@
 package main_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -57,6 +58,45 @@ func TestFollowFindsReplacedMembers(t *testing.T) {
 			f.nodes[1].server.Close()
 			f.set(func() { f.groups[1].Voters = []admin.Member{successor} })
 			awaitPolls(2, 1)
+		})
+	}
+}
+
+// Member 1, the source of backup --follow, returns with another history while member 2 serves.
+func TestFollowLeavesASourceWithAnotherHistory(t *testing.T) {
+	t.Parallel()
+	for name, other := range map[string]backup.Header{
+		"emptied":  {Incarnations: map[uint64]uint64{1: 2}},
+		"restored": {Generation: "20270101000000-0123456789abcdef"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, dir := newFake(t, 2, 1), t.TempDir()
+			followedFile(t, dir, 1, map[uint64]uint64{1: 10})
+			ctx, stop := context.WithTimeout(t.Context(), waittest.Max)
+			defer stop()
+
+			f.set(func() {
+				f.nodes[2].state = admin.StateWaiting
+				f.backup = func(member uint64, w io.Writer) {
+					h := backup.Header{Incarnations: map[uint64]uint64{1: 1}}
+					if member == 2 {
+						stop()
+					} else if f.nodes[1].state != admin.StateServing {
+						h = other
+					}
+					f.nodes[1].state, f.nodes[2].state = admin.StateWaiting, admin.StateServing
+
+					h.Cluster, h.Member, h.Taken = "test", member, time.Now()
+					b, _ := backup.NewWriter(w, h)
+					_ = b.Close() // the command may have exited
+				}
+			})
+			out, err := exec.CommandContext(ctx, proctest.Self(t), "backup", "--follow", dir,
+				"--whole", "1000000h", "--admin", f.address(1)).CombinedOutput()
+			if ctx.Err() != context.Canceled {
+				t.Errorf("the backup ended before it reached member 2: %v\n%s", err, out)
+			}
 		})
 	}
 }
