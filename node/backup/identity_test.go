@@ -101,6 +101,45 @@ func TestLaterGenerationStopsOthersOnlyAfterItsElection(t *testing.T) {
 	})
 }
 
+// Of five members, 4 loses its disk, before or after member 5 is restored by mistake.
+func TestEmptyNodeDoesNotJoinALoneRestoredMember(t *testing.T) {
+	for name, order := range map[string][]uint64{"before": {4, 5}, "after": {5, 4}} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(c *cluster) {
+				options := func(id uint64) node.Options {
+					o := c.voterOptions(id)
+					o.Members = append(o.Members, c.member(4), c.member(5))
+					return o
+				}
+				for id := range uint64(5) {
+					c.start(options(id+1), 1)
+				}
+				c.group(1, 1)
+
+				file := c.file(c.backUp(1, 1))
+				restoreFile := func(dir string) error {
+					target := restore.Target{Cluster: "test", Generation: generation.New(""), ID: 5,
+						Voters: []uint64{1, 2, 3, 4, 5}, Dir: dir, SegmentBytes: 128 << 10}
+					return errors.Join(os.RemoveAll(dir), restore.Write(c.ctx, target, []string{file}),
+						restore.Finish(dir))
+				}
+				changes := map[uint64]func(string) error{4: os.RemoveAll, 5: restoreFile}
+				for _, id := range order {
+					c.restart(options(id), changes[id])
+					time.Sleep(10 * time.Second)
+				}
+				if g := c.nodes[4].Generation(); g != "" {
+					c.Fatalf("member 4 has joined generation %s", g)
+				}
+
+				c.restart(options(5), os.RemoveAll)
+				c.group(4, 1)
+				c.group(5, 1)
+			})
+		})
+	}
+}
+
 // The old WAL has a random replica ID and no UUID, like one that has rejoined since the restore.
 func TestOldWALOfAnAddedMemberIsRejected(t *testing.T) {
 	withCluster(t, func(c *cluster) {

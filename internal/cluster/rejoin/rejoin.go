@@ -333,9 +333,18 @@ func (r *Rejoin) peerToJoin() *NodeStatus {
 		return nil // the log's volume may not be mounted yet, and its old data must not enter a later generation
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
-	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
+	foreign := r.foreignNodes(&s.Identity)
+	if slices.ContainsFunc(foreign, isCurrent) {
 		return nil
 	}
+
+	// Until a later generation has had an election, it may be one member that was restored by mistake.
+	// A node that joined it could not return to the earlier one.
+	knowsEarlier := len(foreign) > 0 || n.AdvertisedIdentity().Cluster.UUID != ""
+	if knowsEarlier && !s.HasEntries {
+		return nil
+	}
+
 	// A restored copy of this cluster has a later generation too, but its members are not at the configured addresses.
 	isElsewhere := func(c *configuredNode) bool {
 		return c.member == replicaid.Member(s.ID) && c.isReachable && (c.status == nil || !c.status.SameCluster(&s.Identity))
