@@ -98,8 +98,13 @@ func conflictAdvice(rows []Row) (list []Advice) {
 		}
 		return list
 	}
+
+	// An empty node joins neither generation while a later one has no leader. That is the cause to report.
+	current := currentGeneration(rows)
+	hasLater := slices.ContainsFunc(rows, func(r Row) bool { return r.hasData() && r.Generation > current })
 	for _, r := range rows {
-		if r.hasConflict && !r.isSuperseded(rows) {
+		isWaiting := hasLater && r.UUID == ""
+		if r.hasConflict && !r.isSuperseded(rows) && !isWaiting {
 			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("Node %d is not in the same cluster as "+
 				"some other nodes in the cluster file. If it has just started with an empty directory, retry in a few seconds. "+
 				"Check its addresses and its data directory, and then restart it. %s", r.ID, caution)})
