@@ -326,3 +326,19 @@ func BenchmarkRESPWrite(b *testing.B) {
 		}
 	}
 }
+
+func TestChangedResultWithTheSameStateWarnsOnlyAfterARestart(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), state: &tally{Votes: 1}}
+	for i, run := range []struct {
+		binary   uint64
+		log      string
+		warnings int
+	}{{1, "+", 0}, {2, "7 +", 0}, {2, "7 +", 0}, {2, "7 7", 1}} {
+		r := n.open(run.binary)
+		stoppedAt := n.apply(r.NewHook(1), run.log)
+		r.Close()
+		if got := r.Warnings.All(); len(got) != run.warnings || stoppedAt != 0 {
+			t.Errorf("run %d: got %q and a stop at %d, want %d warnings and no stop", i, got, stoppedAt, run.warnings)
+		}
+	}
+}
