@@ -215,12 +215,12 @@ func TestReadMistakeVariants(t *testing.T) {
 
 // register is a state with its own snapshots and hash, and with a mistake that its test selects.
 type register struct {
-	Totals  map[string]int
-	Lines   []int
-	Last    struct{ Key string }
-	mistake string
-	hidden  int
-	seed    maphash.Seed
+	Totals   map[string]int
+	Lines    []int
+	Last     struct{ Key string }
+	mistake  string
+	hidden   int
+	seed     maphash.Seed
 	Embedded `json:"-"`
 }
 
