@@ -162,7 +162,7 @@ func TestTracingWarningsAreLoggedAsJSON(t *testing.T) {
 			t.Errorf("not JSON: %s", line)
 		}
 	}
-	for _, want := range []string{"xray", "ottrace", "valueless"} {
+	for _, want := range []string{"xray", "ottrace", "resource"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("no warning about %s", want)
 		}
