@@ -26,16 +26,14 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// NewTestConfig returns the default configuration. Only the progress interval is used.
-func NewTestConfig(testing.TB) *embed.Config {
-	return &embed.Config{WatchProgressNotifyInterval: 10 * time.Minute} // etcd's default
-}
-
 // RunEtcd starts an empty store, and returns a client that spreads its requests over all nodes.
-func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
-	if config == nil {
-		config = NewTestConfig(t)
+// Of the configuration, it uses only the progress interval.
+func RunEtcd(t testing.TB, tweaks ...func(*embed.Config)) *kubernetes.Client {
+	config := &embed.Config{WatchProgressNotifyInterval: 10 * time.Minute} // etcd's default
+	for _, tweak := range tweaks {
+		tweak(config)
 	}
+
 	start := startCluster
 	if os.Getenv("KUBESTORE_BACKEND") == "sqlite" {
 		start = startSQLite
