@@ -13,7 +13,7 @@ import (
 )
 
 // splitBackup implements the flag -split, and returns the exit code. files holds the arguments after the flags.
-func splitBackup(ctx context.Context, out io.Writer, service Service, count string, files []string) (int, error) {
+func splitBackup(ctx context.Context, out io.Writer, service Service, count string, dropsEvents bool, files []string) (int, error) {
 	n, err := strconv.Atoi(count)
 	if err != nil || n < 1 || n > shard.CountMax || len(files) != 2 {
 		return exitConfig, fmt.Errorf("want -split COUNT SOURCE TARGET, with 1 to %d shards and two backup files", shard.CountMax)
@@ -27,7 +27,7 @@ func splitBackup(ctx context.Context, out io.Writer, service Service, count stri
 		newMachine = service.newTemporaryDiskMachine
 	}
 	err = split.Run(ctx, split.Options{Source: files[0], Target: files[1], Count: n, NewMachine: newMachine,
-		Internal: service.internal, Progress: out})
+		Internal: service.internal, DropsEvents: dropsEvents, Progress: out})
 	if err != nil {
 		return exitFailure, fmt.Errorf("nothing was written: %w", err)
 	}

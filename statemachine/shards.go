@@ -119,8 +119,16 @@ func (m *machine) PendingWork(visit func(kind, id string)) error {
 	return nil
 }
 
+// Topics returns the topics of all Feeds that have events. It is for packages split and smtest.
+func (m *machine) Topics() (topics []string) {
+	for _, f := range m.feeds {
+		topics = f.appendTopics(topics)
+	}
+	return topics
+}
+
 // RetainTopics deletes the topics of all Feeds for which owns returns false. It runs after the state's Retain method, and is for
-// shard.Retain and package smtest.
+// shard.Retain.
 func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, f := range m.feeds {
 		f.retain(owns)

@@ -14,6 +14,8 @@ type StateHolder interface{ State() any }
 
 // TopicRetainer is the machine of a typed service, which splits its feeds without the help of the state.
 type TopicRetainer interface {
+	// Topics returns the topics that have events.
+	Topics() []string
 	RetainTopics(owns func(topic string) bool)
 }
 
