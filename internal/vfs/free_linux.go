@@ -7,7 +7,7 @@ import (
 )
 
 // A file is freed in steps only while the free space is at least freeSpaceMin plus freeSpaceFactor times the size of that file and
-// of the queued ones. With less, the node may be waiting for that space. The rule also bounds the queue.
+// of the queued ones. With less, the node may be waiting for that space.
 const (
 	freeSpaceMin    = 1 << 30
 	freeSpaceFactor = 4

@@ -165,6 +165,30 @@ func TestQueuedFilesCountAsFreeSpaceAndAreBounded(t *testing.T) {
 	wantQueued(0)
 }
 
+func TestFreerHoldsABoundedNumberOfDescriptors(t *testing.T) {
+	dir := freeableDir(t)
+	freer := vfs.NewFreer()
+	defer freer.Close()
+	defer freer.Suspend()()
+
+	for range 2 * vfs.QueuedFilesMax {
+		f := &largeFile{t: t, path: filepath.Join(dir, "large")}
+		f.check(errors.Join(os.WriteFile(f.path, nil, 0o600), os.Truncate(f.path, 3<<20)))
+		f.check(freer.Remove(f.path, f.unlink))
+	}
+
+	held := 0
+	descriptors, _ := filepath.Glob("/proc/self/fd/*")
+	for _, descriptor := range descriptors {
+		if target, _ := os.Readlink(descriptor); filepath.Base(target) == "large (deleted)" {
+			held++
+		}
+	}
+	if held != vfs.QueuedFilesMax {
+		t.Errorf("%d removed files are open, want %d", held, vfs.QueuedFilesMax)
+	}
+}
+
 // sendfile and splice queue references to cached pages, which outlive the sender's descriptor and its lease. Truncating within such a
 // page or large folio would zero the rest of it.
 func TestFreeInStepsKeepsQueuedPagesIntact(t *testing.T) {
