@@ -89,6 +89,27 @@ func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 	}
 }
 
+// Prometheus interpolates within a bucket, so a threshold inside one would fire for shorter times.
+func TestLatencyThresholdsAreBucketBounds(t *testing.T) {
+	t.Parallel()
+	quantile := regexp.MustCompile(`rate\((connect_\w+_bucket).*\) > ([0-9.]+)`)
+	rules := quantile.FindAllStringSubmatch(monitoringFile(t, "alerts.yml"), -1)
+	if len(rules) == 0 {
+		t.Fatal("found no rule with a quantile")
+	}
+
+	nettest.Virtual(t, func(t *testing.T) {
+		_, cfg := open(t, counterService(), "")
+		served := metricsText(t, cfg, "/metrics")
+		for _, rule := range rules {
+			bucket := regexp.MustCompile(rule[1] + `\{.*le="` + regexp.QuoteMeta(rule[2]) + `"`)
+			if !bucket.MatchString(served) {
+				t.Errorf("%s has no bound at the threshold of %s s", rule[1], rule[2])
+			}
+		}
+	})
+}
+
 // Each alert has a test, and an entry in the manual.
 func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 	t.Parallel()

@@ -40,7 +40,7 @@ func newEventCounts() *eventCounts {
 		missed: counter("connect_events_missed_total", "Events dropped during bursts and not counted in connect_events_total."),
 		pauses: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "connect_snapshot_pause_seconds", Help: "Duration of apply pauses caused by snapshots.",
-			Buckets: prometheus.ExponentialBuckets(100e-6, 4, 10), // 100 microseconds to 26 seconds
+			Buckets: withThreshold(1, prometheus.ExponentialBuckets(100e-6, 4, 10)), // 100 microseconds to 26 seconds
 		}),
 	}
 	for _, kind := range eventKinds() {

@@ -5,6 +5,7 @@ package metrics
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -52,7 +53,7 @@ func New(table commands.Table) *Metrics {
 	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "connect_command_seconds",
 		Help:    "Command latency on this node.",
-		Buckets: prometheus.ExponentialBuckets(50e-6, 2, 20), // 50 microseconds to 26 seconds
+		Buckets: withThreshold(1, prometheus.ExponentialBuckets(50e-6, 2, 20)), // 50 microseconds to 26 seconds
 	}, []string{"kind"})
 	for kind, kindLabel := range [2]string{commands.Write: "write", commands.Read: "read"} {
 		m.seconds[kind] = seconds.WithLabelValues(kindLabel)
@@ -152,4 +153,10 @@ func (m *Metrics) Observe(spec *commands.Spec, kind commands.Kind, response []by
 	m.outcomes[kind][outcome].Inc()
 	m.seconds[kind].Observe(took.Seconds())
 	m.byName.observe(spec, outcome, response, took)
+}
+
+// withThreshold adds the threshold of a rule in docs/monitoring/alerts.yml to a histogram's bounds.
+// Prometheus interpolates within a bucket, so the rule could otherwise fire below its threshold.
+func withThreshold(seconds float64, bounds []float64) []float64 {
+	return slices.Sorted(slices.Values(append(bounds, seconds)))
 }

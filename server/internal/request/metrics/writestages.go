@@ -21,7 +21,7 @@ func newWriteStages() writeStages {
 		Help: "Write latency by stage. The leader measures 'queue', 'log', 'replicate' and 'apply'; " +
 			"the node that received the request measures 'answer'.",
 
-		Buckets: prometheus.ExponentialBuckets(10e-6, 2, 22), // 10 microseconds to 21 seconds
+		Buckets: withThreshold(0.25, prometheus.ExponentialBuckets(10e-6, 2, 22)), // 10 microseconds to 21 seconds
 	}, []string{"stage"})
 	observer := func(stage string) prometheus.Observer { return all.WithLabelValues(stage) }
 	return writeStages{all, observer("queue"), observer("log"), observer("replicate"), observer("apply"), observer("answer")}
