@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 )
 
 // The annotated file of the manual has every key, its default and its range, and loads.
@@ -37,9 +38,21 @@ func TestManual(t *testing.T) {
 			if !strings.Contains(words, s.value.want()) {
 				t.Errorf("the manual does not say of %s.%s: %s", section.name, s.key, s.value.want())
 			}
-			if !strings.Contains(text, "\n"+s.key+" = ") {
+			isAutomatic := s.unset() && strings.Contains(text, "\n# "+s.key+" = ")
+			if !isAutomatic && !strings.Contains(text, "\n"+s.key+" = ") {
 				t.Errorf("the manual has no %s.%s", section.name, s.key)
 			}
+		}
+	}
+}
+
+// A generated file must not turn an automatic value into a fixed one, or the reverse.
+func TestStringOmitsOnlyAutomaticKeys(t *testing.T) {
+	automatic, fixed := Default(), Default()
+	fixed.Snapshot.Entries, fixed.Limits.RequestTimeout = 10_000, 10*time.Second
+	for _, key := range []string{"\nentries = ", "\nrequest_timeout = "} {
+		if strings.Contains(automatic.String(), key) || !strings.Contains(fixed.String(), key) {
+			t.Errorf("want %q only in the second file:\n%s\n%s", key, automatic, fixed)
 		}
 	}
 }

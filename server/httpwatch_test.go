@@ -374,7 +374,7 @@ func TestStreamEndsOnlyIfItsClientReadsNothing(t *testing.T) {
 				settings, known := writeCertificates(t)
 				settings.Peers, settings.Clients, settings.Operators = "mutual", mode, "off"
 				b, s := openBoard(t, func(c *config.Config) { c.TLS, c.Limits.Subscribers = settings, 1 })
-				tlsConfig, timeout := known["TLS"], config.Default().Limits.RequestTimeout
+				tlsConfig, timeout := known["TLS"], 10*time.Second
 				if mode == "off" {
 					tlsConfig = nil
 				}

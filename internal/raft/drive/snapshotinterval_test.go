@@ -13,20 +13,20 @@ func TestSnapshotIntervalGrowsWithTheState(t *testing.T) {
 		bytes, size   int64
 		isOnDisk      bool
 	}{
-		"small state":          {entries: 10_000, bytes: 64 * mib, size: mib, want: 10_000},
-		"medium state":         {entries: 10_000, bytes: 64 * mib, size: 10 * mib, want: 20_480},
-		"large state":          {entries: 10_000, bytes: 64 * mib, size: 500 * mib, want: 131_072},
-		"raised byte limit":    {entries: 10_000, bytes: 1024 * mib, size: 500 * mib, want: 1_024_000},
-		"lowered byte limit":   {entries: 10_000, bytes: mib, size: 500 * mib, want: 10_000},
-		"configured threshold": {entries: 10_001, bytes: 64 * mib, size: 500 * mib, want: 10_001},
-		"on-disk state":        {entries: 10_000, bytes: 64 * mib, size: 500 * mib, want: 10_000, isOnDisk: true},
+		"small state":          {bytes: 64 * mib, size: mib, want: 10_000},
+		"medium state":         {bytes: 64 * mib, size: 10 * mib, want: 20_480},
+		"large state":          {bytes: 64 * mib, size: 500 * mib, want: 131_072},
+		"raised byte limit":    {bytes: 1024 * mib, size: 500 * mib, want: 1_024_000},
+		"lowered byte limit":   {bytes: mib, size: 500 * mib, want: 10_000},
+		"configured threshold": {entries: 10_000, bytes: 64 * mib, size: 500 * mib, want: 10_000},
+		"on-disk state":        {bytes: 64 * mib, size: 500 * mib, want: 10_000, isOnDisk: true},
 	} {
 		g := &Group{Node: &Node{Options: Options{SnapshotEntries: c.entries, SnapshotBytes: c.bytes}}}
 		if c.isOnDisk {
 			g.DiskState = struct{ StateStore }{}
 		}
-		if got := (&Applier{group: g}).snapshotEntries(); got != c.entries {
-			t.Errorf("%s: interval before the first snapshot = %d, want %d", name, got, c.entries)
+		if got := (&Applier{group: g}).snapshotEntries(); got != 10_000 {
+			t.Errorf("%s: interval before the first snapshot = %d, want 10000", name, got)
 		}
 		g.Snapshots.newest.Store(&snap.Manifest{Size: c.size})
 		if got := (&Applier{group: g}).snapshotEntries(); got != c.want {
@@ -37,9 +37,9 @@ func TestSnapshotIntervalGrowsWithTheState(t *testing.T) {
 
 // Counted in default intervals, the snapshot would be overdue on every member as soon as it is due.
 func TestPermitsCountInTheGrownInterval(t *testing.T) {
-	const interval = 3 * DefaultSnapshotEntries
+	const interval = 3 * automaticEntriesMin
 	c := newTestMember(t)
-	c.Node.SnapshotEntries = DefaultSnapshotEntries
+	c.Node.SnapshotEntries = 0
 	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: interval * paddingBytes})
 	awaitPermit := func() {
 		for range 3 {
@@ -71,7 +71,7 @@ func TestPermitsCountInTheGrownInterval(t *testing.T) {
 func TestGrownIntervalCountsThePaddingOfEachEntry(t *testing.T) {
 	const limit, entryBytes, writeBytes = 16 << 20, 400, 1024
 	c := newTestMember(t)
-	c.Node.SnapshotEntries, c.Node.SnapshotBytes = DefaultSnapshotEntries, limit
+	c.Node.SnapshotEntries, c.Node.SnapshotBytes = 0, limit
 	c.Snapshots.newest.Store(&snap.Manifest{Meta: snap.Meta{Index: 1}, Size: 1 << 30})
 	isDueAt := func(walBytes int64) bool {
 		c.Applier.entriesSince, c.Applier.bytesSince = uint64(walBytes/writeBytes), walBytes/writeBytes*entryBytes

@@ -131,8 +131,9 @@ func (c *Cluster) append(m harness.Member) {
 // zeros, and with segments of 64 MiB a short test would do little else.
 const smallLog = "[log]\nsegment = \"2MiB\"\n"
 
-// DefaultTimeout is a configuration snippet for tests of the default request timeout.
-const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
+// DefaultTimeout is a configuration snippet for tests of the automatic request timeout. Its comment keeps
+// withDefaults from setting one.
+const DefaultTimeout = "[limits]\n# request_timeout is automatic\n"
 
 // longTimeout is the default for clusters that set no request timeout. A node on an overloaded machine may respond late, and
 // by default a command's outcome is unknown after 2.5 s. It is below waittest.Timeout, so clients get a response.

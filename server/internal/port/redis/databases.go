@@ -13,7 +13,6 @@ import (
 	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -139,7 +138,7 @@ type versions struct {
 
 // versions reads the versions of keys in the chosen group. The error is in RESP form.
 func (s *selector) versions(names []string) (versions, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&s.backend.Config.Limits))
+	ctx, cancel := context.WithTimeout(context.Background(), s.backend.ShortTimeout)
 	defer cancel()
 	result, err := s.client.group.Read(ctx, txn.AppendVersionsOf(nil, names), node.Linearizable)
 	if err != nil {

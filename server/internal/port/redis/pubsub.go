@@ -9,7 +9,6 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -101,7 +100,7 @@ func (l *listener) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubsub
 		return nil, err
 	}
 	if l.caughtUp != g {
-		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&l.backend.Config.Limits))
+		ctx, cancel := context.WithTimeout(context.Background(), l.backend.ShortTimeout)
 		defer cancel()
 		if err := g.CatchUp(ctx); err != nil {
 			return nil, err

@@ -42,7 +42,7 @@ var _ clientport.Protocol = (*Protocol)(nil)
 
 // New returns the Redis protocol for a server. The state machine of group 1 must already exist.
 func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protocol {
-	timeout := clientport.ShortTimeout(&b.Config.Limits) // an upper bound, because client libraries time out soon after
+	timeout := b.ShortTimeout // an upper bound, because client libraries time out soon after
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
 	if layout != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // When a command times out, client libraries close the connection and retry on a new one. To avoid applying the command twice, the
-// server replies before that timeout (clientport.ShortTimeout), and cancels a disconnected client's writes that have not reached
+// server replies before that timeout (Backend.ShortTimeout), and cancels a disconnected client's writes that have not reached
 // the log.
 
 // clientCheckPeriod is how often the server checks that a client is still connected while it waits for the client's

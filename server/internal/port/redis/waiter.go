@@ -9,7 +9,6 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
@@ -99,7 +98,7 @@ func (b *blockedCommand) attempt(connCtx context.Context, command []byte) (node.
 	if err := b.checkWaiter(connCtx); err != nil {
 		return node.Result{}, err
 	}
-	timeout := clientport.ShortTimeout(&b.backend.Config.Limits)
+	timeout := b.backend.ShortTimeout
 	if b.isLate { // as in waitContext
 		timeout = clientCheckPeriod
 	}
