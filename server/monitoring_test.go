@@ -99,7 +99,7 @@ func TestLatencyThresholdsAreBucketBounds(t *testing.T) {
 	}
 
 	nettest.Virtual(t, func(t *testing.T) {
-		_, cfg := open(t, counterService(), "")
+		_, cfg := open(t, counterService, "")
 		served := metricsText(t, cfg, "/metrics")
 		for _, rule := range rules {
 			bucket := regexp.MustCompile(rule[1] + `\{.*le="` + regexp.QuoteMeta(rule[2]) + `"`)
