@@ -1,10 +1,13 @@
 package statemachine
 
 import (
+	"encoding/hex"
 	"fmt"
 	"net/netip"
 	"reflect"
 	"time"
+
+	"github.com/connectraft/connect/internal/typed/backing"
 )
 
 // Key is a composite key for a [Map]. Keys sort by their first part, then by their second part, and so on. A key sorts
@@ -16,13 +19,15 @@ import (
 //	for key, message := range s.Messages.Range(prefix, prefix.End()) { … }
 //
 // A Key consists of printable ASCII, so it can be sent to clients. Its encoding is the same in all
-// releases. A Key cannot be split into its parts; store the parts that you need in the element.
+// releases. [Key.Part] returns its parts.
 type Key string
 
 // Each encoded part starts with a tag, and is never a prefix of another part. These values are stored in snapshots.
 const (
+	tagNil      = '_' // a nil pointer
 	tagAddress  = 'a' // followed by the bit length in 2 hex digits, and the bytes and the zone as a string part
 	tagBool     = 'b' // followed by 0 or 1
+	tagFloat    = 'f' // followed by the sortable bits of backing.SortKey in 16 hex digits
 	tagNegative = 'n' // followed by the two's complement in 16 hex digits
 	tagUnsigned = 'p' // followed by 16 hex digits
 	tagString   = 's' // followed by the escaped bytes and stringEnd
@@ -36,10 +41,17 @@ const (
 	escapeHigh = '~'
 )
 
-// NewKey builds a key from strings, integers, bools, and byte arrays or slices, including named types such as a UUID,
-// and from [time.Time] and [netip.Addr] values. Bytes are encoded like a string, and false sorts before true.
-// Integers sort by value regardless of their type, and times regardless of their location. A part that is itself a Key
-// contributes all its parts. NewKey panics if a part has any other type.
+// afterKeys sorts after all keys.
+const afterKeys = Key(afterTags)
+
+// NewKey builds a key from strings, integers, floats, bools, and byte arrays or slices, including
+// named types such as a UUID, and from [time.Time] and [netip.Addr] values. Bytes are encoded like
+// a string, and false sorts before true. Integers sort by value regardless of their type, and times
+// regardless of their location. Floats sort as in [cmp.Compare], and never equal an integer.
+//
+// A pointer is encoded like its target, and nil sorts before all values. A part that is itself a
+// Key contributes all its parts. NewKey panics if a part has any other type; connect vet rejects
+// such a call.
 func NewKey(parts ...any) Key {
 	key := make([]byte, 0, 64)
 	for _, part := range parts {
@@ -50,10 +62,12 @@ func NewKey(parts ...any) Key {
 
 // End returns the exclusive upper bound of the keys that start with the parts of k. Only whole parts match:
 // NewKey("go") is a prefix of NewKey("go", 1), but not of NewKey("gopher").
-func (k Key) End() Key { return k + Key(afterTags) }
+func (k Key) End() Key { return k + afterKeys }
 
 func appendKeyPart(key []byte, part any) []byte {
 	switch part := part.(type) {
+	case nil:
+		return append(key, tagNil)
 	case Key:
 		return append(key, part...)
 	case time.Time:
@@ -70,6 +84,13 @@ func appendKeyPart(key []byte, part any) []byte {
 		return appendKeyInt(key, v.Int())
 	case v.CanUint():
 		return appendHex(append(key, tagUnsigned), v.Uint(), 16)
+	case v.CanFloat():
+		return hex.AppendEncode(append(key, tagFloat), []byte(backing.SortKey(part)[1:]))
+	case v.Kind() == reflect.Pointer && v.IsNil():
+		NewKey(reflect.Zero(v.Type().Elem()).Interface()) // rejects an unsupported target type
+		return append(key, tagNil)
+	case v.Kind() == reflect.Pointer:
+		return appendKeyPart(key, v.Elem().Interface())
 	case v.Kind() == reflect.Bool && v.Bool():
 		return append(key, tagBool, '1')
 	case v.Kind() == reflect.Bool:
@@ -81,9 +102,12 @@ func appendKeyPart(key []byte, part any) []byte {
 		}
 		return appendKeyString(key, string(data))
 	}
-	panic(fmt.Sprintf("statemachine: NewKey: unsupported part of type %v: want a string, integer, bool, bytes, time.Time or netip.Addr",
-		reflect.TypeOf(part)))
+	panic(keyPartError{fmt.Errorf("statemachine: NewKey: unsupported part of type %T: want a string, "+
+		"number, bool, bytes, time.Time, netip.Addr, or a pointer to one of them", part)})
 }
+
+// keyPartError is the value with which NewKey panics.
+type keyPartError struct{ error }
 
 func appendKeyInt(key []byte, n int64) []byte {
 	if n < 0 {

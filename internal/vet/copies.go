@@ -70,7 +70,7 @@ func (p *program) setsField(use *ast.Ident) bool {
 // ReceiverChange is a change to a field of a value receiver.
 type ReceiverChange struct {
 	Method, Receiver, Field, Place string
-	// IsCall is set for a call of the field's Set, Put, Delete or DeleteFunc method, and unset for an assignment.
+	// IsCall is set for a call of the field's Set, Put, Delete, DeleteFunc or DeleteFrom method, and unset for an assignment.
 	IsCall bool
 }
 
@@ -85,7 +85,7 @@ func (s *Source) ReceiverChanges(method Func, typeName string) (changes []Receiv
 		if !ok {
 			continue
 		}
-		isCall := matches(s.selected(field.Sel), "Set Put Delete DeleteFunc")
+		isCall := matches(s.selected(field.Sel), "Set Put Delete DeleteFunc DeleteFrom")
 		targets := s.targets(enclosing[ast.Stmt](s.program, field), 0)
 		isAssigned := slices.Contains(targets, ast.Expr(field)) || slices.Contains(targets, s.ownField(use))
 		if isCall || isAssigned {

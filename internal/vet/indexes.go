@@ -29,7 +29,7 @@ func (p *program) checkIndexes() {
 		isServed := slices.ContainsFunc(p.served, func(t types.Type) bool { return types.Identical(t, p.typeArguments(c).At(0)) })
 		mayBeRegistered := v.Exported() && !isServed
 		for _, use := range p.uses[v] {
-			if query, ok := p.parent[p.parent[p.qualified(use)]].(*ast.CallExpr); ok && matches(p.selected(use), "Get List Scan Range* Page*") {
+			if query, ok := p.parent[p.parent[p.qualified(use)]].(*ast.CallExpr); ok && matches(p.selected(use), "Get List Scan From Range* Page* CountFrom DeleteFrom") {
 				p.checkQuery(query, stored)
 			} else {
 				mayBeRegistered = true
@@ -70,22 +70,60 @@ func (p *program) keyParts(key ast.Expr) (parts []string) {
 		return nil
 	}
 	for _, arg := range c.Args {
-		switch t := p.TypeOf(arg); {
-		case isFramework(t, "statemachine.Key"):
-			return parts
-		case matches(t.Underlying().String(), "string bool"):
-			parts = append(parts, t.Underlying().String())
-		case matches(t.Underlying().String(), "int int8 int16 int32 int64 uint* byte rune"):
-			parts = append(parts, "integer")
-		case matches(t.String(), "time.Time net/netip.Addr"):
-			parts = append(parts, t.String())
-		case is[*types.Array](t.Underlying()): // a string that is passed for a UUID is its text, not its bytes
-			parts = append(parts, "array")
-		default:
-			return parts
+		encoding, _ := keyEncoding(p.TypeOf(arg))
+		if encoding == "" {
+			break
 		}
+		parts = append(parts, encoding)
 	}
 	return parts
+}
+
+// checkKeys reports the parts for which NewKey panics.
+func (p *program) checkKeys() {
+	for c := range all[*ast.CallExpr](p.sources...) {
+		if p.call(c, "statemachine.NewKey") == nil || c.Ellipsis.IsValid() {
+			continue
+		}
+		for _, arg := range c.Args {
+			if _, isSupported := keyEncoding(p.TypeOf(arg)); !isSupported {
+				p.report(arg, nil, fmt.Sprintf("NewKey panics for a part of type %v", p.TypeOf(arg)),
+					"Pass strings, numbers, bools, bytes, time.Time, netip.Addr, or pointers to them.")
+			}
+		}
+	}
+}
+
+// keyEncoding names the encoding that NewKey uses for a type, or returns "" if the type does not
+// determine it.
+func keyEncoding(t types.Type) (encoding string, isSupported bool) {
+	t = types.Unalias(t)
+	switch u := t.Underlying().(type) {
+	case *types.Pointer:
+		return keyEncoding(u.Elem())
+	case *types.Interface, *types.Tuple: // a type parameter has an underlying interface
+		return "", true
+	case *types.Array: // a string that is passed for a UUID is its text, not its bytes
+		return "array", mayBeByte(u.Elem())
+	case *types.Slice:
+		return "", mayBeByte(u.Elem())
+	}
+
+	switch name := t.Underlying().String(); {
+	case isFramework(t, "statemachine.Key") || name == types.Typ[types.UntypedNil].String():
+		return "", true
+	case matches(name, "string bool"):
+		return name, true
+	case matches(name, "int* uint* byte rune"):
+		return "integer", true
+	case matches(name, "float*"):
+		return "float", true
+	}
+	return t.String(), matches(t.String(), "time.Time net/netip.Addr")
+}
+
+func mayBeByte(t types.Type) bool {
+	return is[*types.TypeParam](t) || types.Identical(t.Underlying(), types.Typ[types.Byte])
 }
 
 // DiscardedError returns "file:line" if that line calls the method and discards its last result, and otherwise "".

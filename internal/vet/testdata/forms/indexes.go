@@ -2,6 +2,7 @@ package forms
 
 import (
 	"strconv"
+	"time"
 
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -42,4 +43,23 @@ func (r *Registry) query(name string, size uint8, part any, key sm.Key) {
 	byLength.List(r, sm.Key(name))   // want warning Use statemachine.NewKey
 	prefix := sm.NewKey(3, size)
 	byLength.Scan(r, prefix, prefix.End()) // want warning no row matches
+}
+
+type uuid [16]byte
+
+func keysOfAllTypes[T any, B ~byte](part T, digest []B, done *time.Time, tags []string, parts []any) {
+	sm.NewKey(part, digest, done, &done, nil, 1.5, 'a', 1 < 2, uuid{}, new(sm.NewKey()), time.Second)
+	sm.NewKey(parts...)
+	sm.NewKey(strconv.Atoi("1"))
+	sm.NewKey(1, tags)      // want a part of type []string
+	sm.NewKey(&tags)        // want a part of type *[]string
+	sm.NewKey(parts)        // want a part of type []any
+	sm.NewKey(struct{}{})   // want a part of type struct{}
+	sm.NewKey([2]int{1, 2}) // want a part of type [2]int
+	sm.NewKey(1i)           // want a part of type complex128
+}
+
+func (r *Registry) count(size *int) {
+	byLength.CountFrom(r, sm.NewKey(size))
+	byLength.CountFrom(r, sm.NewKey(1.5)) // want warning the parts [float]
 }
