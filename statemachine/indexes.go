@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"sync"
+
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // Indexes stores the entries of all indexes of a state; see [Index]. A state with indexes needs exactly one such field, which its
@@ -38,6 +41,8 @@ type boundIndex struct {
 	of *tableIndexes
 	// isOutdated is set from a failed verifySamples until the entries are removed. It is not replicated.
 	isOutdated bool
+	// loops has a key of type *indexLoop for each running loop. Reads may be concurrent.
+	loops sync.Map
 }
 
 // storedIndex is the part of Indexes that has one name. The index may no longer be declared.
@@ -131,6 +136,10 @@ func (x *boundIndex) move(primary primaryKey, from, to string) {
 	if from == to {
 		return
 	}
+	for loop := range x.loops.Range {
+		loop.(*indexLoop).beforeMove(primary.text, from+" "+primary.part)
+	}
+
 	entries := x.set.entries
 	if from != "" {
 		entries.Delete(x.forward + from + " " + primary.part)
@@ -175,6 +184,8 @@ type indexRange struct {
 	from, to   Key
 	isBackward bool
 	isReadOnly bool
+	// isLoop is set if the service's code runs for each row, and may move rows.
+	isLoop bool
 }
 
 func exactRange(key Key) indexRange { return indexRange{from: key + " ", to: key + "!"} }
@@ -184,9 +195,17 @@ func (x *boundIndex) scan(r indexRange, key any, visit func(position string) boo
 	variable := reflect.ValueOf(key).Elem()
 	keys := keyRange[string]{from: x.forward + string(r.from), hasFrom: true, to: x.forward + string(r.to), hasTo: true,
 		isBackward: r.isBackward}
+
+	loop := new(indexLoop)
+	if r.isLoop && x.set.commands.format >= typed.CollectionsFormat {
+		x.loops.Store(loop, nil)
+		defer x.loops.Delete(loop)
+	}
+
 	walk(x.set.entries, keys, func(entry, text string) bool {
+		position := entry[len(x.forward):]
 		parsePrimary(text, variable)
-		return visit(entry[len(x.forward):])
+		return !loop.advance(text, position) || visit(position)
 	})
 }
 

@@ -110,14 +110,9 @@ func (o *Outbox[A]) backlogOnDisk() typed.Backlog {
 	}
 	b := typed.Backlog{Len: o.Len(), Resumed: o.entries.At(outboxHeader).Resumed}
 	if b.Len > 0 {
-		for id := range o.entries.From(outboxHeader + 1) {
-			b.Oldest = time.Unix(0, id)
-			break
-		}
-		for id := range o.entries.Backward() {
-			b.NewestID = id
-			break
-		}
+		oldest, _, _ := First(o.entries.From(outboxHeader + 1))
+		b.Oldest = time.Unix(0, oldest)
+		b.NewestID, _, _ = First(o.entries.Backward())
 	}
 	o.entries.disk.Summary = b
 	return b

@@ -18,7 +18,7 @@ type KeyValue[K cmp.Ordered, V any] struct {
 	Value V
 }
 
-// pager provides the methods Page and PageRange of a Map or a Table.
+// pager provides the methods of a Map or a Table that read pages and count keys.
 //
 // They are promoted from an embedded type, because a program may embed a Map next to its own type with a field or method Page. Go
 // selects the shallowest name, so that selector keeps its meaning. A method of Map itself would make it ambiguous.
@@ -26,8 +26,10 @@ type KeyValue[K cmp.Ordered, V any] struct {
 // Invariant: a pager has the address of its Map. It has no size, and precedes all fields that have one.
 type pager[K cmp.Ordered, V any] struct{}
 
-// Page returns one page of the keys and their elements, in key order. A malformed cursor gets [ErrPageCursor]. A cursor holds the
-// last key of its page, so it remains valid after any write, and on every replica. The keys must be strings or integers.
+// Page returns one page of the keys and their elements, in key order. A cursor that is malformed,
+// or that belongs to another field of the state, gets [ErrPageCursor]. A cursor holds the last key
+// of its page, so it remains valid after any write, and on every replica. The keys must be strings
+// or integers.
 func (p *pager[K, V]) Page(paging Paging) (page Page[KeyValue[K, V]], err error) {
 	page.Next, err = readPage((*Map[K, V])(unsafe.Pointer(p)), nil, nil, paging, &page.Rows)
 	return page, err
@@ -39,25 +41,37 @@ func (p *pager[K, V]) PageRange(from, to K, paging Paging) (page Page[KeyValue[K
 	return page, err
 }
 
-// readPage stores a page of a range in rows, which points to a slice of KeyValue, and returns the next cursor. from and to are both
-// nil for the whole Map. It is not generic, because every service would compile it again for each of its Maps.
+// PageFrom is like PageRange, without an upper bound.
+func (p *pager[K, V]) PageFrom(first K, paging Paging) (page Page[KeyValue[K, V]], err error) {
+	page.Next, err = readPage((*Map[K, V])(unsafe.Pointer(p)), first, nil, paging, &page.Rows)
+	return page, err
+}
+
+// CursorAfter returns the [Paging.Cursor] of the page that follows key, in either direction. The
+// key need not exist.
+func (p *pager[K, V]) CursorAfter(key K) string {
+	return (*Map[K, V])(unsafe.Pointer(p)).cursorTag() + encodeKeyCursor(reflect.ValueOf(key))
+}
+
+// readPage stores a page of a range in rows, which points to a slice of KeyValue, and returns the next cursor. A nil bound sets no
+// limit. It is not generic, because every service would compile it again for each of its Maps.
 func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err error) {
 	entry, key, elem := stored{anyMap: m}.newEntry()
 	if key.CanFloat() {
 		return "", fmt.Errorf("statemachine: cannot page by keys of type %v: want strings or integers", key.Type())
 	}
+	state, _, _ := m.untyped()
 	start, end := from, to
 	if paging.Backward {
 		start, end = to, from
 	}
 	if paging.Cursor != "" {
-		if !parseKeyCursor(paging.Cursor, from, to, key) {
+		if !parseKeyCursor(strings.TrimPrefix(paging.Cursor, state.cursorTag()), from, to, key) {
 			return "", ErrPageCursor
 		}
 		start = key.Interface()
 	}
 
-	state, _, _ := m.untyped()
 	list, size := reflect.ValueOf(rows).Elem(), 0
 	list.Set(reflect.MakeSlice(list.Type(), 0, 0)) // not null in JSON
 	var encoded []byte
@@ -67,7 +81,7 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 			return true
 		}
 		if n == paging.limit() || size >= pageRowBytes {
-			next = encodeKeyCursor(list.Index(n - 1).Field(0))
+			next = state.cursorTag() + encodeKeyCursor(list.Index(n-1).Field(0))
 			return false
 		}
 
@@ -75,7 +89,7 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 		list.SetLen(n + 1)
 		list.Index(n).Field(0).Set(key)
 		list.Index(n).Field(1).Set(elem)
-		if state.paged != nil && state.paged.limit.applies() {
+		if state.paged != nil && state.paged.commands.pageSize.applies() {
 			encoded, _ = state.paged.field.AppendEntry(encoded[:0], key, elem) // only the size matters
 			size += len(encoded)
 		}
@@ -97,26 +111,36 @@ func parseKeyCursor(cursor string, from, to any, key reflect.Value) bool {
 	text, _ := base64.RawURLEncoding.DecodeString(cursor) // a malformed cursor differs from the encoding of any key
 	parsePrimary(strings.TrimPrefix(string(text), keyCursorPrefix), key)
 	position := backing.SortKey(key.Interface())
-	isOutside := from != nil && (position < backing.SortKey(from) || position >= backing.SortKey(to))
-	return !isOutside && encodeKeyCursor(key) == cursor
+	isBelow := from != nil && position < backing.SortKey(from)
+	isAbove := to != nil && position >= backing.SortKey(to)
+	return !isBelow && !isAbove && encodeKeyCursor(key) == cursor
 }
 
-// pagedMap lets a Map that is a field of the state end a page by size.
+// pagedMap lets a Map that is a field of the state tag its cursors, and end a page by size.
 type pagedMap struct {
-	state *mapState
-	field *value.MapField
-	limit *pageSizeLimit
+	state    *mapState
+	field    *value.MapField
+	commands *commandTable
 }
 
-// initPagedMaps finds the Maps of a newly created state, if the service has a paged read.
+// cursorTag returns the tag of the Map's cursors, or "" if it is not a field of the state. A Map
+// that a command has moved out of its field keeps paged, but not on a restored replica.
+func (m *mapState) cursorTag() string {
+	if m.paged == nil || m.paged.state != m {
+		return ""
+	}
+	return m.paged.commands.cursorTag(m.paged.field.Position)
+}
+
+// initPagedMaps finds the Maps of a newly created state.
 func (m *machine) initPagedMaps() {
-	if m.commands.pageSize == nil || m.stateType == nil {
+	if m.stateType == nil {
 		return
 	}
 	m.pagedMaps = nil
 	for _, f := range m.stateType.Outline(reflect.ValueOf(m.state).Elem()).Maps {
 		state, _, _ := f.Map.(anyMap).untyped()
-		m.pagedMaps = append(m.pagedMaps, &pagedMap{state, f, m.commands.pageSize})
+		m.pagedMaps = append(m.pagedMaps, &pagedMap{state, f, m.commands})
 	}
 	m.attachPagedMaps()
 }
