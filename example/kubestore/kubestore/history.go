@@ -89,11 +89,11 @@ func (s *State) list(a ListArgs) (Page, error) {
 // pastRecord returns the record at a revision, for a key that has changed since. If the key existed then, its next change holds
 // that record.
 func (s *State) pastRecord(key string, revision int64) Record {
-	for _, next := range s.Replaced.Range(statemachine.NewKey(key, revision+1), statemachine.NewKey(key).End()) {
+	later := s.Replaced.Range(statemachine.NewKey(key, revision+1), statemachine.NewKey(key).End())
+	if _, next, ok := statemachine.First(later); ok {
 		if change, _ := s.Changes.Get(topic, offsetOf(next)); change.Old.Modified <= revision {
 			return change.Old
 		}
-		break
 	}
 	return Record{}
 }

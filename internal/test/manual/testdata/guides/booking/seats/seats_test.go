@@ -24,10 +24,13 @@ func Example_compositeKeys() {
 	messages.Set(statemachine.NewKey("office", 1), "elsewhere")
 
 	room := statemachine.NewKey("lobby")
-	for _, text := range messages.Range(room, room.End()) {
-		fmt.Println(text) // "first", then "second"
+	for key, text := range messages.Range(room, room.End()) {
+		number, _ := key.Part[int](1)
+		fmt.Println(number, text) // "1 first", then "2 second"
 	}
+	fmt.Println(messages.DeleteFrom(room, room.End())) // 2
 	// Output:
-	// first
-	// second
+	// 1 first
+	// 2 second
+	// 2
 }
