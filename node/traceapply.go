@@ -8,41 +8,32 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/system/spans"
 )
 
-// tracedState records the commit and apply spans of the sampled writes that this node has proposed.
-type tracedState struct {
-	drive.ReplicatedState
-	group   *Group
-	machine spans.Linker
-}
-
-func (s tracedState) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	if done == nil { // another node has proposed the entry
-		return s.ReplicatedState.ApplyEntry(e, members, nil)
-	}
+// traceCommands wraps done, the callback for an entry that this node has proposed, so that it also
+// records the commit and apply spans of the sampled writes.
+func (o *stateObserver) traceCommands(e *pb.Entry, done func(int, []byte, error)) func(int, []byte, error) {
 	commands, _ := replica.Unpack(e.GetData()) // ApplyEntry reports a malformed entry
-	finished := &s.group.traces.finished
-	s.machine.LinkEffects(trace.SpanContext{})
-	return s.ReplicatedState.ApplyEntry(e, members, func(i int, response []byte, rejection error) {
+	finished := &o.group.traces.finished
+	o.linker.LinkEffects(trace.SpanContext{})
+
+	return func(i int, response []byte, rejection error) {
 		// done finishes the command's call. Another stage may fail a different call at the same moment, hence the comparison.
 		command, _ := commands.Next()
 		finished.Store(nil)
 		done(i, response, rejection)
 		var cause trace.SpanContext
 		if call := finished.Load(); call != nil && rejection == nil && bytes.Equal(call.command, command.Data) {
-			cause = s.recordSpans(call, e)
+			cause = o.group.recordSpans(call, e)
 		}
-		s.machine.LinkEffects(cause)
-	})
+		o.linker.LinkEffects(cause)
+	}
 }
 
 // recordSpans records the stages of an applied write, and returns the context of its apply span.
-func (s tracedState) recordSpans(call *tracedCall, e *pb.Entry) trace.SpanContext {
-	g, index := s.group, attribute.Int64("connect.index", int64(e.GetIndex()))
+func (g *Group) recordSpans(call *tracedCall, e *pb.Entry) trace.SpanContext {
+	index := attribute.Int64("connect.index", int64(e.GetIndex()))
 	commit, committed := g.startSpan(call, "commit", call.arrived, index), call.finished
 	if w := g.timer.setTraceID(e, call.parent.TraceID()); w.committed != 0 {
 		// The timer is monotonic. Convert relative to a recent time, because the wall clock may have been set since the node opened.

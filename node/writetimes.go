@@ -205,18 +205,6 @@ func (t *writeTimer) removeUpTo(index uint64) (last timedWrite) {
 	return last
 }
 
-// timedState reports each applied entry to the timer of its group.
-type timedState struct {
-	drive.ReplicatedState
-	timer *writeTimer
-}
-
-func (s timedState) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	err := s.ReplicatedState.ApplyEntry(e, members, done)
-	s.timer.apply(e)
-	return err
-}
-
 // answerSample is the sampling interval: the answer to one command in answerSample is timed.
 const answerSample = 64
 

@@ -203,18 +203,29 @@ func (f *frozen) Freeze() func(io.Writer) error {
 	}
 }
 
-// A state machine may hold a transaction open until the function from Freeze is called. So that function must be called even if
-// the writer has failed, for example because the node is closing.
-func TestFreezeCallbackRunsAfterWriteError(t *testing.T) {
-	machine := &frozen{durableTape: durableTape{disk: &disk{}}}
-	stage, _ := initializedState(machine)
-	must(t, stage.Commit())
-	closed, w := io.Pipe()
+// A state machine may hold a transaction open until the function from Freeze is called. So Close
+// must ensure exactly one call, even if the writer has failed, for example because the node is closing.
+func TestClosedViewHasCalledFreezeCallbackOnce(t *testing.T) {
+	closed, failing := io.Pipe()
 	must(t, closed.Close())
-	if err := stage.Freeze()(w); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("got %v, want the writer's error", err)
-	}
-	if machine.written != 1 {
-		t.Errorf("the machine was called %d times, want once", machine.written)
+
+	for name, test := range map[string]struct {
+		w    io.Writer
+		want error
+	}{"written": {io.Discard, nil}, "write error": {failing, io.ErrClosedPipe}, "not written": {}} {
+		machine := &frozen{durableTape: durableTape{disk: &disk{}}}
+		stage, _ := initializedState(machine)
+		must(t, stage.Commit())
+
+		view := stage.Capture(nil)
+		if test.w != nil {
+			if err := view.Write(test.w); !errors.Is(err, test.want) {
+				t.Errorf("%s: got %v, want %v", name, err, test.want)
+			}
+		}
+		view.Close()
+		if machine.written != 1 {
+			t.Errorf("%s: the machine was called %d times, want once", name, machine.written)
+		}
 	}
 }

@@ -18,57 +18,25 @@ const (
 	tagRules    = 6 // the rules of the active version, as text; absent if it has none
 )
 
-// taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
-type taggedSection func(*blockWriter)
-
-// taggedSections captures the parts of the state that snapshot format 1 cannot store.
-func (s *State) taggedSections() (sections []taggedSection) {
-	if f := s.format; f != 0 {
-		sections = append(sections, func(b *blockWriter) {
-			b.addTagged(tagFormat, func(dst []byte) []byte { return appendFormat(dst, f) })
-		})
+// taggedBlocks returns the parts of the state that snapshot format 1 cannot store, except for the
+// idempotency keys.
+func (s *State) taggedBlocks() (blocks [][]byte) {
+	if s.format != 0 {
+		blocks = append(blocks, appendFormat([]byte{tagFormat}, s.format))
 	}
 	if v := s.storedVersion(); v != impliedVersion {
-		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
+		blocks = append(blocks, v.appendTo([]byte{tagVersion}))
 	}
-	if rules := s.rules; rules != "" {
-		sections = append(sections, func(b *blockWriter) {
-			b.addTagged(tagRules, func(dst []byte) []byte { return append(dst, rules...) })
-		})
+	if s.rules != "" {
+		blocks = append(blocks, append([]byte{tagRules}, s.rules...))
 	}
 	if s.usesEnvelopes {
-		owners := s.sessions.appendOwners(nil)
-		sections = append(sections, func(b *blockWriter) {
-			b.addTagged(tagOwners, func(dst []byte) []byte { return append(dst, owners...) })
-		})
+		blocks = append(blocks, s.sessions.appendOwners([]byte{tagOwners}))
 	}
-	if len(s.keys.byUser) > 0 {
-		sections = append(sections, s.keys.freeze())
-	}
-	return sections
+	return blocks
 }
 
-func (b *blockWriter) addTagged(tag byte, appendTo func([]byte) []byte) {
-	b.add(func(dst []byte) []byte { return appendTo(append(dst, tag)) })
-}
-
-// writeTagged writes the sections and the empty block that ends them. Without sections, it writes nothing.
-func writeTagged(w io.Writer, sections []taggedSection) error {
-	if len(sections) == 0 {
-		return nil
-	}
-	b := blockWriter{w: w}
-	for _, write := range sections {
-		write(&b)
-	}
-	b.add(func(dst []byte) []byte { return dst })
-	if err := b.flush(); err != nil {
-		return fmt.Errorf("apply: write snapshot: %w", err)
-	}
-	return nil
-}
-
-// readTagged reads the output of writeTagged.
+// readTagged reads the tagged blocks, and the empty block that ends them.
 func (s *State) readTagged(r io.Reader) error {
 	for {
 		block, err := readBlock(r)

@@ -67,7 +67,7 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 			writer, err := open(test.writer, dir)
 			must(t, err)
 			var snapshot, restored bytes.Buffer
-			must(t, errors.Join(writer.ApplyEntry(entry, nil, nil), writer.Commit(), writer.Freeze()(&snapshot), writer.Close()))
+			must(t, errors.Join(writer.ApplyEntry(entry, nil, nil), writer.Commit(), writer.Capture(nil).Write(&snapshot), writer.Close()))
 			must(t, apply.CopyForNew(&restored, &snapshot, writer.Index(), beginning.Members, 1))
 			if format := restored.Bytes()[0]; format != test.format {
 				t.Errorf("snapshot format %d, want %d", format, test.format)

@@ -182,17 +182,17 @@ func (r *dryRun) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (r *dryRun) IsDryRun() bool { return true }
+func (r *dryRun) SyncIncrementally() {}
 
 func (r *dryRun) Abort() error { return nil }
 
-// Commit records the size. It fails if the snapshot does not fit.
+// Commit records the size. It returns drive.ErrDryRun if the snapshot fits.
 func (r *dryRun) Commit() (snap.Manifest, error) {
 	r.size = snapshotFileSize(r.stream)
 	r.group.lastDryRun.Store(r)
-	err := r.group.CheckFits(r.size)
-	if err == nil {
-		r.group.fits.Store(true)
+	if err := r.group.CheckFits(r.size); err != nil {
+		return snap.Manifest{}, err
 	}
-	return snap.Manifest{}, err
+	r.group.fits.Store(true)
+	return snap.Manifest{}, drive.ErrDryRun
 }

@@ -3,6 +3,7 @@ package drive
 import (
 	"slices"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -65,6 +66,12 @@ func (c *testMember) follow() {
 		Commit: new(uint64(1))}
 	c.Post(Event{Kind: EventMessages, From: 2, Messages: []*pb.Message{heartbeat}})
 	c.work()
+}
+
+// expectPause sets the expected pauses of the next blocking snapshot.
+func (c *testMember) expectPause(write, copy time.Duration) {
+	c.blocking.writePause, c.blocking.copyPause = write, copy
+	c.enterPhase(c.blocking.phase)
 }
 
 func (c *testMember) requestedPermit() bool {
@@ -138,7 +145,7 @@ func TestBlockingSnapshotWithPermit(t *testing.T) {
 func TestShortBlockingSnapshotNeedsNoPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()) - 1)
+	c.expectPause(c.Node.shortPause()-1, 0)
 	c.apply(10)
 	if len(c.store.list) != 1 || c.requestedPermit() {
 		t.Errorf("%d snapshots were written, want 1 without a permit request", len(c.store.list))
@@ -152,7 +159,7 @@ func TestTransferIsDeclinedDuringBlockingSnapshot(t *testing.T) {
 	if c.declinesTransfer(transfer) {
 		t.Error("an idle member declined a leadership transfer")
 	}
-	c.blockingSnapshot.phase.Store(phaseWriting)
+	c.enterPhase(phaseWriting)
 	if !c.declinesTransfer(transfer) || !c.hasSnapshotWork() {
 		t.Error("the member accepts a transfer, or may quiesce, while writing a snapshot")
 	}
@@ -164,7 +171,7 @@ func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c.follow()
 	c.RequestSnapshot(func(uint64, error) {})
 	c.work()
-	if phase := c.blockingSnapshot.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
+	if phase := c.blocking.phase; phase != phaseDue || c.permit.dueAt != 0 {
 		t.Fatalf("setup: phase = %d, dueAt = %d; want phaseDue, 0", phase, c.permit.dueAt)
 	}
 	if !c.hasSnapshotWork() {
@@ -223,8 +230,8 @@ func TestLeaderTransfersOnlyForLongBlockingSnapshot(t *testing.T) {
 		if short {
 			duration--
 		}
-		c.blockingSnapshot.duration.Store(int64(duration))
-		c.blockingSnapshot.phase.Store(phaseWriting)
+		c.expectPause(duration, 0)
+		c.enterPhase(phaseWriting)
 		c.Applier.MarkBusy()
 		c.Driver.tickBlockingSnapshot()
 		if transfer := c.permit.transferredAt != 0; transfer == short {
@@ -249,7 +256,7 @@ func TestPermittedSnapshotIsRetried(t *testing.T) {
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
-	if phase := c.blockingSnapshot.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
+	if phase := c.blocking.phase; phase != phaseStarting || len(c.store.list) != 0 {
 		t.Fatalf("phase %d, %d snapshots: want phaseStarting and 0", phase, len(c.store.list))
 	}
 	c.Node.Disk.full.Store(false)
@@ -257,7 +264,7 @@ func TestPermittedSnapshotIsRetried(t *testing.T) {
 		c.follow()
 		c.tick(1)
 	}
-	if phase := c.blockingSnapshot.phase.Load(); phase != phaseIdle {
+	if phase := c.blocking.phase; phase != phaseIdle {
 		t.Errorf("phase = %d, want phaseIdle: the member still holds its permit and declines leadership", phase)
 	}
 }

@@ -40,7 +40,7 @@ func TestLogIsRetainedForCatchUp(t *testing.T) {
 		{"entry limit", func(_ *Driver, s *largeStage) { s.entries = 200 }, 801},
 		{"small state", func(_ *Driver, s *largeStage) { s.bytes = 0 }, 900},
 		{"full WAL", func(d *Driver, _ *largeStage) { d.Node.Disk.full.Store(true) }, 900},
-		{"full memory", func(d *Driver, _ *largeStage) { d.Node.Memory.Pressure = func() uint8 { return 1 } }, 900},
+		{"full memory", func(d *Driver, _ *largeStage) { d.Node.Memory.Heap = &fakeHeap{pressure: 1} }, 900},
 	} {
 		d, s := newLarge(t)
 		test.change(d, s)

@@ -52,8 +52,7 @@ func (s *Startup) openDiskState() (isAhead bool, err error) {
 	if !found {
 		return false, nil
 	}
-	at := g.Applier.state.Position()
-	s.diskStateAtStart.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
+	s.diskStateAtStart.Store(new(g.Applier.appliedManifest()))
 	return s.replacesLog(s.diskStateAtStart.Load()) && !s.predatesLogReset(s.diskStateAtStart.Load()), nil
 }
 
@@ -63,19 +62,19 @@ func (s *Startup) snapshotForRecovery() (err error) {
 	defer s.group.recoverAsError(&err, "state machine snapshot", 0)
 
 	isCurrent := func(m snap.Manifest) bool { return m.Index == s.diskStateAtStart.Load().Index }
-	for range 2 { // the first attempt may be a dry run
-		if slices.ContainsFunc(s.group.Snapshots.Store.List(), isCurrent) {
-			break
-		}
-		w, err := s.group.Applier.createSnapshot(true)
-		if err == nil {
-			_, err = w.Commit()
-		}
-		if err != nil {
-			return err
+	if slices.ContainsFunc(s.group.Snapshots.Store.List(), isCurrent) {
+		return nil
+	}
+
+	a := s.group.Applier
+	for {
+		job := a.newSnapshotJob(a.state.Capture(a.reserveCopy))
+		job.writeIfLive()
+		job.complete()
+		if !errors.Is(job.err, ErrDryRun) { // a dry run is not repeated for the same index
+			return job.err
 		}
 	}
-	return nil
 }
 
 // HasState reports whether a group that has not started has a non-empty on-disk state.

@@ -25,7 +25,7 @@
 //  6. Once the entry is committed, [Applier.Do] applies it and finishes the leader's call (applier.go).
 //  7. The leader replies, and [Node.HandleReply] finishes the follower's call (forward.go).
 //
-// snapshots.go and snapshotsend.go list the steps of taking, sending and installing a snapshot.
+// snapshottake.go and snapshotsend.go list the steps of taking, sending and installing a snapshot.
 //
 // # Files
 //
@@ -39,7 +39,8 @@
 //	membership      membership.go, identity.go, mayreject.go
 //	startup         start.go, deferredstart.go, confirmvoters.go, startupframes.go
 //	corruption      repair.go (log and snapshots), rebuild.go (Maps on disk)
-//	snapshots       snapshots.go, snapshotinterval.go, snapshotsend.go, blockingsnapshot.go, permits.go
+//	snapshots       snapshots.go, snapshottake.go, snapshotjob.go, snapshotinterval.go, snapshotsend.go,
+//	                blockingsnapshot.go, permits.go
 //	log retention   pins.go, logreaders.go, catchuplog.go
 //	on-disk state   diskstate.go, statecommits.go, backgroundcommits.go, postponedcommits.go, statefile.go, compaction.go
 //	capacity        disk.go, shortage.go, spacelimit.go, quorumspace.go, memory.go

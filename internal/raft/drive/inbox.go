@@ -35,6 +35,9 @@ const (
 	EventQuiesce
 	// EventDo runs the function Do on the event loop.
 	EventDo
+	// EventSnapshotReport is like EventDo, for the progress of a snapshot. It needs no core, so it is
+	// never discarded, and it leaves a quiesced group as it is.
+	EventSnapshotReport
 	// EventStart starts the group with Core.
 	EventStart
 	// EventStep only wakes the event loop.
@@ -86,6 +89,7 @@ type Input struct {
 	appended        int           // appends of new entries that became durable
 	quiesceRequests []QuiesceRequest
 	funcs           []func(*replica.Replica)
+	snapshotReports []func(*replica.Replica)
 	start           *replica.Replica
 	onLeft          func()
 
@@ -158,6 +162,8 @@ func (to *Input) addUrgent(m *Event) {
 		to.quiesceRequests = append(to.quiesceRequests, m.Quiesce)
 	case EventDo:
 		to.funcs = append(to.funcs, m.Do)
+	case EventSnapshotReport:
+		to.snapshotReports = append(to.snapshotReports, m.Do)
 	case EventStart:
 		to.start = m.Core
 	case EventLeave:

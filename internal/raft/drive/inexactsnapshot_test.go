@@ -24,7 +24,7 @@ func newInexactMember(t *testing.T) (*testMember, *leveledState) {
 	c := newTestMember(t)
 	state := &leveledState{c.Applier.state, rollout.Format06}
 	c.Applier.state = state
-	c.blockingSnapshot.duration.Store(1)
+	c.expectPause(1, 0)
 	c.follow()
 	return c, state
 }
@@ -55,7 +55,7 @@ func TestActivationReplacesAnInexactSnapshot(t *testing.T) {
 
 func TestActivationReplacesALoadedSnapshotWithAPermit(t *testing.T) {
 	c, state := newInexactMember(t)
-	c.blockingSnapshot.duration.Store(0)
+	c.expectPause(0, 0)
 	members := &pb.ConfState{Voters: []uint64{1, 2, 3}}
 	source := apply.New(noopMachine{})
 	source.Init(apply.Position{Index: 7, Term: 1, Members: members}, nil)
@@ -75,7 +75,7 @@ func TestActivationReplacesALoadedSnapshotWithAPermit(t *testing.T) {
 	if !c.requestedPermit() || len(c.store.list) != 0 {
 		t.Fatalf("want a permit request and no snapshot; got %d snapshots", len(c.store.list))
 	}
-	if !c.blockingSnapshot.requested.Load() {
+	if !c.blocking.demand.isRequested {
 		t.Error("as a leader, the member would wait for the log to grow")
 	}
 

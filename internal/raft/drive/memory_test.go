@@ -4,7 +4,32 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/connectraft/connect/internal/system/memory"
 )
+
+// fakeHeap is a Heap that the test controls.
+type fakeHeap struct {
+	pressure memory.Pressure
+	// lacksMemory rejects new copies, and mustDrop ends those that are being written.
+	lacksMemory, mustDrop bool
+	// held counts the open reservations for copies, and paced the calls of PaceReplay.
+	held, paced int
+}
+
+func (h *fakeHeap) Pressure() memory.Pressure { return h.pressure }
+func (h *fakeHeap) Reserve(_, _ int64) bool   { return true }
+func (h *fakeHeap) Unreserve(int64)           {}
+func (h *fakeHeap) MustDropCopies() bool      { return h.mustDrop }
+func (h *fakeHeap) PaceReplay()               { h.paced++ }
+
+func (h *fakeHeap) ReserveCopy(int64) (release func()) {
+	if h.lacksMemory {
+		return nil
+	}
+	h.held++
+	return func() { h.held-- }
+}
 
 // Earlier releases recognize only the code for a full disk, and treat any new code as an unknown outcome.
 func TestMemoryFullIsEncodedAsDiskFull(t *testing.T) {
@@ -34,12 +59,12 @@ func TestPressureSharesAByteWithTheDiskLevel(t *testing.T) {
 // Clients wait for new entries, and a collection of a large heap takes seconds.
 func TestOnlyReplayIsPaced(t *testing.T) {
 	const replayed = 3
-	c, paced := newTestMember(t), 0
-	c.Node.Memory.PaceReplay = func() { paced++ }
+	c, heap := newTestMember(t), new(fakeHeap)
+	c.Node.Memory.Heap = heap
 	c.Startup.commitAtStart.Store(c.Applier.Applied() + replayed)
 
 	c.apply(replayed + 2)
-	if paced != replayed {
-		t.Errorf("%d entries were paced, want the %d that were committed at the start", paced, replayed)
+	if heap.paced != replayed {
+		t.Errorf("%d entries were paced, want the %d that were committed at the start", heap.paced, replayed)
 	}
 }

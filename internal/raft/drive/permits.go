@@ -45,7 +45,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
-	c, s := &d.permit, &d.blockingSnapshot
+	c := &d.permit
 	now, timeout, status := d.Node.Peers.Ticks(), int64(d.Node.ElectionTicks), d.core.Status()
 	c.peerDuration = cmp.Or(n.Duration, c.peerDuration)
 	p := d.permits()
@@ -53,14 +53,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		c.newestOf = map[uint64]uint64{}
 	}
 	c.newestOf[from] = n.SnapshotIndex
-	if hasEstimate := n.Duration != 0 || n.CopyDuration != 0; hasEstimate && !s.measured.Load() {
-		previous := s.expectedPause()
-		s.duration.Store(n.Duration)
-		s.copyDuration.Store(n.CopyDuration)
-		if previous == 0 && s.phase.Load() == phaseDue {
-			d.ApplyStage.Enqueue(Task{snapshotForPeer: true}) // the pause may be short enough to need no permit
-		}
-	}
+	d.adoptEstimate(n)
 	switch n.Kind {
 	case permitRequest:
 		response := permitWait
@@ -96,7 +89,8 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		if n.Kind != permitGrant || !fresh {
 			return
 		}
-		if s.phase.CompareAndSwap(phaseDue, phaseDraining) {
+		if d.blocking.phase == phaseDue {
+			d.enterPhase(phaseDraining)
 			c.grantedAt = max(1, now)
 			d.renewPermit()
 		}
@@ -125,18 +119,18 @@ func (d *Driver) permitsMax() int {
 // permits returns the permit table for the current leadership.
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
-	// The limit ignores copyDuration, because the holder may be unable to copy. peerDuration may be old, so it only raises the limit.
+	// The limit ignores copyPause, because the holder may be unable to copy. peerDuration may be old, so it only raises the limit.
 	p.stuckAfter = max(stuckTimeouts*timeout, stuckFactor*d.permit.peerDuration/int64(d.Node.Tick))
-	if pause := d.blockingSnapshot.duration.Load(); pause != 0 {
+	if pause := int64(d.blocking.writePause); pause != 0 {
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
 }
 
 func (d *Driver) sendPermitMessage(to uint64, kind string, requestedAt int64) {
-	s := &d.blockingSnapshot
+	s := &d.blocking
 	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: requestedAt,
-		SnapshotIndex: s.newest.Load(), Duration: s.duration.Load(), CopyDuration: s.copyDuration.Load()})
+		SnapshotIndex: s.newest, Duration: int64(s.writePause), CopyDuration: int64(s.copyPause)})
 }
 
 func (d *Driver) broadcastPermitMessage(kind string) {
@@ -287,7 +281,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 		return // the last transfer has failed; other members may get permits meanwhile
 	}
 	p := d.permits()
-	if d.blockingSnapshot.phase.Load() == phaseDue && !d.leaderIsNext(p, now) {
+	if d.blocking.phase == phaseDue && !d.leaderIsNext(p, now) {
 		return
 	}
 	to := d.core.HandOverTo(func(id uint64) uint64 { return d.successorRank(p, id, now) })
@@ -301,7 +295,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.
 func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
-	c, self, snapshotIndex := &d.permit, d.Node.ID(), d.blockingSnapshot.newest.Load()
+	c, self, snapshotIndex := &d.permit, d.Node.ID(), d.blocking.newest
 	p.waiting[self] = waitingMember{now, snapshotIndex}
 	d.broadcastPermitMessage(permitRequest) // the responses carry each member's pause and snapshot index
 	if p.leaderMustWait(self, snapshotIndex, now, int64(d.Node.ElectionTicks)) {
@@ -311,7 +305,7 @@ func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
 	if now-c.dueAt < 2 {
 		return false // wait for the responses
 	}
-	followerFirst := d.blockingSnapshot.expectedPause() == 0 || d.blockingSnapshot.requested.Load()
+	followerFirst := d.blocking.expectedPause() == 0 || d.blocking.demand.isRequested
 	if c.sentGoFirst || !followerFirst {
 		return true
 	}

@@ -76,7 +76,8 @@ func TestGrownIntervalCountsThePaddingOfEachEntry(t *testing.T) {
 	isDueAt := func(walBytes int64) bool {
 		c.Applier.entriesSince, c.Applier.bytesSince = uint64(walBytes/writeBytes), walBytes/writeBytes*entryBytes
 		c.Applier.maybeSnapshot(false)
-		return c.blockingSnapshot.phase.Load() == phaseDue
+		c.work()
+		return c.blocking.phase == phaseDue
 	}
 
 	if isDueAt(limit * 3 / 4) {

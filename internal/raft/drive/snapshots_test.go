@@ -36,7 +36,7 @@ type memSnapshot struct {
 func (w memSnapshot) Write(p []byte) (int, error) { return len(p), nil }
 func (w memSnapshot) Abort() error                { return nil }
 
-func (w memSnapshot) IsDryRun() bool { return false }
+func (w memSnapshot) SyncIncrementally() {}
 
 func (w memSnapshot) Commit() (snap.Manifest, error) {
 	if w.to.err == nil {
@@ -44,6 +44,11 @@ func (w memSnapshot) Commit() (snap.Manifest, error) {
 		w.to.list = slices.Insert(slices.DeleteFunc(w.to.list, same), 0, w.manifest)
 	}
 	return w.manifest, w.to.err
+}
+
+// deliverSnapshotReports runs the part of a loop iteration that concerns snapshots, and discards the rest.
+func (f *fake) deliverSnapshotReports(d *Driver) {
+	d.Step(&Input{snapshotReports: f.inbox.Take().snapshotReports})
 }
 
 // panickingMachine is a state machine that cannot be frozen and panics when it writes its state.
@@ -61,9 +66,7 @@ func TestPanicInASnapshot(t *testing.T) {
 	}
 	var gotErr error
 	d.RequestSnapshot(func(_ uint64, err error) { gotErr = err })
-	for _, task := range f.tasks {
-		d.Applier.Do(task)
-	}
+	(&testMember{fake: f, Driver: d}).work()
 	if gotErr == nil || !strings.Contains(gotErr.Error(), "as asked") || d.Failure() != nil {
 		t.Errorf("snapshot error = %v, Failure() = %v; want the panic and nil", gotErr, d.Failure())
 	}
@@ -119,6 +122,7 @@ func TestRequestSnapshot(t *testing.T) {
 		for _, task := range tasks {
 			d.Applier.Do(task)
 		}
+		f.deliverSnapshotReports(d)
 	}
 	next := func() {
 		index := d.Applier.Applied() + 1
@@ -193,12 +197,14 @@ func TestPeerSnapshotRequestsAreCoalesced(t *testing.T) {
 		}
 		store.err = errors.New("no space")
 		d.Applier.Do(f.tasks[0])
+		f.deliverSnapshotReports(d)
 		d.Applier.Do(f.tasks[1]) // the completion
 		f.tasks = nil
 	}
 	store.err = nil
 	d.Snapshots.CompactUnreadableLog()
 	d.Applier.Do(f.tasks[0])
+	f.deliverSnapshotReports(d)
 	d.Applier.Do(f.tasks[1])
 	if m := d.Snapshots.Newest(); m == nil {
 		t.Error("no snapshot was taken")

@@ -123,8 +123,8 @@ func TestTransferSkipsMemberThatAvoidsLeading(t *testing.T) {
 			c.HandlePermitMessage(id, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, SnapshotIndex: 1})
 		}
 		c.work()
-		c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()))
-		c.blockingSnapshot.phase.Store(phaseWriting)
+		c.expectPause(c.Node.shortPause(), 0)
+		c.enterPhase(phaseWriting)
 		c.Applier.MarkBusy()
 		c.Driver.tickBlockingSnapshot()
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // In some runs snapshots block the state machine. The apply stage then runs as a coroutine, which is suspended inside Snapshot
@@ -57,18 +58,29 @@ func (p *process) stopCoroutines() {
 	}
 }
 
-// Snapshot writes a snapshot, during which nothing is applied.
-func (s *checkedStage) Snapshot(w io.Writer) error {
-	if s.g.coroutine != nil {
-		s.g.checkBlockingSnapshot()
-		ended := s.g.noteBlockingSnapshot()
-		isResumed := s.g.coroutine.suspend(s.g.w.plan.config.snapshotTime)
-		ended()
-		if !isResumed {
-			return drive.ErrClosed
+// Capture makes the write of a live view, during which nothing is applied, take virtual time.
+func (s *checkedStage) Capture(reserve typed.Reserve) typed.View {
+	view := s.State.Capture(reserve)
+	if write := view.Write; view.Kind == typed.Live {
+		view.Write = func(w io.Writer) error {
+			if isResumed := s.g.pauseForSnapshot(); !isResumed {
+				return drive.ErrClosed
+			}
+			return write(w)
 		}
 	}
-	return s.State.Snapshot(w)
+	return view
+}
+
+// pauseForSnapshot suspends the apply stage if it is a coroutine. It reports false after a crash.
+func (g *group) pauseForSnapshot() (isResumed bool) {
+	if g.coroutine == nil {
+		return true
+	}
+	g.checkBlockingSnapshot()
+	ended := g.noteBlockingSnapshot()
+	defer ended()
+	return g.coroutine.suspend(g.w.plan.config.snapshotTime)
 }
 
 // SendPermitMessage sends a message that coordinates blocking snapshots.

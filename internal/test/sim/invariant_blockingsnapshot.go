@@ -17,8 +17,8 @@ type blockingSnapshots map[uint64]int64
 // noteBlockingSnapshot records this member as paused until ended is called.
 func (g *group) noteBlockingSnapshot() (ended func()) {
 	g.w.stats.blockingSnapshots++
-	g.w.trace.say("n%d g%d starts a blocking snapshot, permitted %v", g.p.h.id, g.id, !g.drive.WritesWithoutPermit())
-	if g.drive.WritesWithoutPermit() {
+	g.w.trace.say("n%d g%d starts a blocking snapshot, permitted %v", g.p.h.id, g.id, g.drive.HasSnapshotPermit())
+	if !g.drive.HasSnapshotPermit() {
 		g.w.stats.unpermitted++
 		return func() {}
 	}
@@ -45,7 +45,7 @@ func (g *group) notePermitRenewal(from uint64) {
 
 func (g *group) checkBlockingSnapshot() {
 	o := g.w.oracle.group(g.id)
-	if g.drive.WritesWithoutPermit() || g.w.wrongRate {
+	if !g.drive.HasSnapshotPermit() || g.w.wrongRate {
 		return // permits expire by the leader's clock
 	}
 	limit := 1

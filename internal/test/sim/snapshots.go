@@ -115,7 +115,7 @@ type snapshotWriter struct {
 	meta snap.Meta
 }
 
-func (w *snapshotWriter) IsDryRun() bool { return false }
+func (w *snapshotWriter) SyncIncrementally() {}
 
 func (w *snapshotWriter) Commit() (snap.Manifest, error) {
 	m := snap.Manifest{Meta: w.meta, Size: int64(w.Len())}

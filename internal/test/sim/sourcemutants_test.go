@@ -183,7 +183,7 @@ var sourceMutants = []sourceMutant{
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
-		{"internal/raft/drive/snapshots.go", "	a.stateCommits.snapshotIndex = a.Applied()\n",
+		{"internal/raft/drive/snapshottake.go", "	a.stateCommits.snapshotIndex = a.Applied()\n",
 			"	a.stateCommits.snapshotIndex = a.Applied()\n	g.Snapshots.compactLog(a.Applied())\n"}}, shape{}},
 	{"poll response passed to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
@@ -239,7 +239,7 @@ var sourceMutants = []sourceMutant{
 		under(faultMove, faultKill).with(cluster(3, 0, 1), fastDisks, smallSnapshots, slowSnapshots(1000),
 			load(4, 0, 100), pace(3000, 500))},
 	{"snapshot names members that its state does not have yet", []mutanttest.Edit{
-		{"internal/raft/drive/snapshots.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
+		{"internal/raft/drive/snapshotjob.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
 		under(faultJoint, faultChange, faultKill).with(cluster(3, 4, 1), smallSnapshots, load(4, 0, 20), pace(500, 300))},
 	{"heartbeat commit index accepted for any log", []mutanttest.Edit{
 		{"internal/raft/replica/heartbeat.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
