@@ -15,6 +15,7 @@ const (
 // A node sends these queries only to its own state machines. The client ports reject them. Those that consist of only the first byte are
 // strings.
 const (
+	KeyLookup   = "\xfb" // package idempotency
 	Listing     = 0xfc   // package listing
 	PubSubProbe = "\xfd" // package pubsub
 	LastChange  = "\xfe" // package blocking
