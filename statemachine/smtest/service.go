@@ -4,19 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Service is a single in-memory replica with a manual clock, for testing business logic. It is a [statemachine.Caller].
+// Service is a single in-memory replica with a manual clock, for testing business logic. It is a [statemachine.Streamer].
 // It never runs effects; the test lists them with [Pending] and supplies their results with [Complete].
 //
-// Call is safe for concurrent use. The other operations fail the test on an error, so they must run on its goroutine.
+// Call and Stream are safe for concurrent use. The other operations fail the test on an error, so they must run on its goroutine.
 type Service struct {
 	t        testing.TB
 	declared []*typed.Declaration
@@ -24,13 +26,14 @@ type Service struct {
 	mu      sync.Mutex
 	machine statemachine.Machine
 	meta    statemachine.Meta
+	applied chan struct{} // closed and replaced by each write
 }
 
 // NewService returns a service with the given commands, timers, effects and versions. Its clock starts at 2026-01-01 UTC.
 // It starts in the oldest supported version, unlike a new cluster, so that a test can create data before [Service.Activate].
 func NewService[S any](t testing.TB, newState func() S, declarations ...statemachine.On[S]) *Service {
 	t.Helper()
-	s := &Service{t: t}
+	s := &Service{t: t, applied: make(chan struct{})}
 	var err error
 	s.machine, err = statemachine.NewMachine(newState, declarations...)
 	s.must(err)
@@ -61,10 +64,43 @@ func (s *Service) Call(ctx context.Context, request statemachine.Request) ([]byt
 	if request.IsRead {
 		return s.machine.Query(request.Command)
 	}
-	return s.apply(request.Command)
+	response, err := s.apply(request.Command)
+	if d := private.Of(request).Declaration(); err == nil && d.Waits() && d.Wait.MustWait(response) {
+		if condition, _ := s.machine.Query(request.Command); d.Wait.Available(condition) > 0 {
+			return nil, fmt.Errorf("smtest: '%s' has failed with %s, although the function given to Waits returns more than 0",
+				d.Name, d.Wait.Failure.Code)
+		}
+	}
+	return response, err
+}
+
+// Stream implements [statemachine.Streamer], for Watch and Await. Unlike in a cluster, waiters are served in any order.
+func (s *Service) Stream(ctx context.Context, request statemachine.Request, _ bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return func(yield func(statemachine.StreamEvent, error) bool) {
+		for ctx.Err() == nil {
+			s.mu.Lock()
+			answer, err := s.machine.Query(request.Command)
+			event, applied := statemachine.StreamEvent{Index: s.meta.Index, Answer: answer}, s.applied
+			s.mu.Unlock()
+
+			if d := private.Of(request).Declaration(); d.Waits() {
+				event.Answer = typed.TurnIf(d.Wait.Available(answer) > 0)
+			}
+			if !yield(event, err) || err != nil {
+				return
+			}
+			select {
+			case <-applied:
+			case <-ctx.Done():
+			}
+		}
+		yield(statemachine.StreamEvent{}, context.Cause(ctx))
+	}
 }
 
 func (s *Service) apply(command []byte) ([]byte, error) {
+	close(s.applied)
+	s.applied = make(chan struct{})
 	s.meta.Index++
 	return s.machine.Apply(s.meta, command)
 }

@@ -1,0 +1,81 @@
+package statemachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Waits lets callers wait until a write can proceed, with [Command.Await]. While it cannot, the
+// write must change nothing and return err. Waits returns c.
+//
+//	Claim = statemachine.Write("claim", (*State).claim).Waits(ErrEmpty, (*State).readyJobs)
+//
+// available returns how many writes with these arguments could proceed now: the number of ready
+// jobs, or 1 for a free lock. That many waiters run concurrently. Like a [Read], available must
+// depend only on the state and the arguments, so use a [Timer] for a job that becomes due.
+//
+// Waiters compete with all others of the command. If it has a [Command.Key], such as the name of a
+// lock, they compete only with those of the same key, also on a cluster without shards.
+func (c *Command[S, A, R]) Waits(err *Error, available func(state S, args A) int) *Command[S, A, R] {
+	c.untyped.declareWait(err, &conditionFunc[S, A]{available}, available == nil)
+	return c
+}
+
+type conditionFunc[S, A any] struct{ available func(S, A) int }
+
+func (f *conditionFunc[S, A]) call(state any, _ Meta, s *scratch) error {
+	*s.answer.(*int) = f.available(as[S](state), *s.args.(*A))
+	return nil
+}
+
+func (c *untypedCommand) declareWait(err *Error, function commandFunc, isNil bool) {
+	d := c.declaration
+	if d.IsRead || isNil || err == nil || err.code == otherCode {
+		addError(d, "Waits needs a write, a function, and an error from NewError with a code other than ERR")
+		return
+	}
+
+	c.condition = new(untypedCommand)
+	condition := c.condition.declare(d.Name, true, c.args, reflect.TypeFor[int](), function)
+	d.Wait = &typed.Wait{Failure: failureOf(err), Condition: condition}
+}
+
+// Await is like [Command.Call], but instead of returning the error given to [Command.Waits], it
+// waits until the write can proceed. Waiters are served in order, and add nothing to the log.
+//
+// Await continues through leader changes and outages until ctx is done. If it ends while waiting,
+// the write was not applied, and the error matches that of ctx. Other errors are those of
+// [Command.Call] and [Command.Watch].
+func (c *Command[S, A, R]) Await(ctx context.Context, streamer Streamer, args A) (R, error) {
+	answer, err := c.untyped.await(ctx, streamer, &args)
+	return as[R](answer), err
+}
+
+func (c *untypedCommand) await(ctx context.Context, streamer Streamer, args any) (any, error) {
+	d := c.declaration
+	request, err := c.encodeCopy(args)
+	if err == nil && !d.Waits() {
+		err = unsentError{errors.New("statemachine: cannot await '" + d.Name + "': declare it with Waits")}
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	for event, streamErr := range streamer.Stream(ctx, request, false) {
+		if err = streamErr; err != nil || string(event.Answer) != typed.Turn {
+			continue // a stream ends after a final error
+		}
+		response, err := streamer.Call(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		if !d.Wait.MustWait(response) {
+			return c.decodeAny(response)
+		}
+	}
+	return nil, unsentError{fmt.Errorf("statemachine: the wait for '%s' has ended; not applied: %w", d.Name, err)}
+}
