@@ -87,6 +87,8 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request,
 	inSession := sessions != nil && request.Kind == commands.Write
 	if inSession {
 		result, err = sessions.of(request.Group).propose(ctx, request.Command)
+	} else if page := s.backend.SharePage(&request).Wait(ctx); page != nil {
+		result.Answer = bytes.Clone(page.Bytes) // the caller may change it
 	} else {
 		result, err = request.Do(ctx)
 	}

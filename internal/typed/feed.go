@@ -1,6 +1,10 @@
 package typed
 
-import "github.com/connectraft/connect/internal/value"
+import (
+	"reflect"
+
+	"github.com/connectraft/connect/internal/value"
+)
 
 // FeedSource is the Source of a read that returns a page of a feed.
 type FeedSource interface {
@@ -15,4 +19,11 @@ func (d *Declaration) IsFeed() bool {
 	}
 	_, ok := d.Source.(FeedSource)
 	return ok
+}
+
+// FeedCursor returns the cursor of an encoded page without events, or "" if the response is an error or nil.
+func (d *Declaration) FeedCursor(response []byte) string {
+	page := reflect.New(d.response.Go()).Elem()
+	_, _ = d.ParseResponse(response, page) // the page of an error is zero
+	return page.FieldByName("Cursor").String()
 }

@@ -3,6 +3,7 @@ package feed
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -50,4 +51,15 @@ func Parse(cursor string) (Position, error) {
 		return Position{}, fmt.Errorf("invalid cursor %.80q: want the cursor of an event or a page, an offset, or %q", cursor, End)
 	}
 	return Position{offset, int64(unixNano)}, nil
+}
+
+// Distance returns the number of events after a cursor, up to and including head. It returns 0 unless the times show that the
+// cursor precedes head: an offset alone may belong to a topic that has replaced the topic of head.
+func Distance(after, head string) int {
+	from, _ := Parse(after) // an invalid cursor has no time
+	to, _ := Parse(head)
+	if from.UnixNano == 0 || from.UnixNano > to.UnixNano || from.Offset >= to.Offset {
+		return 0
+	}
+	return int(min(to.Offset-from.Offset, math.MaxInt32))
 }

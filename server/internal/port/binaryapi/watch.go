@@ -187,7 +187,11 @@ func (w *writer) runWithWatches(s *watchSet) {
 
 // sendMessages sends about writeBytes of messages, and reports whether more may be pending.
 func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
-	defer w.flush()
+	defer func() {
+		size, start := len(w.out), time.Now()
+		w.flush()
+		w.backend.Watches.ObserveSend(size, time.Since(start))
+	}()
 	// Watchers of the same read are adjacent, so cache the last converted response.
 	var last struct {
 		response  *watch.Response
@@ -201,6 +205,9 @@ func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
 		if m.Err != nil {
 			w.out = wire.AppendFrame(w.out, w.watchErrorReply(m.Tag, m.Err))
 			continue
+		}
+		if m.Response != nil && read.Spec.Declaration.IsFeed() {
+			w.backend.Watches.ChargeRequest()
 		}
 		notice := wire.Notice{Generation: m.Generation, Index: m.Index}
 		switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
 // serverKind is shared, because building it would allocate for every request.
@@ -104,4 +105,12 @@ func (b *Backend) Finish(r *Request, response []byte, err error) time.Duration {
 		b.slow.LogForwarded(r.Group.ID(), leader, latency, err, id)
 	}
 	return latency
+}
+
+// SharePage returns the shared read that can replace Do if the request is for the new events of a feed, or else nil.
+func (b *Backend) SharePage(r *Request) *watch.Page {
+	if r.MinIndex == 0 || !r.Spec.Declaration.IsFeed() {
+		return nil
+	}
+	return b.Watches.SharePage(r.Group, r.Spec.Declaration, r.Command, r.MinIndex)
 }

@@ -250,7 +250,7 @@ func (n *notifier) runBatch(batch []*read, minIndex uint64) (work time.Duration)
 		n.replaceLocked()
 	}
 	for i, r := range batch {
-		work += r.notifyCost * time.Duration(r.publishLocked(results[i], errs[i]))
+		work += r.notifyCost(r.publishLocked(results[i], errs[i]))
 	}
 	return work
 }

@@ -208,7 +208,7 @@ func (p *proxy) handle(in frame) bool {
 			return false
 		}
 		if r := p.byTag[it.tag]; r != nil {
-			work += r.notifyCost * time.Duration(len(r.watchers))
+			work += r.notifyCost(len(r.watchers))
 			p.publishLocked(r, it)
 			delete(p.awaiting, it.tag)
 		}

@@ -1,6 +1,9 @@
 package watch
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // A token bucket per node rate-limits the execution of stale reads, so that watches do not slow down writes. It allows bursts, so
 // a change is sent immediately unless watches have recently used their share of the node's time.
@@ -11,8 +14,11 @@ const (
 	batchCost = 25 * time.Microsecond
 	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
 	sendCost = 6 * time.Microsecond
-	// pageCost is the estimated cost of the read with which the consumer of a feed fetches its new events.
-	pageCost = 30 * time.Microsecond
+	// pageSends is the cost of reading a page of a feed, in sends. The work for each event is not charged, because a pause would
+	// only postpone it.
+	pageSends = 5
+	// smallSendBytes is the size up to which the cost of a send hardly depends on its size.
+	smallSendBytes = 16 << 10
 	// frameCostMax caps the charge to a proxy's own bucket for one frame, because the pause also delays confirmations and new watches.
 	frameCostMax = 5 * time.Millisecond
 	// burstDuration is the capacity of a bucket.
@@ -31,3 +37,28 @@ func (b *tokenBucket) spend(now time.Time, d time.Duration) {
 
 // pause returns the time until tokens are available. It is zero or negative if they are available now.
 func (b *tokenBucket) pause(now time.Time) time.Duration { return b.availableAt.Sub(now) }
+
+// ObserveSend records the duration of a write to a watcher's connection, which sets the costs of feeds. It moves an estimate of the
+// median, which ignores the writes that were blocked or preempted. A concurrent call may be lost.
+func (h *Hub) ObserveSend(bytes int, took time.Duration) {
+	isMeasured := bytes > 0 && took > 0 // the clock may be too coarse
+	if median := h.typicalSend(); isMeasured && bytes <= smallSendBytes {
+		h.medianSend.Store(int64(median + median/32*time.Duration(cmp.Compare(took, median))))
+	}
+}
+
+func (h *Hub) typicalSend() time.Duration {
+	return cmp.Or(time.Duration(h.medianSend.Load()), sendCost)
+}
+
+// feedSendCost returns the share of the node's time that one send takes. Unlike reads, sends run on all cores.
+func (h *Hub) feedSendCost() time.Duration { return h.typicalSend() / h.cores }
+
+// ChargeRequest charges the request with which a remote client fetches a page after a notification.
+func (h *Hub) ChargeRequest() { h.charge(2*h.feedSendCost() + pageSends*h.typicalSend()) }
+
+func (h *Hub) charge(work time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.work.spend(time.Now(), costFactor*work)
+}

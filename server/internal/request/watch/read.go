@@ -16,7 +16,7 @@ type read struct {
 	query      []byte
 	request    []byte // passed to the node: the query or its ticket
 	isVolatile bool
-	notifyCost time.Duration // estimated cost of notifying one watcher
+	isFeed     bool
 	footprint  footprint.Read
 	took       atomic.Int64 // duration of the last execution in ns, or 0
 	spans      atomic.Int64 // number of spans in footprint
@@ -40,10 +40,7 @@ func (n *notifier) addReadLocked(query []byte) *read {
 	h := n.hub
 	h.mu.lastReadID++
 	r := &read{notifier: n, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID),
-		isVolatile: h.options.IsVolatile(query), notifyCost: sendCost}
-	if h.options.IsFeed != nil && h.options.IsFeed(query) {
-		r.notifyCost += pageCost
-	}
+		isVolatile: h.options.IsVolatile(query), isFeed: h.options.IsFeed(query)}
 	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
 		r.request = r.query
 		r.took.Store(int64(diskReadCost))
@@ -72,6 +69,14 @@ func (r *read) dropLocked() {
 	if len(n.reads) == 0 {
 		h.stopNotifierLocked(n)
 	}
+}
+
+// notifyCost returns the cost of notifying a number of watchers.
+func (r *read) notifyCost(watchers int) time.Duration {
+	if r.isFeed {
+		return time.Duration(watchers) * r.notifier.hub.feedSendCost()
+	}
+	return time.Duration(watchers) * sendCost
 }
 
 func (r *read) failLocked(err error) {

@@ -17,6 +17,11 @@ type Response struct {
 		sync.Once
 		commands.JSONResponse
 	}
+	events struct {
+		sync.Once
+		text   []byte
+		cursor string
+	}
 	digest struct {
 		sync.Once
 		text string
@@ -27,6 +32,12 @@ type Response struct {
 func (r *Response) JSON(d *typed.Declaration) commands.JSONResponse {
 	r.json.Do(func() { r.json.JSONResponse = commands.JSONOf(d, r.Bytes) })
 	return r.json.JSONResponse
+}
+
+// Events returns the page of a feed as an event stream, and its cursor. encode runs once for the response.
+func (r *Response) Events(encode func(page []byte) (text []byte, cursor string)) ([]byte, string) {
+	r.events.Do(func() { r.events.text, r.events.cursor = encode(r.Bytes) })
+	return r.events.text, r.events.cursor
 }
 
 // Digest returns a short hash of the response, which is the same on all nodes.

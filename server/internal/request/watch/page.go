@@ -1,0 +1,103 @@
+package watch
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"weak"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/feed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Page is the read of a topic's new events, which its consumers share.
+//
+// A consumer watches the end of its topic, the head. That query includes its user and roles, so the response proves that
+// FeedReader.Authorize accepted them while the topic ended there. A consumer therefore gets only a page that ends at or before its
+// own head.
+//
+// The hub refers to pages weakly, so they retain no memory beyond the one page that each consumer holds.
+type Page struct {
+	turn chan struct{} // a lock that guards the fields below
+
+	call     *node.Call // nil once it has been awaited
+	response *Response  // nil if the read has failed
+}
+
+// pageKey identifies the events of a page, whoever reads them. index is that of the head.
+type pageKey struct {
+	group, index uint64
+	feed, topic  string
+	after        statemachine.Cursor
+	limit        int
+}
+
+// SharePage starts or joins the read of a page, and does not block. query is an admitted read of the feed d, and feed.Consume
+// explains minIndex. It returns nil unless the caller watches a head on this node that is beyond the query's cursor.
+// The caller must call Wait.
+func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, query []byte, minIndex uint64) *Page {
+	var args statemachine.FeedArgs
+	_, encoded, _ := typed.Split(query) // an admitted query is valid
+	_ = d.ParseArgs(encoded, reflect.ValueOf(&args).Elem())
+
+	head, index := h.head(g, d, args, minIndex)
+	count := feed.Distance(string(args.After), d.FeedCursor(head))
+	if count == 0 {
+		return nil
+	}
+	if args.Limit == 0 || count < args.Limit {
+		args.Limit = count
+	}
+
+	key := pageKey{g.ID(), index, d.Name, args.Topic, args.After, args.Limit}
+	h.pages.Lock()
+	defer h.pages.Unlock()
+	stored, _ := h.pages.Load(key)
+	ref, _ := stored.(weak.Pointer[Page])
+	if p := ref.Value(); p != nil {
+		return p
+	}
+
+	query, _ = d.Encode(reflect.ValueOf(&args).Elem())
+	p := &Page{turn: make(chan struct{}, 1), call: new(g.GoRead(query, node.AtLeast(index)))}
+	ref = weak.Make(p)
+	h.pages.Store(key, ref)
+	runtime.AddCleanup(p, func(key pageKey) { h.pages.CompareAndDelete(key, ref) }, key)
+	h.charge(pageSends * h.typicalSend())
+	return p
+}
+
+// head returns the latest response to a consumer's watch, and its index. It returns nil unless that is valid at minIndex.
+func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedArgs, minIndex uint64) ([]byte, uint64) {
+	args.After = feed.End
+	query, _ := d.Encode(reflect.ValueOf(&args).Elem())
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if n := h.notifierOf(g.ID()); n != nil {
+		if r := n.reads[string(query)]; r != nil && r.response != nil && max(r.index, n.validAt) >= minIndex {
+			return r.response.Bytes, r.index
+		}
+	}
+	return nil, 0
+}
+
+// Wait returns the page. If that or p is nil, the caller must run its own query: an error is not shared, because it may apply only
+// to the consumer that started the read. The first caller's ctx limits the wait of all.
+func (p *Page) Wait(ctx context.Context) *Response {
+	if p == nil {
+		return nil
+	}
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
+
+	if p.call != nil {
+		if result, err := p.call.Wait(ctx); err == nil && !typed.IsError(result.Answer) {
+			p.response = &Response{Bytes: result.Answer}
+		}
+		p.call = nil
+	}
+	return p.response
+}

@@ -1,0 +1,21 @@
+package watch
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSendsAreChargedTheirMedianDuration(t *testing.T) {
+	for _, took := range []time.Duration{time.Microsecond, 40 * time.Microsecond} {
+		h := New(Options{})
+		for range 200 {
+			for range 9 {
+				h.ObserveSend(100, took)
+			}
+			h.ObserveSend(100, time.Second) // a stalled consumer
+		}
+		if got := h.typicalSend(); (got - took).Abs() > took/10 {
+			t.Errorf("a send of %v is charged %v", took, got)
+		}
+	}
+}
