@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"reflect"
 	"slices"
@@ -327,34 +326,6 @@ func TestReplacingGoMapChangesResponseShape(t *testing.T) {
 	one, other := typed.DeclarationOf(before).Shape(), typed.DeclarationOf(after).Shape()
 	if !bytes.Equal(responses[0], responses[1]) && one == other {
 		t.Errorf("responses %x and %x differ, but both have the shape %s", responses[0], responses[1], one)
-	}
-}
-
-// A Map that was modified through a copy has the wrong length, so its snapshot could not be restored.
-func TestSnapshotRejectsMapChangedThroughCopy(t *testing.T) {
-	type (
-		room struct {
-			Seats statemachine.Map[string, bool]
-		}
-		building struct {
-			Rooms statemachine.Map[string, room]
-		}
-	)
-	take := statemachine.Write("take", func(b *building, _ statemachine.Meta, seat string) (int, error) {
-		r, found := b.Rooms.Get("a")
-		r.Seats.Set(seat, true)
-		if !found {
-			b.Rooms.Set("a", r)
-		}
-		return r.Seats.Len(), nil
-	})
-	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *building { return new(building) }, take))
-	for _, seat := range []string{"1A", "1B"} {
-		request := must[statemachine.Request](t)(take.With(seat))
-		must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
-	}
-	if err := m.Snapshot(io.Discard); err == nil || !strings.Contains(err.Error(), "changed through a copy") {
-		t.Errorf("Snapshot = %v, want an error about the copy", err)
 	}
 }
 

@@ -36,6 +36,7 @@ func (c *commandTable) queryInTransaction(state any, query []byte) ([]byte, erro
 }
 
 func (m *machine) Reschedule() {
+	m.attachLinks()
 	m.recountTenants()
 	if m.commands.indexes != nil {
 		m.commands.indexes.readBuilds()

@@ -9,7 +9,6 @@ import (
 	"unsafe"
 
 	"github.com/connectraft/connect/internal/typed/backing"
-	"github.com/connectraft/connect/internal/value"
 )
 
 // KeyValue is a row of a [Page] of a [Map] or a [Table].
@@ -89,8 +88,8 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 		list.SetLen(n + 1)
 		list.Index(n).Field(0).Set(key)
 		list.Index(n).Field(1).Set(elem)
-		if state.paged != nil && state.paged.commands.pageSize.applies() {
-			encoded, _ = state.paged.field.AppendEntry(encoded[:0], key, elem) // only the size matters
+		if state.link != nil && state.link.machine.commands.pageSize.applies() {
+			encoded, _ = state.link.field.AppendEntry(encoded[:0], key, elem) // only the size matters
 			size += len(encoded)
 		}
 		return true
@@ -116,38 +115,11 @@ func parseKeyCursor(cursor string, from, to any, key reflect.Value) bool {
 	return !isBelow && !isAbove && encodeKeyCursor(key) == cursor
 }
 
-// pagedMap lets a Map that is a field of the state tag its cursors, and end a page by size.
-type pagedMap struct {
-	state    *mapState
-	field    *value.MapField
-	commands *commandTable
-}
-
 // cursorTag returns the tag of the Map's cursors, or "" if it is not a field of the state. A Map
-// that a command has moved out of its field keeps paged, but not on a restored replica.
+// that a command has moved out of its field keeps its link, but not on a restored replica.
 func (m *mapState) cursorTag() string {
-	if m.paged == nil || m.paged.state != m {
+	if m.link == nil || m.link.state != m {
 		return ""
 	}
-	return m.paged.commands.cursorTag(m.paged.field.Position)
-}
-
-// initPagedMaps finds the Maps of a newly created state.
-func (m *machine) initPagedMaps() {
-	if m.stateType == nil {
-		return
-	}
-	m.pagedMaps = nil
-	for _, f := range m.stateType.Outline(reflect.ValueOf(m.state).Elem()).Maps {
-		state, _, _ := f.Map.(anyMap).untyped()
-		m.pagedMaps = append(m.pagedMaps, &pagedMap{state, f, m.commands})
-	}
-	m.attachPagedMaps()
-}
-
-// attachPagedMaps must be called after each command, which may have replaced a Map. Reads cannot do it, because they may be concurrent.
-func (m *machine) attachPagedMaps() {
-	for _, p := range m.pagedMaps {
-		p.state.paged = p
-	}
+	return m.link.machine.commands.cursorTag(m.link.field.Position)
 }

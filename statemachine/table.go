@@ -3,6 +3,7 @@ package statemachine
 import (
 	"cmp"
 	"iter"
+	"unsafe"
 )
 
 // Table is a [Map] with secondary indexes, which [Index] declares. The zero value is empty and ready to use. It has the encoding of a
@@ -19,12 +20,21 @@ type Table[K cmp.Ordered, V any] struct {
 }
 
 // Put stores a row under a key, and updates the indexes. If a unique index has another row with the same index key, it returns
-// [ErrDuplicate] and changes nothing.
+// [ErrDuplicate] and changes nothing. If the command has changed an index key of the stored row in
+// place, Put also restores everything that this row refers to, as of the command's first access or
+// last successful Put. So a command copies those parts of each row that it obtains, except from Scan.
 func (t *Table[K, V]) Put(key K, row V) error {
+	link := t.rows.link
 	if t.indexes != nil {
 		if err := t.indexes.put(key, new(row)); err != nil {
+			if stored, ok := t.rows.Get(key); ok && link.savesRows() {
+				t.indexes.restoreRow(link, key, new(stored))
+			}
 			return err
 		}
+	}
+	if link.savesRows() {
+		link.saveRow(unsafe.Pointer(new(row)), true)
 	}
 	t.rows.Set(key, row)
 	return nil

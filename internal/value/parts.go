@@ -6,20 +6,21 @@ import (
 	"unsafe"
 )
 
-// Parts splits v into its Sorted maps and its plain fields. The type must satisfy [Type.IsFlat]. v must be addressable, and the
-// results alias it.
-func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value) {
+// Parts splits v into its Sorted maps and its plain fields, and reports whether it has nothing else.
+// v must be addressable, and the results alias it.
+func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value, ok bool) {
 	switch {
 	case t.kind == kindSorted:
-		return []Sorted{t.sorted(address(v))}, nil
+		return []Sorted{t.sorted(address(v))}, nil, true
 	case t.isPlain():
-		return nil, []reflect.Value{v}
+		return nil, []reflect.Value{v}, true
 	}
-	for _, f := range t.fields {
-		m, p := f.Parts(v.Field(f.index))
-		maps, plain = append(maps, m...), append(plain, p...)
+	ok = t.kind == kindStruct
+	for i := 0; ok && i < len(t.fields); i++ {
+		m, p, isSplit := t.fields[i].Parts(v.Field(t.fields[i].index))
+		maps, plain, ok = append(maps, m...), append(plain, p...), isSplit
 	}
-	return maps, plain
+	return maps, plain, ok
 }
 
 // Saved is a copy of a plain variable, used for cheap change detection.

@@ -2,8 +2,12 @@
 // ranges that it accesses. This read set is its footprint. The read becomes stale when a command modifies a key in it.
 //
 // Accesses to plain fields, such as a counter, cannot be intercepted. These fields are instead compared after each command, and
-// any change invalidates all reads, as does replacing an entire Map. A state that contains pointers, slices or Go maps can change
-// undetected, so it gets no Tracker.
+// any change invalidates all reads, as does replacing an entire Map. A state with pointers, slices or Go maps outside its
+// Maps can change undetected, so it gets no Tracker.
+//
+// A command can modify what an element refers to without calling its Map, and any other element may share that memory. The
+// Tracker therefore copies what a command obtains, and compares it afterwards. A difference invalidates every read that has obtained
+// an element with references, and so does an element that is too expensive to copy.
 package footprint
 
 import (
@@ -11,7 +15,9 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
+	"github.com/connectraft/connect/internal/typed/undo"
 	"github.com/connectraft/connect/internal/value"
 )
 
@@ -51,6 +57,13 @@ type Tracker struct {
 	running atomic.Pointer[Read] // the read being recorded, or nil
 	count   atomic.Int64         // len(mu.fresh); commands skip the lock while it is 0
 
+	// references has a span for each read that has obtained an element with references.
+	references Index `digest:"-"`
+	// obtained has the copies of what the running command has obtained, and isUncertain is set if
+	// one is missing. mu guards both.
+	obtained    undo.Memory `digest:"-"`
+	isUncertain bool        `digest:"-"`
+
 	// mu is needed because other goroutines call Read.Drop. It also guards every Index.
 	mu struct {
 		sync.Mutex
@@ -67,19 +80,19 @@ const plainBytesMax = 4 << 10
 
 // New returns a Tracker for the state v, or nil if changes to its type cannot be tracked.
 func New(state *value.Type, v reflect.Value) *Tracker {
-	if !state.IsFlat() || v.Type().Size() > plainBytesMax || hasFloatKeys(state, v) {
+	maps, _, ok := state.Parts(v)
+	if !ok || v.Type().Size() > plainBytesMax || hasFloatKeys(maps) {
 		return nil
 	}
 	t := &Tracker{state: state}
-	t.mu.fresh = map[*Read]struct{}{}
+	t.mu.fresh, t.references.tracker = map[*Read]struct{}{}, t
 	t.SetState(v)
 	return t
 }
 
 // hasFloatKeys reports whether a Map can have a NaN key, which is possible for a float type with MarshalText. A Map treats NaN as
 // equal to every key, so a write to one key could affect a read of another.
-func hasFloatKeys(state *value.Type, v reflect.Value) bool {
-	maps, _ := state.Parts(v)
+func hasFloatKeys(maps []value.Sorted) bool {
 	return slices.ContainsFunc(maps, func(m value.Sorted) bool {
 		_, key, _ := m.Types()
 		return key.Kind() == reflect.Float32 || key.Kind() == reflect.Float64
@@ -89,7 +102,7 @@ func hasFloatKeys(state *value.Type, v reflect.Value) bool {
 // SetState replaces the state with v, which must be addressable, and invalidates all reads.
 func (t *Tracker) SetState(v reflect.Value) {
 	t.invalidateAll()
-	maps, plain := t.state.Parts(v)
+	maps, plain, _ := t.state.Parts(v)
 	t.links, t.plain = nil, nil
 	for _, m := range maps {
 		t.links = append(t.links, m.(Map).Index(t))
@@ -99,11 +112,40 @@ func (t *Tracker) SetState(v reflect.Value) {
 	}
 }
 
+// NeedsElements reports whether a Map must call BeforeAccess. t may be nil.
+func (t *Tracker) NeedsElements(isCommand bool) bool {
+	return t != nil && (t.running.Load() != nil || isCommand && t.count.Load() > 0)
+}
+
+// BeforeAccess must be called before a Map exposes an element with references. isOpaque is set if
+// layout omits some of them.
+func (t *Tracker) BeforeAccess(layout *undo.Layout, isOpaque bool, elem unsafe.Pointer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch x := &t.references; {
+	case t.running.Load() != nil:
+		if len(x.accesses) == 0 {
+			x.accesses, t.mu.accessed = append(x.accesses, interval{}), append(t.mu.accessed, x)
+		}
+	case x.root != nil && !t.isUncertain:
+		t.isUncertain = isOpaque || !t.obtained.SaveSmall(layout, elem)
+	}
+}
+
 // AfterCommand detects changes that no Map has reported. t may be nil.
 func (t *Tracker) AfterCommand() {
-	if t != nil && t.count.Load() > 0 && !t.isIntact() {
+	if t == nil {
+		return
+	}
+	if t.count.Load() > 0 && !t.isIntact() {
 		t.invalidateAll()
 	}
+
+	if changed, _ := t.obtained.Changes(); changed > 0 || t.isUncertain {
+		t.references.Changed("", false) // the key of the zero interval
+	}
+	t.obtained.Reset()
+	t.isUncertain = false
 }
 
 // InvalidateAll marks all reads as stale, after a change outside the state. t may be nil.

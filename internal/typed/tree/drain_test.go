@@ -30,7 +30,7 @@ func TestDrain(t *testing.T) {
 			}
 		}
 
-		if Drain(&clone, &first) || clone.root != nil || clone.Len != keys {
+		if Drain(&clone, &first) || clone.root != nil || Len(&clone) != keys {
 			t.Errorf("drained tree = %+v, want no root and Len %d", clone, keys)
 		}
 		checkNode(t, original.root, 1)

@@ -35,7 +35,7 @@ func TestAgainstGoMap(t *testing.T) {
 					}
 				}
 			}
-			if tree.root != nil || tree.Len != 0 {
+			if tree.root != nil || Len(&tree) != 0 {
 				t.Errorf("tree = %+v, want empty", tree)
 			}
 			for clone, want := range clones {
@@ -75,8 +75,8 @@ func checkContents(t *testing.T, tree *Tree[int, int], want map[int]int) {
 			t.Fatalf("Scan (backward: %v) visited %v, want %v", isBackward, got, want)
 		}
 	}
-	if tree.Len != len(keys) {
-		t.Fatalf("Len = %d, want %d", tree.Len, len(keys))
+	if Len(tree) != len(keys) {
+		t.Fatalf("Len = %d, want %d", Len(tree), len(keys))
 	}
 	checkScan(nil, false, len(keys)+1, keys)
 	checkScan(nil, true, len(keys)+1, keys)

@@ -1,0 +1,95 @@
+package statemachine
+
+import (
+	"reflect"
+	"unsafe"
+
+	"github.com/connectraft/connect/internal/typed/tree"
+	"github.com/connectraft/connect/internal/typed/undo"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// fieldLink connects a Map that is a field of the state with its machine.
+type fieldLink struct {
+	machine *machine
+	field   *value.MapField
+	// state and header are views of the field; see mapUndo.
+	state  *mapState
+	header *tree.Header
+
+	// elem lists the references in an element. isOpaque is set if it omits some, such as those of a
+	// nested Map.
+	elem     *undo.Layout
+	isOpaque bool
+	// hasUniqueIndex is set if the Map holds the rows of such a Table.
+	hasUniqueIndex bool
+}
+
+// initLinks finds the Maps of a newly created state.
+func (m *machine) initLinks() {
+	if m.stateType == nil {
+		return
+	}
+	m.links = nil
+	for _, f := range m.stateType.Outline(reflect.ValueOf(m.state).Elem()).Maps {
+		state, header := viewsOf(f.Map.(anyMap))
+		_, _, elem := f.Map.Types()
+		builder := &undo.Builder{IsMap: value.IsSorted}
+		l := &fieldLink{machine: m, field: f, state: state, header: header, elem: builder.Element(elem, f.Name)}
+		l.isOpaque, m.links = builder.Err != nil, append(m.links, l)
+	}
+	m.attachLinks()
+}
+
+// attachLinks must be called after each command, which may have replaced a Map. Reads cannot do it,
+// because they may be concurrent.
+func (m *machine) attachLinks() {
+	for _, l := range m.links {
+		l.state.link, l.header.IsLegacy = l, &m.isLegacy
+	}
+}
+
+func viewsOf(m anyMap) (*mapState, *tree.Header) {
+	state, entries, _ := m.untyped()
+	return state, (*tree.Header)(reflect.ValueOf(entries).UnsafePointer())
+}
+
+// hasReferences reports whether the Map must call expose. l may be nil.
+func (l *fieldLink) hasReferences() bool { return l != nil && l.field.HasReferences }
+
+// savesRows reports whether a refused Put restores its row. l may be nil.
+func (l *fieldLink) savesRows() bool {
+	return l.hasReferences() && l.hasUniqueIndex && l.machine.isApplying.Load() && !l.machine.isLegacy.Load()
+}
+
+// expose prepares for changes in place to an element that a Map is about to return, and returns that
+// element. mayBePut is false if the caller will not modify the element and then pass it to Put.
+//
+// Each step receives a copy, so that elem does not escape to the heap if none of them runs.
+func expose[V any](l *fieldLink, elem V, mayBePut bool) V {
+	m := l.machine
+	isCommand := m.isApplying.Load()
+	if m.tracker.NeedsElements(isCommand) {
+		m.tracker.BeforeAccess(l.elem, l.isOpaque, unsafe.Pointer(new(elem)))
+	}
+	if mayBePut && l.savesRows() {
+		l.saveRow(unsafe.Pointer(new(elem)), false)
+	}
+	if isCommand && l.isOpaque && m.isLegacy.Load() {
+		return *m.markLegacy(new(elem)).(*V)
+	}
+	return elem
+}
+
+// markLegacy sets tree.Tree.IsLegacy in the Maps inside the element that elem points to, and returns
+// elem. It skips empty Maps, which a command may compare with the zero value.
+func (m *machine) markLegacy(elem any) any {
+	v := reflect.ValueOf(elem).Elem()
+	elemType, _ := value.Of(v.Type()) // it is part of the state's type
+	for _, f := range elemType.Outline(v).Maps {
+		if _, header := viewsOf(f.Map.(anyMap)); f.Map.Len() > 0 {
+			header.IsLegacy = &m.isLegacy
+		}
+	}
+	return elem
+}
