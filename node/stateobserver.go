@@ -3,6 +3,7 @@ package node
 import (
 	"io"
 	"sync"
+	"sync/atomic"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -20,6 +21,10 @@ type stateObserver struct {
 	// linker is the state machine if writes are traced, and otherwise nil.
 	linker spans.Linker
 
+	// failures counts the consecutive snapshots that failed in the state machine, and lastFailure is
+	// the error of the last one; see snapshothealth.go.
+	failures    atomic.Int64
+	lastFailure atomic.Pointer[error]
 	// running is what the apply stage is executing, so that the status can name a command that hangs.
 	running struct {
 		sync.Mutex
@@ -50,7 +55,7 @@ func (o *stateObserver) Query(query []byte) ([]byte, error) {
 func (o *stateObserver) Capture(reserve typed.Reserve) typed.View {
 	view := o.State.Capture(reserve)
 	write := view.Write
-	view.Write = func(w io.Writer) error { return o.group.snapshotHealth.write(write, w) }
+	view.Write = func(w io.Writer) error { return o.writeSnapshot(write, w) }
 	return view
 }
 
@@ -58,8 +63,8 @@ func (o *stateObserver) Restore(at apply.Position, r io.Reader) error {
 	if err := o.State.Restore(at, r); err != nil {
 		return err
 	}
-	o.group.snapshotHealth.failures.Store(0) // they concerned the previous state
-	return o.group.snapshotHealth.checkUnread(r)
+	o.failures.Store(0) // they concerned the previous state
+	return o.checkUnread(r)
 }
 
 func (o *stateObserver) setRunning(entry *pb.Entry, query []byte) {

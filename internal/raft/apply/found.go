@@ -27,9 +27,8 @@ func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, ses
 	for _, g := range s.catalog.groups {
 		g.InitialMembers = initialMembersOf(state, nil)
 	}
-	head := blockWriter{w: w, buf: []byte{format}}
-	head.add((&Membership{Version: index}).appendTo)
-	head.add(s.catalog.appendTo)
+	s.membership = &Membership{Version: index}
+	head := s.writeHead(w, format)
 	head.add(func(dst []byte) []byte { return s.sessions.appendHead(dst, sessions) })
 	if err := head.flush(); err != nil {
 		return err

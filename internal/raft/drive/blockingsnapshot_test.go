@@ -152,6 +152,39 @@ func TestShortBlockingSnapshotNeedsNoPermit(t *testing.T) {
 	}
 }
 
+// The apply stage decides from the state that the event loop has published. So it must not continue
+// with the next snapshot, or complete a request, before the event loop has seen the end of a pause.
+func TestSnapshotEndsOnlyAfterTheEventLoopHasSeenItsPause(t *testing.T) {
+	c := newTestMember(t)
+	c.follow()
+	c.expectPause(1, 0)
+
+	var newestAtEnd uint64
+	c.RequestSnapshot(func(uint64, error) { newestAtEnd = c.blockingSnapshot().newest })
+	for len(c.tasks) > 0 { // the event loop is slow
+		task := c.tasks[0]
+		c.tasks = c.tasks[1:]
+		c.Applier.Do(task)
+	}
+	c.work()
+
+	if want := c.Applier.Applied(); newestAtEnd != want {
+		t.Errorf("the request ended when the event loop had seen snapshot %d, want %d", newestAtEnd, want)
+	}
+}
+
+// A leader defers its snapshot for a whole interval, and must not wake its event loop for each entry.
+func TestUnchangedDemandIsNotReported(t *testing.T) {
+	c := newTestMember(t)
+	c.follow()
+	c.apply(10)
+
+	c.Applier.Do(Task{})
+	if reports := c.inbox.Take().snapshotReports; len(reports) != 0 || c.blocking.phase != phaseDue {
+		t.Errorf("%d reports in phase %d, want none in phaseDue", len(reports), c.blocking.phase)
+	}
+}
+
 // A member declines leadership transfers while it writes a blocking snapshot.
 func TestTransferIsDeclinedDuringBlockingSnapshot(t *testing.T) {
 	c := newTestMember(t)

@@ -106,11 +106,7 @@ func (s *Startup) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
-	s.group.ApplyStage.RunInBackground(func() { // a snapshot may be left from an earlier restore
-		if err := s.group.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
-			s.group.Logger.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
-		}
-	})
+	s.group.Snapshots.removeBefore(m.Index + 1) // a snapshot may be left from an earlier restore
 	return true, nil
 }
 

@@ -155,7 +155,8 @@ func (a *Applier) finishSnapshot(job *snapshotJob) {
 	isDropped := IsAny(err, errCopyDropped, value.ErrCopyIsShared)
 	if isDropped {
 		a.hasDroppedCopy = true
-		g.Logger.Info("dropped the snapshot's copy; taking a blocking snapshot instead", "reason", err, "paused", job.paused)
+		g.Logger.Info("dropped the snapshot's copy; taking a blocking snapshot instead",
+			"reason", err, "paused", job.paused)
 	}
 	a.repeatsSnapshot = isDropped || errors.Is(err, ErrDryRun)
 	if a.repeatsSnapshot {
@@ -175,8 +176,8 @@ func (a *Applier) finishSnapshot(job *snapshotJob) {
 	g.Logger.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", job.took,
 		"stood_still", job.paused, "copied", job.view.Kind == typed.Copied)
 	g.Snapshots.lastTook.Store(int64(job.took))
-	g.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: job.took,
-		Paused: job.paused})
+	g.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size,
+		Took: job.took, Paused: job.paused})
 }
 
 // snapshotWaiter is a pending call of RequestSnapshot.
