@@ -67,37 +67,69 @@ var placeFeedOrder = statemachine.Write("place", func(s *orderFeed, m statemachi
 	return offset, nil
 }).Key("Customer")
 
-func TestShardWarnsOfATopicOfAnotherShard(t *testing.T) {
+var (
+	readOrders = statemachine.ReadFeed("orders", func(s *orderFeed) *statemachine.Feed[string] { return &s.Events })
+	// countOrders is routed by the key of the write, and not by the topic.
+	countOrders = statemachine.Read("count", func(s *orderFeed, o feedOrder) (uint64, error) {
+		_, last := s.Events.Bounds(o.Topic)
+		return last, nil
+	}).Key("Customer")
+)
+
+func withTwoShards(cfg *config.Config) { cfg.Shards.Count, cfg.Shards.Replicas = 2, 3 }
+
+func TestWriteToATopicOfAnotherShard(t *testing.T) {
 	t.Parallel()
 	if s := new(orderFeed); *s != (orderFeed{}) { // users' programs may compare a state that has a Feed
 		t.Error("a new state is not zero")
 	}
 
-	for _, storage := range []string{"memory", "disk"} {
-		t.Run(storage, func(t *testing.T) {
+	type declarations = []statemachine.On[*orderFeed]
+	crossSlot, atomic := statemachine.NewError("CROSSSLOT", ""), statemachine.Atomic[*orderFeed]()
+	for name, test := range map[string]struct {
+		declared declarations
+		storage  string
+		want     error
+		stored   uint64
+	}{
+		"own read":       {declarations{}, "memory", nil, 1},
+		"served":         {declarations{readOrders}, "memory", crossSlot, 1},
+		"atomic":         {declarations{readOrders, atomic}, "memory", crossSlot, 0},
+		"atomic on disk": {declarations{readOrders, atomic}, "disk", crossSlot, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				service := server.Typed(func() *orderFeed { return new(orderFeed) }, placeFeedOrder, statemachine.Atomic[*orderFeed]())
-				c := servertest.Start(t, service, 3, withStorage(storage), func(cfg *config.Config) { cfg.Shards.Count, cfg.Shards.Replicas = 2, 3 })
-				place := func(topic string, fails bool) {
-					t.Helper()
-					for _, customer := range []string{"a", "b"} { // they are in different shards
-						order := feedOrder{customer, strings.ReplaceAll(topic, "KEY", customer), fails}
-						if _, err := placeFeedOrder.Call(t.Context(), c.Servers[0], order); errors.Is(err, errSpoiled) != fails || !fails && err != nil {
-							t.Fatalf("%+v: %v", order, err)
-						}
-					}
+				declared := append(test.declared, placeFeedOrder, countOrders)
+				service := server.Typed(func() *orderFeed { return new(orderFeed) }, declared...)
+				c := servertest.Start(t, service, 3, withStorage(test.storage), withTwoShards)
+
+				foreign := feedOrder{Customer: "a", Topic: "b"} // they are in different shards
+				_, err := placeFeedOrder.Call(t.Context(), c.Servers[0], foreign)
+				if !errors.Is(err, test.want) {
+					t.Errorf("got %v, want %v", err, test.want)
 				}
-
-				place("KEY", false)
-				place("orders/{KEY}", false)
-				place("orders", true) // the events are rolled back
+				if _, err := placeFeedOrder.Call(t.Context(), c.Servers[0], feedOrder{"a", "orders/{a}", false}); err != nil {
+					t.Errorf("a topic with the hash tag of the key: %v", err)
+				}
+				if got, err := countOrders.Call(t.Context(), c.Servers[1], foreign); got != test.stored || err != nil {
+					t.Errorf("the topic has %d events, want %d; error: %v", got, test.stored, err)
+				}
 				wantWarnings(t, c)
-
-				place("orders", false)
-				wantWarnings(t, c, "routed by the topic")
 			})
 		})
 	}
+}
+
+func TestShardWarnsOfAnEventThatIsStoredWithoutCrossSlot(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.Typed(func() *orderFeed { return new(orderFeed) }, placeFeedOrder, readOrders)
+		c := servertest.Start(t, service, 3, withTwoShards)
+		if _, err := placeFeedOrder.Call(t.Context(), c.Servers[0], feedOrder{"a", "b", true}); !errors.Is(err, errSpoiled) {
+			t.Errorf("got %v, want the write's own error", err)
+		}
+		wantWarnings(t, c, "a feed topic of another shard")
+	})
 }
 
 type (

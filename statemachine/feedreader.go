@@ -20,6 +20,9 @@ type FeedReader[S, E any] struct {
 
 // ReadFeed declares the read that serves a [Feed]. field returns the address of the field. Pass the result to the service along
 // with its commands. [Command.Call] is linearizable even if a client requests a weaker level.
+//
+// On a sharded cluster, a write that appends to a topic of another shard then fails with the code
+// CROSSSLOT. Its changes remain unless the service is [Atomic].
 func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S, E] {
 	r := new(FeedReader[S, E])
 	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // Read reports the error for the page's type
@@ -31,7 +34,7 @@ func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S
 		}
 		return field(state).page(args, eventType)
 	}).Key("Topic")
-	r.untyped.declaration.Source = feedSource[S]{r.Command, eventType}
+	r.untyped.declaration.Source = feedSource[S]{r.Command, eventType, func(state S) feedField { return field(state) }}
 	if field == nil {
 		r.untyped.declaration.Err = fmt.Errorf("feed %s was declared with a nil function", name)
 	}
@@ -42,9 +45,11 @@ func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S
 type feedSource[S any] struct {
 	On[S]
 	eventType *value.Type
+	field     func(S) feedField
 }
 
-func (s feedSource[S]) EventType() *value.Type { return s.eventType }
+func (s feedSource[S]) EventType() *value.Type   { return s.eventType }
+func (s feedSource[S]) feed(state any) feedField { return s.field(state.(S)) }
 
 // Authorize sets a function that rejects a consumer by returning an error. It runs before each page, and for a waiting consumer
 // whenever the state that it accessed changes. It follows the rules of a [Read], and must not depend on args.After.
