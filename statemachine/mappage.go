@@ -49,7 +49,7 @@ func (p *pager[K, V]) PageFrom(first K, paging Paging) (page Page[KeyValue[K, V]
 // CursorAfter returns the [Paging.Cursor] of the page that follows key, in either direction. The
 // key need not exist.
 func (p *pager[K, V]) CursorAfter(key K) string {
-	return (*Map[K, V])(unsafe.Pointer(p)).cursorTag() + encodeKeyCursor(reflect.ValueOf(key))
+	return cursorTagOf(&(*Map[K, V])(unsafe.Pointer(p)).mapState) + encodeKeyCursor(reflect.ValueOf(key))
 }
 
 // readPage stores a page of a range in rows, which points to a slice of KeyValue, and returns the next cursor. A nil bound sets no
@@ -65,7 +65,7 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 		start, end = to, from
 	}
 	if paging.Cursor != "" {
-		if !parseKeyCursor(strings.TrimPrefix(paging.Cursor, state.cursorTag()), from, to, key) {
+		if !parseKeyCursor(strings.TrimPrefix(paging.Cursor, cursorTagOf(state)), from, to, key) {
 			return "", ErrPageCursor
 		}
 		start = key.Interface()
@@ -80,7 +80,7 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 			return true
 		}
 		if n == paging.limit() || size >= pageRowBytes {
-			next = state.cursorTag() + encodeKeyCursor(list.Index(n-1).Field(0))
+			next = cursorTagOf(state) + encodeKeyCursor(list.Index(n-1).Field(0))
 			return false
 		}
 
@@ -115,9 +115,9 @@ func parseKeyCursor(cursor string, from, to any, key reflect.Value) bool {
 	return !isBelow && !isAbove && encodeKeyCursor(key) == cursor
 }
 
-// cursorTag returns the tag of the Map's cursors, or "" if it is not a field of the state. A Map
+// cursorTagOf returns the tag of a Map's cursors, or "" if it is not a field of the state. A Map
 // that a command has moved out of its field keeps its link, but not on a restored replica.
-func (m *mapState) cursorTag() string {
+func cursorTagOf(m *mapState) string {
 	if m.link == nil || m.link.state != m {
 		return ""
 	}

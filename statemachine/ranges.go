@@ -37,10 +37,16 @@ func (t *Table[K, V]) DeleteFrom(first K, end ...K) int {
 
 // eachKeyFrom visits the keys of a range in a read-only scan, and returns their number.
 func eachKeyFrom[K cmp.Ordered, V any](m *Map[K, V], first K, end []K, visit func(K)) (count int) {
-	for key := range m.Scan(append([]K{first}, end...)...) {
+	r := keyRange[K]{from: first, hasFrom: true, isReadOnly: true}
+	if len(end) > 0 {
+		r.to, r.hasTo = end[0], true
+	}
+
+	walk(m, r, func(key K, _ V) bool {
 		visit(key)
 		count++
-	}
+		return true
+	})
 	return count
 }
 
