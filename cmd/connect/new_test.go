@@ -115,6 +115,26 @@ func TestNewAddsSecretsToGitignore(t *testing.T) {
 	}
 }
 
+func TestNewClientsDoNotLinkTheServer(t *testing.T) {
+	fulltest.Only(t)
+	if code, _, stderr := runIn(t, t.TempDir(), newCommand("queue")...); code != cli.ExitOK {
+		t.Fatalf("exit code %d: %s", code, stderr)
+	}
+	t.Chdir("queue")
+
+	for pkg, want := range map[string]bool{".": true, "./queue": false, "./cmd/worker": false} {
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", pkg).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v: %s", pkg, err, out)
+		}
+		for _, dependency := range []string{modulePath + "/server", "go.etcd.io/raft/v3", "go.etcd.io/bbolt"} {
+			if got := slices.Contains(strings.Fields(string(out)), dependency); got != want {
+				t.Errorf("%s links %s: %v, want %v", pkg, dependency, got, want)
+			}
+		}
+	}
+}
+
 // TestNewBuildContextIsComplete loads a service without the directories that Docker ignores or go mod vendor replaces.
 func TestNewBuildContextIsComplete(t *testing.T) {
 	fulltest.Only(t)
