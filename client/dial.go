@@ -49,7 +49,12 @@ func (o *Options) dial(ctx context.Context, address string, limit time.Duration)
 	if o.TLS == nil {
 		return dialer.DialContext(ctx, "tcp", address)
 	}
-	conn, err := dial.TLS(ctx, dialer, address, o.TLS)
+
+	config, err := o.currentTLS()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := dial.TLS(ctx, dialer, address, config)
 	if err != nil {
 		return nil, err
 	}

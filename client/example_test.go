@@ -41,6 +41,21 @@ func ExampleClient_Call() {
 	}
 }
 
+// The files come from "connect cert" and "connect user add".
+func ExampleOpen_tls() {
+	c, err := client.Open(client.Options{
+		Addresses: []string{"10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"},
+		CAFile:    "certs/ca.crt",
+		CertFile:  "certs/client.crt", // only if tls.clients is "mutual"
+		KeyFile:   "certs/client.key",
+		TokenFile: "worker.token", // only if the cluster has users
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+}
+
 // One goroutine can have many commands in flight.
 func ExampleClient_Start() {
 	ctx := context.Background()

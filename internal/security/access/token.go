@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"unicode"
 
@@ -29,6 +30,15 @@ func OwnToken(environ func(string) string) (string, error) {
 		return ReadToken(path)
 	}
 	return "", nil
+}
+
+// RereadToken returns the current token in a file from which [ReadToken] has returned first. A pipe
+// can be read only once, so its token never changes.
+func RereadToken(path, first string) (string, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return first, nil
+	}
+	return ReadToken(path)
 }
 
 // ReadToken reads a file that has a token and nothing else. It has the same size limit as the configuration files.

@@ -117,12 +117,3 @@ func withKey(chain []*x509.Certificate, keyFile []byte) (own tls.Certificate, er
 	}
 	return own, errors.New(strings.TrimPrefix(err.Error(), "tls: "))
 }
-
-// Certificate parses the pair for crypto/tls.
-func (p Pair) Certificate() (tls.Certificate, error) {
-	chain, err := parseChain(p.Cert)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return withKey(chain, p.Key)
-}

@@ -29,24 +29,16 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	if dir == "" {
 		return nil, nil
 	}
-	text, err := certs.ReadFile(CertFile(dir, CAFile))
-	if err != nil {
+
+	files := certs.Files{CA: CertFile(dir, CAFile), Cert: CertFile(dir, ClientFile), Key: KeyFile(dir, ClientFile)}
+	for _, path := range []string{files.Cert, files.Key} {
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			files.Cert = ""
+		}
+	}
+	secure := new(tls.Config)
+	if err := files.ConfigureClient(secure); err != nil {
 		return nil, fmt.Errorf("the client ports require TLS: %w", err)
 	}
-	roots, err := certs.ParseRoots(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", CertFile(dir, CAFile), err)
-	}
-	cert, certErr := certs.ReadFile(CertFile(dir, ClientFile))
-	key, keyErr := certs.ReadFile(KeyFile(dir, ClientFile))
-	if err := cmp.Or(certErr, keyErr); errors.Is(err, fs.ErrNotExist) {
-		return &tls.Config{RootCAs: roots}, nil
-	} else if err != nil {
-		return nil, err
-	}
-	own, err := certs.Pair{Cert: cert, Key: key}.Certificate()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", CertFile(dir, ClientFile), err)
-	}
-	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}, nil
+	return secure, nil
 }

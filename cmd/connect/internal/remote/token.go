@@ -32,15 +32,14 @@ func (i *credentials) authorize(request *http.Request) {
 	}
 }
 
-// current rereads the token file, so that a command can run for longer than a token is valid. A pipe is read only once.
+// current rereads the token file, so that a command can run for longer than a token is valid.
 func (i *credentials) current() string {
-	info, err := os.Stat(cmp.Or(i.file, os.Getenv(access.TokenFileVariable)))
-	if err != nil || !info.Mode().IsRegular() {
+	if i.file == "" && input.TrimSpace(os.Getenv(access.TokenVariable)) != "" {
 		return i.token
 	}
-	fresh := credentials{file: i.file}
-	_ = fresh.load() // fails while the file is being rewritten
-	return cmp.Or(fresh.token, i.token)
+	path := cmp.Or(i.file, os.Getenv(access.TokenFileVariable))
+	fresh, _ := access.RereadToken(path, i.token) // fails while the file is being rewritten
+	return cmp.Or(fresh, i.token)
 }
 
 // explain appends a hint to an authentication error.

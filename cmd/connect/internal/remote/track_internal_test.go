@@ -21,7 +21,7 @@ func TestReloadTrustsAReplacedCA(t *testing.T) {
 		}
 		operator, operatorErr := authority.Issue(certs.OperatorName("test"), nil)
 		node, nodeErr := authority.Issue(certs.NodeName("test", 1), nil)
-		own, err := node.Certificate()
+		own, err := tls.X509KeyPair(node.Cert, node.Key)
 		err = errors.Join(err, operatorErr, nodeErr, os.WriteFile(CertFile(dir, CAFile), ca.Cert, 0o600),
 			os.WriteFile(CertFile(dir, OperatorFile), operator.Cert, 0o600), os.WriteFile(KeyFile(dir, OperatorFile), operator.Key, 0o600))
 		if err != nil {
