@@ -4,6 +4,7 @@ package metrics
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 type Metrics struct {
 	registry *prometheus.Registry
 	own      []prometheus.Collector // the collectors in it that are not about the process
+	service  []source               // the collectors of the service, which are not in it
 
 	program prometheus.Registerer // the registry of the program; nil = it has none
 	node    *closableCollector
@@ -117,15 +119,23 @@ func (m *Metrics) Unregister() {
 	}
 }
 
-// Handler returns the handler of one scrape. ofNode is nil while the node is not open.
-func (m *Metrics) Handler(ofNode *NodeCollector) http.Handler {
+// Handler returns the handler of one scrape. ofNode is nil while the node is not open. logger receives
+// the errors of the service's collectors.
+func (m *Metrics) Handler(ofNode *NodeCollector, logger *slog.Logger) http.Handler {
 	sources := prometheus.Gatherers{m.registry}
 	if ofNode != nil {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(ofNode)
 		sources = append(sources, registry)
 	}
-	return promhttp.HandlerFor(sources, promhttp.HandlerOpts{})
+
+	// The service's collectors run in parallel. They come last, so that they lose any collision.
+	options := promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelWarn)}
+	for _, s := range m.service {
+		sources = append(sources, s.start())
+		options.ErrorHandling = promhttp.ContinueOnError
+	}
+	return promhttp.HandlerFor(sources, options)
 }
 
 // closableCollector collects nothing once the server is closed. A registry cannot unregister a collector whose Describe
