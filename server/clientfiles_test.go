@@ -114,7 +114,7 @@ func TestClientLearnsTheSizeLimit(t *testing.T) {
 		c := cluster.Client(nettest.Dialer(t))
 		large := strings.Repeat("x", 1<<20+1)
 
-		// The first read shares a packet with the probe, so the node rejects it. The client rejects the later calls.
+		// The first read is sent before the client has the limit. The later calls are not uploaded.
 		if _, err := seats.Holder.Call(t.Context(), c, large); !errors.Is(err, client.ErrTooLarge) {
 			t.Errorf("the first call: got %v, want ErrTooLarge", err)
 		}
