@@ -205,8 +205,8 @@ func TestClientOptions(t *testing.T) {
 		}
 	}
 	c := openClient(t, "127.0.0.1:1")
-	if _, err := c.Write(t.Context(), make([]byte, 2<<20)); !errors.Is(err, client.ErrTooLarge) {
-		t.Errorf("2 MiB: %v, want ErrTooLarge", err)
+	if _, err := c.Write(t.Context(), make([]byte, 32<<20+1)); !errors.Is(err, client.ErrTooLarge) {
+		t.Errorf("more than any node accepts: %v, want ErrTooLarge", err)
 	}
 }
 
