@@ -33,6 +33,9 @@ func buildCommit(ctx context.Context, commit string, jobs []job, directory strin
 		if err := goBuild(ctx, harness, binDir, "./systems/"+j.binary); err != nil {
 			return err
 		}
+		if err := buildTools(ctx, module, binDir, j); err != nil {
+			return err
+		}
 		if j.binary == "connectkv" {
 			if err := goBuild(ctx, module, binDir, "github.com/connectraft/connect/example/kv"); err != nil {
 				return err

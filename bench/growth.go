@@ -16,6 +16,9 @@ func growthKeys() []int { return []int{100_000, 1_000_000, 10_000_000} }
 // growth measures the README's state machine at each number of keys, under steady load, across a snapshot and across a restart.
 // It repeats the middle size with elements that are pointers. If baseline is set, it also measures that commit.
 func growth(chosen []system, keys []int, baseline string) *study {
+	if keys == nil {
+		keys = growthKeys()
+	}
 	// The steady load is longer than usual, because a large heap is collected rarely.
 	s := &study{name: "growth", durationFactor: 4,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"growth": r.Growth()} }}

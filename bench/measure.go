@@ -137,7 +137,7 @@ func (s *study) repeat(ctx context.Context, jobs []job, repetition int, r *repor
 
 func build(ctx context.Context, jobs []job, binDir string) error {
 	fmt.Fprintln(os.Stderr, "building")
-	packages := []string{"github.com/connectraft/connect/example/kv"}
+	var packages []string
 	byCommit := map[string][]job{}
 	for _, j := range jobs {
 		if j.commit != "" {
@@ -146,13 +146,27 @@ func build(ctx context.Context, jobs []job, binDir string) error {
 			packages = append(packages, name)
 		}
 	}
+	if slices.ContainsFunc(jobs, func(j job) bool { return j.binary != interfacesBinary }) {
+		packages = append(packages, "github.com/connectraft/connect/example/kv")
+	}
 
 	for commit, jobs := range byCommit {
 		if err := buildCommit(ctx, commit, jobs, binDir); err != nil {
 			return err
 		}
 	}
-	return goBuild(ctx, workingTree, binDir, packages...)
+	if err := goBuild(ctx, workingTree, binDir, packages...); err != nil {
+		return err
+	}
+	return buildTools(ctx, workingTree, binDir, jobs...)
+}
+
+// buildTools builds the command connect if a job needs it. It has its own directory, because a system has the same name.
+func buildTools(ctx context.Context, module, binDir string, jobs ...job) error {
+	if !slices.ContainsFunc(jobs, func(j job) bool { return j.rows[0].Operation == trial.Operate }) {
+		return nil
+	}
+	return goBuild(ctx, filepath.Join(module, ".."), filepath.Join(binDir, "tools"), "./cmd/connect")
 }
 
 // goBuild builds packages of the given module directory, and writes the binaries to binDir.
@@ -162,7 +176,7 @@ func goBuild(ctx context.Context, module, binDir string, packages ...string) err
 	}
 	// With -trimpath, copies of a package in different directories share the build cache.
 	args := []string{"build", "-C", module, "-trimpath", "-o", binDir + "/"}
-	if module != workingTree {
+	if filepath.IsAbs(module) { // an exported commit
 		args = append(args, "-mod=mod") // Another commit may have dependencies that the copied go.mod lacks.
 	}
 	command := exec.CommandContext(ctx, "go", append(args, packages...)...)

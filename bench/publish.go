@@ -72,6 +72,9 @@ func (o *options) publish(results map[*study]*report.Report) error {
 	}
 
 	for s, r := range results {
+		if s.details != nil {
+			fmt.Printf("All results of %s:\n\n%s\n", studyFlag(s.name), s.details(r))
+		}
 		if o.out == "" || s.draw == nil {
 			continue
 		}
@@ -115,7 +118,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": "",
-		"snapshots": "", "growth": ""}
+		"snapshots": "", "growth": "", "interfaces": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

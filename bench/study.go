@@ -23,6 +23,8 @@ type study struct {
 	concurrency int
 	// render returns the Markdown sections. charts is the chart directory, relative to the page.
 	render func(r *report.Report, charts string) report.Sections
+	// details, if set, returns the results that the documentation omits too. They are only printed.
+	details func(r *report.Report) string
 	// draw, if set, writes the charts into directory.
 	draw func(r *report.Report, directory string) error
 }
@@ -36,6 +38,7 @@ func publishedSizes() stateSizes { return stateSizes{small: 1, large: 5} }
 // allStudies lists the most important studies first, in case the run is interrupted.
 func allStudies(chosen []system, sizes stateSizes, baseline string, keys []int) []*study {
 	return []*study{comparison(chosen), groups(), failover(chosen), faults(chosen), delays(chosen), shards(), overload(), recovery(), watches(),
+		interfaces(chosen, keys, baseline),
 		growth(chosen, keys, baseline), snapshots(sizes.small, baseline), storage(sizes.large), disk(chosen, sizes.small, baseline)}
 }
 
@@ -72,7 +75,9 @@ func comparison(chosen []system) *study {
 		return r.WriteCharts(directory, serverKind, []string{write64, read64})
 	}}
 	for _, system := range chosen {
-		s.jobs = append(s.jobs, job{system: system, rows: rows()})
+		if system.binary != interfacesBinary {
+			s.jobs = append(s.jobs, job{system: system, rows: rows()})
+		}
 	}
 	return s
 }

@@ -42,6 +42,8 @@ func systems() []system {
 		{System: report.System{Name: "etcd", Title: "etcd", Kind: serverKind}, binary: "etcd"},
 		{System: report.System{Name: "redis", Title: "Redis, not replicated", Kind: serverKind}, binary: "redis",
 			requires: "redis-server"},
+		{System: report.System{Name: "bare", Title: "`net/http`, not replicated", Kind: serverKind}, binary: interfacesBinary},
+		{System: report.System{Name: "nats", Title: "NATS", Kind: serverKind}, binary: interfacesBinary, requires: "nats-server"},
 	}
 }
 

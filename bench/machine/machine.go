@@ -2,9 +2,11 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -22,7 +24,7 @@ type Info struct {
 	// Load is the one-minute load average before the first run.
 	Load     string            `json:"load"`
 	Sync     Sync              `json:"sync"`
-	Versions map[string]string `json:"versions"` // keyed by module path, or "redis"
+	Versions map[string]string `json:"versions"` // keyed by module path, "redis", or the name of a program
 }
 
 // IsBusy reports whether background load is high enough to distort the results.
@@ -59,10 +61,15 @@ func Inspect(ctx context.Context, directory string) (*Info, error) {
 			info.Versions["redis"] = version
 		}
 	}
+	for _, program := range []string{"etcd", "nats-server"} {
+		info.Versions[program] = cmp.Or(versionPattern.FindString(run(ctx, program, "--version")), unknown)
+	}
 	return info, nil
 }
 
 const unknown = "unknown"
+
+var versionPattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
 
 // run returns a command's output, or "unknown" if it fails.
 func run(ctx context.Context, name string, args ...string) string {
