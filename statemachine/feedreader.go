@@ -51,8 +51,8 @@ type feedSource[S any] struct {
 func (s feedSource[S]) EventType() *value.Type   { return s.eventType }
 func (s feedSource[S]) feed(state any) feedField { return s.field(state.(S)) }
 
-// Authorize sets a function that rejects a consumer by returning an error. It runs before each page, and for a waiting consumer
-// whenever the state that it accessed changes. It follows the rules of a [Read], and must not depend on args.After.
+// Authorize sets a function that rejects a consumer by returning an error. It runs before events are delivered, and for a waiting
+// consumer whenever the state that it accessed changes. It follows the rules of a [Read], and must not depend on args.After.
 // Authorize returns r.
 func (r *FeedReader[S, E]) Authorize(check func(state S, args FeedArgs) error) *FeedReader[S, E] {
 	r.authorize = check
