@@ -27,7 +27,7 @@ func TestMemoryLimitBoundsConcurrentSnapshots(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w := &snapshotWriter{Writer: file, memory: monitor}
+			w := &snapshotWriter{Writer: file, memory: monitor, done: monitor.OpenSnapshot()}
 			if isBackground {
 				w.SyncIncrementally()
 			}

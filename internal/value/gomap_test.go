@@ -8,10 +8,12 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
@@ -198,5 +200,59 @@ func checkRoundTrip(t *testing.T, state any) {
 		t.Errorf("%T: %v", state, err)
 	} else if !reflect.DeepEqual(back.Interface(), state) {
 		t.Errorf("%T: %.200s, want %.200s", state, fmt.Sprintf("%#v", back), fmt.Sprintf("%#v", state))
+	}
+}
+
+// Just above 7/8 of a power of two, a map that has grown has split only some of its tables.
+func TestRestoredMapIsNoLargerThanAGrownOne(t *testing.T) {
+	type accounts = map[int][16]int64
+	heapBytes := func() int64 {
+		runtime.GC()
+		runtime.GC() // empties the pools
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+
+	start, grown := heapBytes(), accounts{}
+	for i := range 7<<13 + 10 {
+		grown[i] = [16]int64{}
+	}
+	grownBytes := heapBytes() - start
+	encoded := write(t, grown)
+
+	var restored accounts
+	start = heapBytes()
+	if err := typeOf(t, grown).Read(bytes.NewReader(encoded), reflect.ValueOf(&restored).Elem()); err != nil {
+		t.Fatal(err)
+	}
+	// With 64 tables, the number that have split varies by 4. A map with all of them split is a third larger.
+	if got := heapBytes() - start; got > grownBytes*5/4 || len(restored) != len(grown) {
+		t.Errorf("%d restored entries take %d bytes, and %d grown ones %d", len(restored), got, len(grown), grownBytes)
+	}
+	runtime.KeepAlive(encoded)
+	runtime.KeepAlive(restored)
+	runtime.KeepAlive(grown)
+}
+
+func TestSortBuffersAreCountedAndShrinkIfMemoryIsShort(t *testing.T) {
+	state := map[int]int{}
+	for i := range 50_000 {
+		state[i] = i
+	}
+	want := write(t, state)
+	buffersWith := func(limit int64) int64 {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
+		var w peakWriter
+		var got bytes.Buffer
+		err := typeOf(t, state).Write(io.MultiWriter(&w, &got), variableOf(state))
+		if err != nil || !bytes.Equal(got.Bytes(), want) || memory.SnapshotBuffers.Load() != 0 {
+			t.Fatalf("with a limit of %d: the output differs, or buffers are still counted; error %v", limit, err)
+		}
+		return w.peak
+	}
+
+	if ample, short := buffersWith(1<<40), buffersWith(100<<10); short == 0 || short > ample/2 {
+		t.Errorf("the buffers take %d bytes if memory is short, and %d otherwise", short, ample)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -441,11 +442,11 @@ func TestCopiedMapThatAnElementShares(t *testing.T) {
 	}
 }
 
-// peakWriter records the highest result of SharingBytes.
+// peakWriter records the highest value of memory.SnapshotBuffers.
 type peakWriter struct{ peak int64 }
 
 func (w *peakWriter) Write(p []byte) (int, error) {
-	w.peak = max(w.peak, value.SharingBytes())
+	w.peak = max(w.peak, memory.SnapshotBuffers.Load())
 	return len(p), nil
 }
 
@@ -458,8 +459,8 @@ func TestSharingMemoryIsCounted(t *testing.T) {
 	of, v := exactType(t, &state)
 
 	var w peakWriter
-	if err := of.Write(&w, v); err != nil || w.peak < 4*count || w.peak > 17*count || value.SharingBytes() != 0 {
-		t.Errorf("counted up to %d bytes, and %d at the end (%v)", w.peak, value.SharingBytes(), err)
+	if err := of.Write(&w, v); err != nil || w.peak < 4*count || w.peak > 17*count || memory.SnapshotBuffers.Load() != 0 {
+		t.Errorf("counted up to %d bytes, and %d at the end (%v)", w.peak, memory.SnapshotBuffers.Load(), err)
 	}
 }
 

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/system/memory"
 )
 
 // An exact state preserves which pointers and Go maps are shared. Every occurrence is encoded in
@@ -35,7 +36,7 @@ type sharing struct {
 	// those labels.
 	labels     map[uintptr]int
 	usesLabels bool
-	counted    int64 // the contribution to sharingBytes
+	counted    int64 // the contribution to memory.SnapshotBuffers
 	prefetched byte  // see visitVariable
 }
 
@@ -88,13 +89,6 @@ const (
 	// rangeBytes is the size of an element of tracker.long.
 	rangeBytes = 16
 )
-
-// sharingBytes is the result of SharingBytes.
-var sharingBytes atomic.Int64
-
-// SharingBytes returns the memory with which the running snapshots of this process find shared
-// references.
-func SharingBytes() int64 { return sharingBytes.Load() }
 
 // newSharing returns the sharing for the state at root, or nil unless the type is exact.
 func (t *Type) newSharing(root unsafe.Pointer) *sharing {
@@ -281,7 +275,7 @@ func lossError(field, problem string) error {
 		"on the difference", field, problem)
 }
 
-// count updates sharingBytes. s may be nil.
+// count updates memory.SnapshotBuffers. s may be nil.
 func (s *sharing) count() {
 	if s == nil {
 		return
@@ -295,7 +289,7 @@ func (s *sharing) count() {
 		bytes += int64(chunks)*int64(unsafe.Sizeof(chunk{})) + int64(len(t.offsets))*offsetBytes
 		bytes += int64(t.recent.count)*int64(unsafe.Sizeof(occurrence{})) + int64(t.long.count)*rangeBytes
 	}
-	sharingBytes.Add(bytes - s.counted)
+	memory.SnapshotBuffers.Add(bytes - s.counted)
 	s.counted = bytes
 }
 

@@ -27,6 +27,9 @@ func TestFullMemberIsStoppedOnlyIfEveryQuorumRemains(t *testing.T) {
 		"another one is nearly full": {func(a []overview.Response) {
 			a[1].Status.Memory = admin.Memory{LiveBytes: 690, LimitBytes: 1000}
 		}, false},
+		"its heap has gaps, like the others": {func(a []overview.Response) {
+			a[2].Status.Memory.LiveBytes, a[2].Status.Memory.LimitBytes = 400, 1000
+		}, false},
 		"another one is down":       {func(a []overview.Response) { setDown(a, 2) }, false},
 		"the quorum is lost":        {func(a []overview.Response) { setDown(a, 1, 2) }, false},
 		"a joint configuration":     {func(a []overview.Response) { a[2].Status.Groups[0].Membership.Joint = true }, false},

@@ -13,7 +13,7 @@ type fakeHeap struct {
 	pressure memory.Pressure
 	// lacksMemory rejects new copies, and mustDrop ends those that are being written.
 	lacksMemory, mustDrop bool
-	// held counts the open reservations for copies, and paced the calls of PaceReplay.
+	// held counts the open reservations for copies, and paced the calls of Pace.
 	held, paced int
 }
 
@@ -21,7 +21,7 @@ func (h *fakeHeap) Pressure() memory.Pressure { return h.pressure }
 func (h *fakeHeap) Reserve(_, _ int64) bool   { return true }
 func (h *fakeHeap) Unreserve(int64)           {}
 func (h *fakeHeap) MustDropCopies() bool      { return h.mustDrop }
-func (h *fakeHeap) PaceReplay()               { h.paced++ }
+func (h *fakeHeap) Pace()                     { h.paced++ }
 
 func (h *fakeHeap) ReserveCopy(int64) (release func()) {
 	if h.lacksMemory {
@@ -56,15 +56,15 @@ func TestPressureSharesAByteWithTheDiskLevel(t *testing.T) {
 	}
 }
 
-// Clients wait for new entries, and a collection of a large heap takes seconds.
-func TestOnlyReplayIsPaced(t *testing.T) {
-	const replayed = 3
+// A follower that catches up applies new entries as fast as a replay does.
+func TestEveryEntryIsPaced(t *testing.T) {
+	const replayed, entries = 3, 5
 	c, heap := newTestMember(t), new(fakeHeap)
 	c.Node.Memory.Heap = heap
 	c.Startup.commitAtStart.Store(c.Applier.Applied() + replayed)
 
-	c.apply(replayed + 2)
-	if heap.paced != replayed {
-		t.Errorf("%d entries were paced, want the %d that were committed at the start", heap.paced, replayed)
+	c.apply(entries)
+	if heap.paced != entries {
+		t.Errorf("%d entries were paced, want %d", heap.paced, entries)
 	}
 }

@@ -19,12 +19,6 @@ func (p Pressure) String() string {
 	return [...]string{"none", "writes rejected", "timers suspended", "timers suspended and effects paused"}[p]
 }
 
-// Cluster is a node's view of all members. Every replica applies every command, so the leader must act on the pressure of each.
-type Cluster interface {
-	// Pressure returns the highest pressure of a live member, including this node.
-	Pressure() Pressure
-}
-
 // escalation derives the pressure from the live heap of a node that is over its threshold. Each level starts one step above the heap
 // at which the previous level started. Fixed thresholds would let one burst skip to EffectsPaused, where nothing drains.
 //

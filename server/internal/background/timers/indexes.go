@@ -13,7 +13,7 @@ import (
 // suspend the timers that free memory nor use the disk's reserve for deletes.
 func (c *Clock) lacksSpace(group uint64) bool {
 	g := c.backend.EarlyNode().Group(group)
-	return g != nil && (c.backend.Heap.Cluster.Pressure() >= memory.WritesRejected || private.Of(g).IsDiskReserved())
+	return g != nil && (c.backend.Heap.ClusterPressure() >= memory.WritesRejected || private.Of(g).IsDiskReserved())
 }
 
 // DelaysActivation is for rollout.Link. Duplicates cause no delay, because resolving them may need the next version. For the same

@@ -1,0 +1,260 @@
+package memory
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const percent = 100 << 20 // of the limit in these tests
+
+// fakeHeap is a heap whose sizes are in percent of the limit. A forced collection frees its garbage.
+type fakeHeap struct {
+	live, garbage, gaps int64
+	// meanwhile is the garbage that is allocated during each collection.
+	meanwhile, allocated int64
+	collections          uint32
+}
+
+func forcedCollections() uint32 {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.NumForcedGC
+}
+
+func (f *fakeHeap) read() heap {
+	if now := forcedCollections(); now != f.collections {
+		f.garbage, f.allocated, f.collections = f.meanwhile, f.allocated+f.meanwhile, now
+	}
+	total := f.live + f.garbage
+	return heap{live: (f.live + f.meanwhile) * percent, total: total * percent, footprint: (total + f.gaps) * percent,
+		allocated: f.allocated * percent, gcPercent: 100}
+}
+
+func newMonitor() (*Monitor, *fakeHeap) {
+	m, f := NewMonitor(100*percent, slog.New(slog.DiscardHandler)), &fakeHeap{collections: forcedCollections()}
+	m.read = f.read
+	return m, f
+}
+
+func TestShortage(t *testing.T) {
+	type step struct {
+		name                 string
+		live, gaps, buffers  int64
+		hasSnapshot, release bool
+		want                 Pressure
+	}
+	for name, steps := range map[string][]step{
+		"state": {
+			{name: "nearly full", live: 69},
+			{name: "growth", live: 71, want: WritesRejected},
+			{name: "too little is freed", live: 67, want: WritesRejected},
+			{name: "enough is freed", live: 64},
+			{name: "growth again", live: 72, want: WritesRejected},
+			{name: "Release raises the threshold", release: true, live: 79},
+			{name: "the raised threshold is exceeded", live: 81, want: WritesRejected},
+			{name: "a second Release has no effect", release: true, live: 81, want: WritesRejected},
+			{name: "memory is freed after Release", live: 60},
+			{name: "Release does nothing unless the node is full", release: true, live: 68},
+			{name: "the normal threshold applies again", live: 71, want: WritesRejected},
+		},
+		"snapshots": {
+			{name: "buffers are no state", live: 87, buffers: 20, hasSnapshot: true},
+			{name: "the state cannot grow meanwhile", live: 82, buffers: 10, hasSnapshot: true, want: WritesRejected},
+			{name: "the snapshot held replaced values", live: 67},
+			{name: "a confirmed shortage", live: 71, want: WritesRejected},
+			{name: "the collection has freed the buffers", live: 71, buffers: 10, hasSnapshot: true, want: WritesRejected},
+			{name: "data is deleted during a snapshot", live: 64, hasSnapshot: true},
+		},
+		"gaps": {
+			{name: "two thirds are deleted", live: 25, gaps: 50},
+			{name: "garbage has left gaps until apply waited", live: 50, gaps: 39},
+			{name: "larger values", live: 41, gaps: 50, want: WritesRejected},
+			{name: "Release frees nothing", release: true, live: 41, gaps: 50, want: WritesRejected},
+			{name: "too little is freed", live: 30, gaps: 59, want: WritesRejected},
+			{name: "whole pages are freed", live: 30, gaps: 50},
+		},
+		"escalation": {
+			{name: "a burst of writes skips no level", live: 82, want: WritesRejected},
+			{name: "little growth", live: 86, want: WritesRejected},
+			{name: "a burst of timers skips no level", live: 93, want: TimersSuspended},
+			{name: "no growth", live: 93, want: TimersSuspended},
+			{name: "effect results grow the state", live: 99, want: EffectsPaused},
+			{name: "data is deleted", live: 90, want: TimersSuspended},
+			{name: "the operator resumes timers", release: true, live: 90, want: WritesRejected},
+			{name: "timers grow the state", live: 96, want: TimersSuspended},
+			{name: "too little is freed", live: 94, want: TimersSuspended},
+			{name: "the outboxes drain", live: 70, want: WritesRejected},
+			{name: "the outboxes are empty", live: 60},
+			{name: "full again", live: 71, want: WritesRejected},
+			{name: "the earlier levels are forgotten", live: 77, want: TimersSuspended},
+		},
+	} {
+		m, f := newMonitor()
+		for _, s := range steps {
+			f.live, f.gaps = s.live, s.gaps
+			SnapshotBuffers.Add(s.buffers * percent)
+			done := m.OpenSnapshot()
+			if !s.hasSnapshot {
+				done()
+			}
+			if s.release {
+				m.Release()
+			} else {
+				m.measure()
+			}
+			done()
+			SnapshotBuffers.Add(-s.buffers * percent)
+
+			if got := m.Pressure(); got != s.want {
+				t.Errorf("%s: %s: got %v, want %v", name, s.name, got, s.want)
+			}
+			wantsRestart := name == "gaps" && m.Full()
+			if cause := m.MeasureCause(); strings.Contains(cause, "rolling restart") != wantsRestart {
+				t.Errorf("%s: %s: unexpected cause %q", name, s.name, cause)
+			}
+		}
+	}
+}
+
+func TestGarbageOfACollectionIsNoState(t *testing.T) {
+	m, f := newMonitor()
+	f.live, f.meanwhile = 58, 25
+	if m.measure(); m.Full() {
+		t.Error("Full() = true with a state of 58 %")
+	}
+}
+
+func TestSample(t *testing.T) {
+	for name, test := range map[string]struct {
+		live, garbage, gaps  int64
+		isDue, waits, isFull bool
+	}{
+		"low usage":                       {live: 30, garbage: 30},
+		"garbage":                         {live: 30, garbage: 45, isDue: true},
+		"little garbage":                  {live: 69, garbage: 3},
+		"garbage and gaps":                {live: 30, garbage: 10, gaps: 45, isDue: true},
+		"the collector is behind":         {live: 30, garbage: 55, gaps: 5, isDue: true, waits: true},
+		"gaps nearly reach the limit":     {live: 30, garbage: 3, gaps: 58, waits: true},
+		"little was allocated since":      {live: 30, garbage: 1, gaps: 58},
+		"a burst":                         {live: 30, garbage: 65, isDue: true, waits: true, isFull: true},
+		"no collection reaches the limit": {live: 92, garbage: 20, isDue: true, isFull: true},
+	} {
+		m, f := newMonitor()
+		f.live, f.gaps = test.live, test.gaps
+		m.measure()
+		f.garbage = test.garbage
+		m.sampleLocked()
+		if isDue := len(m.due) > 0; isDue != test.isDue || m.Full() != test.isFull {
+			t.Errorf("%s: a measurement is due: %t, Full() = %t", name, isDue, m.Full())
+		}
+
+		before := forcedCollections()
+		m.Pace()
+		m.Pace()
+		if got := forcedCollections() - before; got > 1 || (got == 1) != test.waits {
+			t.Errorf("%s: two entries waited for %d collections", name, got)
+		}
+	}
+}
+
+func TestReservations(t *testing.T) {
+	m, f := newMonitor()
+	f.live = 30
+	m.measure()
+	for _, step := range []struct {
+		name                           string
+		garbage, gaps, finished, bytes int64
+		want                           bool
+	}{
+		{"a reservation within the limit", 0, 0, 0, 30, true},
+		{"the reservation that crosses the limit", 0, 0, 0, 100, true},
+		{"a reservation beyond the limit", 0, 0, 0, 1, false},
+		{"a large reservation while a GC is needed", 45, 0, 130, 10, false},
+		{"a small reservation while a GC is needed", 45, 0, 0, 1, true},
+		{"gaps alone delay nothing", 0, 55, 1, 10, true},
+		{"gaps and a reservation", 0, 55, 0, 1, false},
+	} {
+		f.garbage, f.gaps = step.garbage, step.gaps
+		m.Unreserve(step.finished * percent)
+		if got := m.Reserve(step.bytes*percent, m.reserved.Load()); got != step.want {
+			t.Errorf("%s: unexpected Reserve = %v", step.name, got)
+		}
+	}
+}
+
+func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
+	const limit = 10 << 30
+	m := NewMonitor(limit, slog.New(slog.DiscardHandler))
+	if !m.Reserve(limit, 0) || !m.Reserve(1, 0) {
+		t.Error("Reserve = false for a group's first command, want true")
+	}
+	if m.Reserve(1, 1) {
+		t.Error("Reserve = true for a group's second command, want false")
+	}
+}
+
+func TestUsageAttributesTheRestToTheState(t *testing.T) {
+	m := NewMonitor(0, nil)
+	m.read = func() heap { return heap{live: 100 << 20} }
+	for keys, want := range map[int64]string{30: "is state (about 70 MiB): delete data", 60: "is idempotency_keys (about 60 MiB): run"} {
+		m.Track(IdempotencyKeys, func() int64 { return keys << 20 })
+		if got := m.MeasureCause(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
+// collection, so without a forced one, the operator would delete more than necessary.
+func TestReleasedMonitorCollectsOnlyAfterWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, f := newMonitor()
+		expectCollections := func(want uint32, after string) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			before := forcedCollections()
+			m.Run(ctx)
+			if got := forcedCollections() - before; got != want {
+				t.Errorf("the monitor forced %d collections after %s, want %d", got, after, want)
+			}
+		}
+
+		f.live = 72
+		m.measure()
+		m.Release()
+		expectCollections(0, "the snapshot")
+		m.Pace()
+		expectCollections(1, "a write")
+
+		f.live = 60
+		m.Pace()
+		expectCollections(1, "a delete")
+		m.Pace()
+		expectCollections(0, "the release has ended")
+	})
+}
+
+func TestFootprintIncludesGaps(t *testing.T) {
+	const count, size = 16 << 10, 1024
+	objects := make([]*[size]byte, count)
+	for i := range objects {
+		objects[i] = new([size]byte)
+	}
+	for i := range objects {
+		if i%4 != 0 {
+			objects[i] = nil
+		}
+	}
+
+	runtime.GC()
+	if h := readHeap(); h.footprint-h.total < count*size/2 {
+		t.Errorf("the heap is %+v after three quarters of %d bytes were freed", h, count*size)
+	}
+	runtime.KeepAlive(objects)
+}
