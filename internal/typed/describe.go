@@ -20,17 +20,17 @@ func (d *Declaration) Describe(command []byte) string {
 	if err != nil {
 		return fmt.Sprintf("%s %x", d.Name, command)
 	}
-	return d.Name + " " + string(value.AppendJSON(nil, d.args.Tree(v)))
+	return d.Name + " " + string(d.args.AppendJSON(nil, v))
 }
 
 // DescribeResponse formats an encoded response for display.
 func (d *Declaration) DescribeResponse(response []byte) string {
-	tree, failure, err := d.Tree(response)
+	text, failure, err := d.JSON(response)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%x", response)
 	case failure != nil:
 		return failure.Code + " " + failure.Text
 	}
-	return string(value.AppendJSON(nil, tree))
+	return string(text)
 }

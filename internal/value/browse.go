@@ -72,7 +72,7 @@ func (b *browser) visit(l located, resume []string, depth int) error {
 	default:
 		var encoded []byte
 		if l.subtractSize(l.v, valueBytesMax, false) >= 0 {
-			encoded = AppendJSON(nil, l.Tree(l.v))
+			encoded = l.AppendJSON(nil, l.v)
 		}
 		if encoded == nil || len(encoded) > valueBytesMax {
 			b.add(l, listing.Value{Omitted: "the value exceeds 1 MiB"})

@@ -49,7 +49,7 @@ func (t *Type) LargestItem() int { return int(t.largestItem) }
 
 // DecodingBytes estimates the peak memory needed to decode size bytes of untrusted input, in any format.
 func DecodingBytes(size, largestItem int) int64 {
-	const syntaxFactor = 32 // for the intermediate JSON tree or argument list
+	const syntaxFactor = 32 // for an argument list, or the names of a JSON object and the growth of lists
 	items := min(int64(size)*int64(largestItem), int64(budgetFor(size)))
 	return syntaxFactor*int64(size) + items
 }

@@ -18,6 +18,9 @@ func (t *Type) variable(at unsafe.Pointer) reflect.Value { return reflect.NewAt(
 
 // in returns the field's variable in an addressable struct.
 func (f *field) in(v reflect.Value) reflect.Value {
+	if !f.isStandard { // only a standard field can belong to a flattened struct
+		return v.Field(f.index)
+	}
 	return f.variable(unsafe.Add(address(v), f.offset))
 }
 

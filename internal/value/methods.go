@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"math/big"
 	"reflect"
 	"runtime"
@@ -14,20 +15,20 @@ import (
 // Direction selects the methods that encoding/json calls for a type.
 type Direction struct {
 	json, text reflect.Type // interfaces with one method
-	jsonV2     reflect.Type // the interface of encoding/json/v2; nil if that is disabled
+	jsonV2     reflect.Type // the interface of encoding/json/v2
 }
 
 // The directions of arguments and of responses.
 var (
-	Input  = Direction{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](), unmarshalerFrom}
-	Output = Direction{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](), marshalerTo}
+	Input  = Direction{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[jsonv2.UnmarshalerFrom]()}
+	Output = Direction{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[jsonv2.MarshalerTo]()}
 )
 
 // method returns the interface through which encoding/json converts t, or nil. It ignores the methods of a Sorted, which
 // convert it like a Go map. The interface of encoding/json/v2 counts as d.json.
 func (d Direction) method(t *Type) reflect.Type {
 	isNumber := t.goType == reflect.TypeFor[json.Number]() // has the same JSON with and without the methods
-	if d.jsonV2 != nil && !isNumber && reflect.PointerTo(t.goType).Implements(d.jsonV2) {
+	if !isNumber && reflect.PointerTo(t.goType).Implements(d.jsonV2) {
 		return d.json
 	}
 	for _, method := range []reflect.Type{d.json, d.text} {
@@ -118,13 +119,13 @@ func (t *Type) jsonIsText() (isText bool) {
 			if fromText.(encoding.TextUnmarshaler).UnmarshalText([]byte(sample)) != nil {
 				continue
 			}
-			_ = json.Unmarshal(appendString(nil, sample), fromJSON) // an error leaves another value
+			_ = json.Unmarshal(AppendString(nil, sample), fromJSON) // an error leaves another value
 		}
 
 		text, textErr := fromText.(encoding.TextMarshaler).MarshalText()
 		written, err := json.Marshal(fromText)
 		read, _ := json.Marshal(fromJSON)
-		isEqual := bytes.Equal(written, appendString(nil, string(text))) && bytes.Equal(read, written)
+		isEqual := bytes.Equal(written, AppendString(nil, string(text))) && bytes.Equal(read, written)
 		if !isEqual && (textErr == nil || err == nil) {
 			return false
 		}

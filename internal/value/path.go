@@ -44,9 +44,9 @@ func joinPath(path, segment string) string {
 // KeyText formats an addressable map key in the syntax of a command's argument.
 func (t *Type) KeyText(key reflect.Value) string {
 	if t.isScalar() {
-		return keyText(t.Tree(key))
+		return t.keyText(key)
 	}
-	return string(AppendJSON(nil, t.Tree(key)))
+	return string(t.AppendJSON(nil, key))
 }
 
 // parseSegment converts a segment to a key of a map, or to the int that is the position of a field or a list element.
@@ -54,7 +54,7 @@ func (t *Type) parseSegment(segment string) (reflect.Value, error) {
 	switch {
 	case t.key != nil:
 		key, mem := reflect.New(t.key.goType).Elem(), budgetFor(len(segment))
-		return key, t.key.parseArg([]byte(segment), key, "key", &mem)
+		return key, t.key.parseArg([]byte(segment), key, place{name: "key"}, &mem)
 	case t.kind == kindStruct:
 		if f := t.fieldOf(segment); f != nil {
 			return reflect.ValueOf(f.index), nil

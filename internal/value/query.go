@@ -70,7 +70,7 @@ func (f *field) queryArg(key, text string, response *Type, cursorTag string) ([]
 	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
 		return decodeCursor(key, text, cursorTag)
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
-		return appendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
+		return AppendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}
 	return []byte(text), nil
 }

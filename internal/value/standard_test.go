@@ -15,7 +15,7 @@ import (
 
 func httpJSON(t *testing.T, v reflect.Value) string {
 	t.Helper()
-	return string(value.AppendJSON(nil, httpFormOf(t, v.Type(), value.Output).Tree(v)))
+	return string(httpFormOf(t, v.Type(), value.Output).AppendJSON(nil, v))
 }
 
 func TestATaggedTimeMayHaveAnyYear(t *testing.T) {

@@ -53,7 +53,7 @@ func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
 			t.Fatal(err)
 		}
 		tree := typ.Tree(reflect.ValueOf(&v).Elem())
-		if got := value.AppendJSON(nil, tree); string(got) != string(want) {
+		if got := typ.AppendJSON(nil, reflect.ValueOf(&v).Elem()); string(got) != string(want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		if n := len(tree.([]value.Member)); n != typ.Go().NumField() {

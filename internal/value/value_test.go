@@ -277,7 +277,7 @@ func TestJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `{"seat":"1A","who":"\u003cann\u003e","for":"1m0s","count":null,"tags":["x"]}`
-	if got := string(value.AppendJSON(nil, of.Tree(v))); got != want {
+	if got := string(of.AppendJSON(nil, v)); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	r = reserve{}
@@ -387,7 +387,7 @@ func TestJSONNumberFormatting(t *testing.T) {
 		"18446744073709551615": uint64(math.MaxUint64)} {
 		v := reflect.New(reflect.TypeOf(number)).Elem()
 		v.Set(reflect.ValueOf(number))
-		if got := string(value.AppendJSON(nil, typeOf(t, number).Tree(v))); got != want {
+		if got := string(typeOf(t, number).AppendJSON(nil, v)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -441,7 +441,7 @@ func TestTypesWithMarshalers(t *testing.T) {
 		t.Errorf("got %+v, %v, want %+v", decoded, err, a)
 	}
 	want := `{"from":"127.0.0.1","total":"123456789012345678901234567890","at":"2026-01-02T01:04:05Z"}`
-	if got := string(value.AppendJSON(nil, of.Tree(reflect.ValueOf(&decoded).Elem()))); got != want {
+	if got := string(of.AppendJSON(nil, reflect.ValueOf(&decoded).Elem())); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
