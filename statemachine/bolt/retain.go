@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// BucketsWithRetain is like [Buckets], for a service whose backups can be split into shards. For each new shard, retain receives
-// a copy of the source state in one transaction. It must delete all data that belongs to keys for which owns returns false.
+// BucketsWithRetain is like [Buckets], for a service whose backups can be split into shards. Each call of retain receives
+// a copy of the source state, or of an earlier result, in one transaction. It must delete all data that belongs to keys for which owns returns false.
 func BucketsWithRetain(retain func(tx *bbolt.Tx, owns func(key string) bool) error,
 	names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 	return func(commands ...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
