@@ -61,7 +61,7 @@ func statePage(t testing.TB, m statemachine.Machine, r listing.Request) (page li
 	query, _ := json.Marshal(r)
 	response, err := m.Query(append([]byte{listing.QueryFormat}, query...))
 	if err == nil {
-		err = json.Unmarshal(response, &page)
+		err = page.Decode(response)
 	}
 	if err != nil || len(page.Items) > r.Limit {
 		t.Fatalf("got %d items for limit %d, error %v", len(page.Items), r.Limit, err)

@@ -57,6 +57,7 @@ type browser struct {
 	request listing.Request
 	root    string
 	page    listing.Page
+	scratch []byte // the last value, which the page has copied
 }
 
 // visit adds the rows of l, starting at the relative path resume.
@@ -72,7 +73,8 @@ func (b *browser) visit(l located, resume []string, depth int) error {
 	default:
 		var encoded []byte
 		if l.subtractSize(l.v, valueBytesMax, false) >= 0 {
-			encoded = l.AppendJSON(nil, l.v)
+			encoded = l.AppendJSON(b.scratch[:0], l.v)
+			b.scratch = encoded
 		}
 		if encoded == nil || len(encoded) > valueBytesMax {
 			b.add(l, listing.Value{Omitted: "the value exceeds 1 MiB"})

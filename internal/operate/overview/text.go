@@ -21,7 +21,7 @@ func IDs(list []uint64) string {
 
 // Line makes an untrusted text safe to print on one line, by escaping unprintable characters.
 func Line(text string) string {
-	if strings.IndexFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) < 0 {
+	if strings.IndexFunc(text, func(r rune) bool { return (r < ' ' || r > '~') && !strconv.IsPrint(r) }) < 0 {
 		return text
 	}
 	var b strings.Builder

@@ -33,6 +33,11 @@ func Raw(w io.Writer) io.Writer {
 
 func appendEscaped(dst, text []byte) []byte {
 	for len(text) > 0 {
+		if c := text[0]; ' ' <= c && c <= '~' { // the usual case needs no tables
+			dst, text = append(dst, c), text[1:]
+			continue
+		}
+
 		r, size := utf8.DecodeRune(text)
 		isInvalid := r == utf8.RuneError && size == 1
 		switch {

@@ -66,7 +66,7 @@ func (a *Port) serveList(w http.ResponseWriter, r *http.Request, req admin.ListR
 		groups = []uint64{req.Group}
 	}
 
-	list := admin.List[json.RawMessage]{Items: []json.RawMessage{}, Unavailable: map[uint64]string{}}
+	list := admin.List[json.RawMessage]{Unavailable: map[uint64]string{}}
 	started, size := time.Now(), 0
 	skipped, _ := slices.BinarySearch(groups, first)
 	for _, group := range groups[skipped:] {
@@ -91,7 +91,26 @@ func (a *Port) serveList(w http.ResponseWriter, r *http.Request, req admin.ListR
 			break
 		}
 	}
-	return writeJSON(w, list)
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(append(encodeList(list, size), '\n')) // the caller may be gone
+	return nil
+}
+
+// encodeList is like json.Marshal, but does not scan the items again. size is their total size.
+func encodeList(list admin.List[json.RawMessage], size int) []byte {
+	const start = `{"items":[`
+	items := list.Items
+	list.Items = []json.RawMessage{}
+	rest, _ := json.Marshal(list) // cannot fail
+
+	body := append(make([]byte, 0, len(rest)+size+len(items)+1), start...)
+	for i, item := range items {
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(body, item...)
+	}
+	return append(body, rest[len(start):]...)
 }
 
 // serviceGroups returns the groups that hold the service's data, in ascending order. It needs no quorum.
@@ -112,7 +131,7 @@ func (a *Port) readPage(ctx context.Context, req listing.Request) (page listing.
 	encoded, _ := json.Marshal(req) // cannot fail
 	result, err := g.Read(ctx, append([]byte{listing.QueryFormat}, encoded...), node.Linearizable)
 	if err == nil {
-		err = json.Unmarshal(result.Answer, &page)
+		err = page.Decode(result.Answer)
 	}
 	if page.Invalid != "" {
 		err = invalid("%s", page.Invalid)
