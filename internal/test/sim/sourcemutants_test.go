@@ -239,7 +239,8 @@ var sourceMutants = []sourceMutant{
 		under(faultMove, faultKill).with(cluster(3, 0, 1), fastDisks, smallSnapshots, slowSnapshots(1000),
 			load(4, 0, 100), pace(3000, 500))},
 	{"snapshot names members that its state does not have yet", []mutanttest.Edit{
-		{"internal/raft/drive/snapshotjob.go", "ConfState: at.Members, Time", "ConfState: a.group.conf.Load(), Time"}},
+		{"internal/raft/drive/snapshottake.go", "	job.writeIfLive()\n",
+			"	job.manifest.ConfState = g.conf.Load()\n	job.writeIfLive()\n"}},
 		under(faultJoint, faultChange, faultKill).with(cluster(3, 4, 1), smallSnapshots, load(4, 0, 20), pace(500, 300))},
 	{"heartbeat commit index accepted for any log", []mutanttest.Edit{
 		{"internal/raft/replica/heartbeat.go", "m.GetCommit() <= r.commit || m.GetTerm() == r.terms.last() {", "m != nil {"}},
