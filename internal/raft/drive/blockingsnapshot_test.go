@@ -212,6 +212,22 @@ func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	}
 }
 
+// A leader defers a periodic snapshot, and may quiesce meanwhile.
+func TestRequestForADeferredSnapshotWakesTheGroup(t *testing.T) {
+	c := newTestMember(t)
+	c.lead()
+	c.onDemand(snapshotDemand{isDue: true})
+	c.inbox.Take()
+	if c.hasSnapshotWork() {
+		t.Fatal("setup: the leader cannot quiesce")
+	}
+
+	c.onDemand(snapshotDemand{isDue: true, isRequested: true})
+	if in := c.inbox.Take(); len(in.quiesceRequests) == 0 {
+		t.Error("a quiesced leader would never take the snapshot")
+	}
+}
+
 // persist writes the queued appends to the WAL.
 func (c *testMember) persist() {
 	c.t.Helper()
