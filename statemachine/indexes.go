@@ -41,8 +41,9 @@ type boundIndex struct {
 	of *tableIndexes
 	// isOutdated is set from a failed verifySamples until the entries are removed. It is not replicated.
 	isOutdated bool
-	// loops has a key of type *indexLoop for each running loop. Reads may be concurrent.
-	loops sync.Map
+	// loops holds the running loops. Reads may start them concurrently, so changes need loopsMu.
+	loops   []*indexLoop
+	loopsMu sync.Mutex
 }
 
 // storedIndex is the part of Indexes that has one name. The index may no longer be declared.
@@ -136,8 +137,8 @@ func (x *boundIndex) move(primary primaryKey, from, to string) {
 	if from == to {
 		return
 	}
-	for loop := range x.loops.Range {
-		loop.(*indexLoop).beforeMove(primary.text, from+" "+primary.part)
+	for _, loop := range x.loops {
+		loop.beforeMove(primary.text, from+" "+primary.part)
 	}
 
 	entries := x.set.entries
@@ -198,8 +199,8 @@ func (x *boundIndex) scan(r indexRange, key any, visit func(position string) boo
 
 	loop := new(indexLoop)
 	if r.isLoop && x.set.commands.format >= typed.CollectionsFormat {
-		x.loops.Store(loop, nil)
-		defer x.loops.Delete(loop)
+		x.setRunning(loop, true)
+		defer x.setRunning(loop, false)
 	}
 
 	walk(x.set.entries, keys, func(entry, text string) bool {

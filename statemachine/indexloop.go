@@ -1,6 +1,9 @@
 package statemachine
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // indexLoop lets a loop over an index skip the rows that it has visited, if its body moves them
 // ahead. It stores only the rows that move, so a loop that only reads needs no memory.
@@ -12,6 +15,17 @@ type indexLoop struct {
 	first, last string
 	// moved reports whether a row has been visited, by the text of its table key.
 	moved map[string]bool
+}
+
+// setRunning adds a loop to x.loops, or removes it.
+func (x *boundIndex) setRunning(loop *indexLoop, isRunning bool) {
+	x.loopsMu.Lock()
+	defer x.loopsMu.Unlock()
+	if isRunning {
+		x.loops = append(x.loops, loop)
+	} else {
+		x.loops = slices.DeleteFunc(x.loops, func(l *indexLoop) bool { return l == loop })
+	}
 }
 
 // advance records that the loop has reached a row, and reports whether it must be visited.
