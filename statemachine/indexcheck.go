@@ -3,6 +3,7 @@ package statemachine
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 )
 
@@ -10,6 +11,22 @@ import (
 
 // sampleRows is the number of rows that matchesSample compares at each end of a table and of its index.
 const sampleRows = 64
+
+// checkPartTypes returns an error if the key function passes an unsupported type to NewKey for a
+// zero row. A correct function need not accept that row, so other panics are ignored.
+func (x *boundIndex) checkPartTypes() (err error) {
+	defer func() {
+		cause, _ := recover().(keyPartError)
+		err = cause.error
+	}()
+
+	_, _, row := x.of.rows.newEntry()
+	if row.Kind() == reflect.Pointer {
+		row.Set(reflect.New(row.Type().Elem()))
+	}
+	x.index.keyOf(row.Addr().Interface())
+	return nil
+}
 
 // verifySamples sets isOutdated for the indexes of a state that was just loaded.
 func (s *indexSet) verifySamples() {

@@ -370,6 +370,23 @@ func TestMovedMapLosesItsCursorTag(t *testing.T) {
 	})
 }
 
+func TestIndexWithAnUnsupportedPartFailsAtStartup(t *testing.T) {
+	type row struct{ Tags []string }
+	type state = scanState[*row]
+	start := func(key func(*row) sm.Key) error {
+		_, err := sm.NewMachine(func() *state { return new(state) }, sm.Index("tags", (*state).table, key))
+		return err
+	}
+
+	err := start(func(r *row) sm.Key { return sm.NewKey(r.Tags) })
+	if err == nil || !strings.Contains(err.Error(), "index tags: statemachine: NewKey: unsupported part of type []string") {
+		t.Errorf("got %v, want an unsupported part", err)
+	}
+	if err := start(func(r *row) sm.Key { return sm.NewKey(r.Tags[0]) }); err != nil {
+		t.Errorf("a function that panics only for the zero row: %v", err)
+	}
+}
+
 type ownValidation struct{ sm.Paging }
 
 func (ownValidation) Validate() error { return nil }
