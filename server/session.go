@@ -16,9 +16,11 @@ import (
 // session is evicted between two attempts. Concurrent writes may be applied in any order.
 //
 // The server has one session per shard. It opens the session on first use, and replaces it when it has expired.
-func (s *Server) Session() statemachine.Caller { return sessionCaller{s} }
+func (s *Server) Session() statemachine.Streamer {
+	return sessionCaller{groupCaller{s, backend.FirstGroup}}
+}
 
-type sessionCaller struct{ server *Server }
+type sessionCaller struct{ groupCaller }
 
 func (c sessionCaller) Call(ctx context.Context, r statemachine.Request) ([]byte, error) {
 	return c.server.call(ctx, backend.FirstGroup, r, &c.server.sessions)

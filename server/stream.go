@@ -54,12 +54,12 @@ type localStream struct {
 // run returns the error that ends the stream, or nil if the loop was left.
 func (l *localStream) run(ctx context.Context, request statemachine.Request) error {
 	b := l.server.backend
-	if !request.IsRead {
-		return asRejection(errors.New("ERR only a read can be watched"))
-	}
 	read, err := l.server.admit(l.id, request)
 	if err != nil {
 		return err
+	}
+	if !request.IsRead && !read.Spec.Declaration.Waits() {
+		return asRejection(errors.New("ERR only a read can be watched, or a write that is declared with Waits"))
 	}
 	outbox := b.Watches.NewStream()
 	defer outbox.Close()

@@ -37,18 +37,19 @@ const (
 	waitPattern = `^(([1-5]?[0-9]{1,2}|600)s?|([0-9]|10)m|[0-9]{1,5}ms)$`
 )
 
-// watchOptions holds the parsed watch headers. A plain request, which is not a watch, sets none of isStream, after and isFeedPoll.
+// watchOptions holds the parsed watch headers. A plain request, which is not a watch, sets none of isStream, after, isAwait and isFeedPoll.
 type watchOptions struct {
 	isStream bool
 	after    responseID    // the last response that the client received
 	wait     time.Duration // the long-poll timeout
 
+	isAwait    bool   // the request is a write that waits
 	isFeedPoll bool   // the request is a long poll of a feed
 	lastEvent  string // the cursor at which the event stream of a feed resumes
 }
 
 func (opts watchOptions) isPlain() bool {
-	return !opts.isStream && !opts.isFeedPoll && opts.after == responseID{}
+	return !opts.isStream && !opts.isAwait && !opts.isFeedPoll && opts.after == responseID{}
 }
 
 // parseWatchOptions treats an empty header as absent, so that a client's polling loop can start without an ID.
@@ -56,17 +57,19 @@ func parseWatchOptions(h http.Header, spec *commands.Spec) (opts watchOptions, e
 	valueOf := func(name string) string { return strings.Join(h[name], ", ") } // a repeated header is then malformed
 	from, after, wait := afterHeader, valueOf(afterHeader), valueOf(waitHeader)
 	opts.isStream = spec.Kind == commands.Read && prefersStream(valueOf("Accept")) // writes ignore Accept and always return JSON
+	isAwait := spec.Declaration.Waits() && after == ""
 	switch {
 	case !opts.isStream && after == "" && wait == "":
 		return opts, nil
-	case spec.Kind != commands.Read:
-		return opts, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
-			spec.Name, afterHeader, waitHeader)
+	case spec.Kind != commands.Read && !isAwait:
+		return opts, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s, and %s unless the write "+
+			"is declared with Waits; not applied", spec.Name, afterHeader, waitHeader)
 	}
 	var ok bool
 	if opts.wait, ok = parseWait(wait); !ok {
 		return opts, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
 	}
+	opts.isAwait = isAwait && opts.wait > 0
 	if spec.Declaration.IsFeed() {
 		if after != "" {
 			return opts, fmt.Errorf("'%s' is a feed: omit %s, and pass the cursor in the argument after", spec.Name, afterHeader)

@@ -112,6 +112,10 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	default:
 		parameters = append(parameters, header("Idempotency-Key", "A repeated write with this key returns the first response.",
 			stringMatching(keyPattern)))
+		if d.Waits() {
+			parameters = append(parameters, header(waitHeader, "How long to wait before failing with "+d.Wait.Failure.Code+
+				", such as 45s. The maximum is 10m.", stringMatching(waitPattern)))
+		}
 		failure["headers"] = object{temporaryHeader: object{"schema": object{"type": "string"},
 			"description": "Set to true if the error describes only this attempt, because a key does not store it."}}
 	}

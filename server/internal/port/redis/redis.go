@@ -45,6 +45,7 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protoc
 	timeout := b.ShortTimeout // an upper bound, because client libraries time out soon after
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
+	builtins.addAwait(b.Commands)
 	if layout != nil {
 		builtins.addPartDB()
 	}

@@ -33,23 +33,27 @@ type blockedCommand struct {
 	listener      *listener    // continues to deliver messages
 	listing       *clientEntry // receives CLIENT UNBLOCK
 	spec          *commands.Spec
+	group         *node.Group
+	roles         auth.RoleSnapshot
 	memoryTimeout <-chan time.Time // nil unless the input holds shared memory
+	turns         <-chan struct{}  // nil except in AWAIT
 }
 
-// handleBlocking runs a blocking command and appends its reply.
-func (c *connection) handleBlocking(spec *commands.Spec, command []byte) {
+// handleBlocking runs a blocking command with run, and appends its reply.
+func (c *connection) handleBlocking(r backend.Request, run func(*blockedCommand, context.Context, []byte) ([]byte, error)) {
 	c.pipeline.awaitReplies()
 	c.publishInfo()
 	if c.flush() != nil {
 		c.closing = true
 		return
 	}
-	b := blockedCommand{link: c.link, listener: &c.listener, listing: &c.listing, spec: spec}
+	b := blockedCommand{link: c.link, listener: &c.listener, listing: &c.listing, spec: r.Spec, group: r.Group}
+	b.roles.Record(r.Spec.Declaration, &c.client.grant)
 	if !c.in.Shrink() { // the command or the input after it holds memory that other clients need
 		b.memoryTimeout = time.After(c.backend.Config.Limits.RequestTimeout)
 	}
 	connCtx, stop := c.detectDisconnect()
-	reply, err := b.retryWhileBlocked(connCtx, command)
+	reply, err := run(&b, connCtx, r.Command)
 	c.clients.markUnblocked(&c.listing)
 	stop()
 	if err == errDisconnected { // libraries cancel by half-closing, and would report a reply as a failure
@@ -67,7 +71,7 @@ func (c *connection) handleBlocking(spec *commands.Spec, command []byte) {
 
 // retryWhileBlocked retries a command until it completes, times out or is interrupted. The error is in RESP form.
 func (b *blockedCommand) retryWhileBlocked(connCtx context.Context, command []byte) ([]byte, error) {
-	arrived, waiter := time.Now(), b.waiters.NewWaiter(b.client.group, command, b.spec.Kind)
+	arrived, waiter := time.Now(), b.waiters.NewWaiter(b.group, command, b.spec.Kind)
 	defer waiter.Leave()
 	var deadline time.Time // zero if there is no timeout
 	for isFirst := true; ; isFirst = false {
@@ -105,7 +109,7 @@ func (b *blockedCommand) attempt(connCtx context.Context, command []byte) (node.
 	ctx, cancel := context.WithTimeout(connCtx, timeout)
 	defer cancel()
 	b.listener.expect(command, b.spec.Kind)
-	result, err := b.backend.Execute(ctx, backend.NewRequest(b.client.group, command, b.spec))
+	result, err := b.backend.Execute(ctx, backend.NewRequest(b.group, command, b.spec))
 	b.listener.trackResult(command, b.spec.Kind, result, err)
 	b.listener.settle(ctx)
 	if b.isLate = err != nil && ctx.Err() != nil; err == nil {
@@ -135,6 +139,8 @@ func (b *blockedCommand) awaitRetry(connCtx context.Context, ready <-chan error,
 				return false, b.failure(err, b.spec.Kind)
 			}
 			return true, nil
+		case <-b.turns:
+			return true, nil
 		case <-timeout:
 			return false, nil
 		case err := <-unblocked:
@@ -161,7 +167,7 @@ func (b *blockedCommand) checkWaiter(connCtx context.Context) error {
 	switch {
 	case connCtx.Err() != nil || !b.isConnected():
 		return errDisconnected
-	case b.isAnonymous():
+	case b.isAnonymous() || b.roles.IsStale(&b.client.grant):
 		return auth.ErrNoAuth
 	}
 	return b.permit(b.spec)

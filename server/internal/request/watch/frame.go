@@ -26,6 +26,7 @@ type frame struct {
 const (
 	frameToSource = iota
 	frameToProxy
+	frameToWaitersSource // replaces frameToSource for waiters; release 0.13 rejects it
 )
 
 // item is a request or a response for the watch identified by tag.
@@ -74,7 +75,7 @@ func parseFrame(payload []byte) (f frame, ok bool) {
 	for len(d.Rest()) > 0 {
 		f.items = append(f.items, item{kind: d.U8(), tag: d.Uvarint(), index: d.Uvarint(), data: d.Bytes()})
 	}
-	return f, d.Done() && f.kind <= frameToProxy
+	return f, d.Done() && f.kind <= frameToWaitersSource
 }
 
 // peerStream is one end of the exchange between a proxy and its source. Frames are never retransmitted: after a loss the proxy opens a
@@ -82,6 +83,7 @@ func parseFrame(payload []byte) (f frame, ok bool) {
 type peerStream struct {
 	hub             *Hub
 	peer, group, id uint64
+	kind            uint64 // the type of the frames that this end sends
 	inbox           chan frame
 	sent, received  uint64
 }
@@ -109,7 +111,7 @@ func (s *peerStream) accept(f frame) bool {
 // send reports false if the frame was certainly not sent.
 func (s *peerStream) send(f frame) bool {
 	s.sent++
-	f.stream, f.sequence, f.ack = s.id, s.sent, s.received
+	f.kind, f.stream, f.sequence, f.ack = s.kind, s.id, s.sent, s.received
 	return s.hub.options.Peers.SendWatchFrame(s.peer, s.group, f.encode()) == nil
 }
 
@@ -119,10 +121,14 @@ func (h *Hub) HandleFrame(from, group uint64, payload []byte) bool {
 	if !ok {
 		return false
 	}
-	if in.kind == frameToSource {
-		h.deliverToSource(from, group, in)
-	} else if f := h.notifierOf(group); f != nil && f.upstream != nil {
-		f.upstream.deliver(in)
+	if in.kind != frameToProxy {
+		h.deliverToSource(sourceKey{from, notifierKey{group, in.kind == frameToWaitersSource}}, in)
+		return true
 	}
+	h.eachNotifier(group, func(n *notifier) {
+		if n.upstream != nil {
+			n.upstream.deliver(in)
+		}
+	})
 	return true
 }

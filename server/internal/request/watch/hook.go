@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"encoding/binary"
 	"sync"
 	"sync/atomic"
@@ -46,18 +47,14 @@ func (h *Hook) AfterApply(index uint64) {
 	if h.tracker != nil {
 		return
 	}
-	if n := h.hub.notifierOf(h.group); n != nil {
+	h.hub.eachNotifier(h.group, func(n *notifier) {
 		n.changes.changedAt.Store(index)
 		n.invalidateAll()
-	}
+	})
 }
 
 // AfterRestore marks all reads of the group as stale.
-func (h *Hook) AfterRestore() {
-	if n := h.hub.notifierOf(h.group); n != nil {
-		n.invalidateAll()
-	}
-}
+func (h *Hook) AfterRestore() { h.hub.eachNotifier(h.group, (*notifier).invalidateAll) }
 
 func (n *notifier) invalidateAll() {
 	if !n.changes.isAllStale.Swap(true) {
@@ -87,11 +84,11 @@ func IsTicket(query []byte) bool { return len(query) == 1+8 && query[0] == ticke
 // RunRead calls query with the watched read that a ticket identifies, and records the read's footprint and duration.
 func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (response []byte, err error) {
 	var r *read
-	if n := h.hub.notifierOf(h.group); n != nil {
+	h.hub.eachNotifier(h.group, func(n *notifier) {
 		n.changes.Lock()
-		r = n.changes.byID[binary.BigEndian.Uint64(ticket[1:])]
+		r = cmp.Or(r, n.changes.byID[binary.BigEndian.Uint64(ticket[1:])])
 		n.changes.Unlock()
-	}
+	})
 	if r == nil {
 		return nil, nil // the last watcher was canceled
 	}

@@ -18,13 +18,14 @@ import (
 // runs immediately, outside a round.
 type notifier struct {
 	hub     *Hub
+	key     notifierKey
 	group   *node.Group
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wake    chan struct{} // signals run
 	joined  chan struct{} // signals confirm
 	changes changeSet
-	// dispatcher is nil unless the group is a shard. upstream is set if the notifier has no local replica; see proxy.go.
+	// dispatcher is nil unless the group is a shard or the watchers are waiters. upstream is set if a peer serves them; see proxy.go.
 	dispatcher *node.Group
 	upstream   *peerStream
 	// leaderChanged wakes monitor.
@@ -33,7 +34,7 @@ type notifier struct {
 	isRunning atomic.Bool
 
 	// Guarded by hub.mu:
-	reads         map[string]*read // by query
+	reads         map[string]*read // by read.key
 	joining       list.List        // watchers waiting for a confirmation
 	confirmed     []*watcher       // watchers waiting for their first response
 	isConfirmed   bool             // a periodic confirmation succeeded since the last round started
@@ -44,6 +45,9 @@ type notifier struct {
 	caughtUpAt    time.Time // time of the last confirmation by the local replica, or zero
 	canceled      []uint64  // the tags that the proxy has yet to cancel
 	isBroken      bool      // upstream has failed
+
+	waiters           []*watcher // in the order of their turns; empty in a proxy
+	hasWaitersChanged bool       // turns may change, so a round is needed
 
 	// Owned by run:
 	round round
@@ -111,7 +115,7 @@ func (n *notifier) serveConfirmed() {
 func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	h, now := n.hub, time.Now()
 	h.mu.Lock()
-	pause, hasWork = h.mu.work.pause(now), n.round.isOpen || n.isConfirmed || n.hasChanges()
+	pause, hasWork = h.mu.work.pause(now), n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
 	h.mu.Unlock()
 	if !hasWork || pause > 0 {
 		return pause, hasWork
@@ -151,6 +155,7 @@ func (n *notifier) openRound() {
 	defer h.mu.Unlock()
 	n.round = round{isOpen: true, isConfirmed: n.isConfirmed, index: n.group.Applied()}
 	n.isConfirmed = false
+	n.pruneWaitersLocked()
 	add := func(r *read) {
 		if !r.isDue && len(r.watchers) > 0 {
 			r.isDue, n.round.due = true, append(n.round.due, r)
@@ -182,6 +187,7 @@ func (n *notifier) minIndex() uint64 { return max(n.group.Applied(), n.changes.c
 func (n *notifier) closeRoundLocked() {
 	isConfirmed := n.round.isConfirmed
 	n.validAt, n.round = n.round.index, round{}
+	n.grantTurnsLocked()
 	if !isConfirmed {
 		return
 	}

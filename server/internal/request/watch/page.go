@@ -76,7 +76,7 @@ func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedAr
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if n := h.notifierOf(g.ID()); n != nil {
+	if n := h.notifierOf(notifierKey{group: g.ID()}); n != nil {
 		if r := n.reads[string(query)]; r != nil && r.response != nil && max(r.index, n.validAt) >= minIndex {
 			return r.response.Bytes, r.index
 		}

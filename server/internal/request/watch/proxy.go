@@ -1,13 +1,15 @@
 package watch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -21,15 +23,19 @@ const checksPerTimeout = 10
 
 // bindLocked chooses the origin of a shard's notifier, before the notifier is published.
 func (n *notifier) bindLocked(dispatcher *node.Group) {
-	n.dispatcher, n.group = dispatcher, private.Of(dispatcher).Replica()
+	local, peer := n.hub.origin(dispatcher, n.key.hasWaiters)
+	n.dispatcher, n.group = dispatcher, local
 	n.leaderChanged = make(chan struct{}, 1)
 	signal(n.leaderChanged) // checkOrigin does not find the notifier until it is published
 	if n.group != nil {
 		return
 	}
 	n.group = dispatcher
-	n.upstream = &peerStream{hub: n.hub, peer: n.hub.options.Peers.ShardLeader(dispatcher.ID()), group: dispatcher.ID(), id: rand.Uint64(),
+	n.upstream = &peerStream{hub: n.hub, peer: peer, group: dispatcher.ID(), id: rand.Uint64(), kind: frameToSource,
 		inbox: make(chan frame, inboxFrames)}
+	if n.key.hasWaiters {
+		n.upstream.kind = frameToWaitersSource
+	}
 }
 
 // hasMoved reports whether the notifier needs another origin.
@@ -37,19 +43,16 @@ func (n *notifier) hasMoved() bool {
 	if n.dispatcher == nil {
 		return false
 	}
-	local := private.Of(n.dispatcher).Replica()
+	local, leader := n.hub.origin(n.dispatcher, n.key.hasWaiters)
 	if n.upstream == nil {
 		return local != n.group
 	}
-	leader := n.hub.options.Peers.ShardLeader(n.dispatcher.ID())
 	return local != nil || (leader != 0 && leader != n.upstream.peer)
 }
 
-// checkOrigin wakes the monitor of a shard's notifier, if there is one.
+// checkOrigin wakes the monitors of a shard's notifiers.
 func (h *Hub) checkOrigin(group uint64) {
-	if n := h.notifierOf(group); n != nil {
-		signal(n.leaderChanged)
-	}
+	h.eachNotifier(group, func(n *notifier) { signal(n.leaderChanged) })
 }
 
 // monitor replaces the notifier of a shard when its origin changes or fails, and enforces a proxy's time limit for confirmations.
@@ -68,7 +71,7 @@ func (n *notifier) monitor() {
 		}
 		h.mu.Lock()
 		if n.upstream != nil && time.Since(n.confirmedAt) > maxUnconfirmedTimeouts*h.options.ElectionTimeout {
-			n.failLocked(fmt.Errorf("%w: timed out waiting for a confirmation from the shard's leader", node.ErrNoLeader))
+			n.failLocked(fmt.Errorf("%w: timed out waiting for a confirmation from the leader", node.ErrNoLeader))
 		} else if mustRetry := n.isBroken && isPeriodic; mustRetry || n.hasMoved() {
 			n.replaceLocked()
 		}
@@ -95,12 +98,13 @@ func (n *notifier) replaceLocked() {
 			w.leaveLocked()
 		}
 	}
-	for w, query := range queries {
+	byArrival := func(a, b *watcher) int { return cmp.Compare(a.arrival, b.arrival) }
+	for _, w := range slices.SortedFunc(maps.Keys(queries), byArrival) {
 		if w.pending != nil {
 			w.stream.pending.Remove(w.pending)
 		}
-		w.pending, w.isServed, w.hasResponse = nil, false, false
-		w.joinLocked(n.dispatcher, query)
+		w.pending, w.isServed, w.hasResponse, w.turn = nil, false, false, turn{}
+		w.joinLocked(n.dispatcher, queries[w])
 		w.read.notifier.confirmedAt = n.confirmedAt
 	}
 }
@@ -125,7 +129,7 @@ func (n *notifier) runProxy() {
 	if n.upstream.peer != 0 {
 		p := &proxy{notifier: n, byTag: map[uint64]*read{}, awaiting: map[uint64][]*watcher{}}
 		p.exchange()
-		n.upstream.send(frame{kind: frameToSource, items: []item{{kind: itemClose}}})
+		n.upstream.send(frame{items: []item{{kind: itemClose}}})
 		n.hub.mu.Lock()
 		defer n.hub.mu.Unlock()
 		n.isBroken = true
@@ -137,6 +141,7 @@ func (p *proxy) exchange() {
 	timeout := p.hub.options.ElectionTimeout
 	idle := time.NewTimer(timeout)
 	defer idle.Stop()
+	joined := p.joined // nil from a request until the next frame, so that the source's inbox cannot overflow
 	for {
 		mustAck := false
 		select {
@@ -146,15 +151,19 @@ func (p *proxy) exchange() {
 			}
 			time.Sleep(p.frames.pause(time.Now())) // the source sends no frame until this one is acknowledged
 			idle.Reset(timeout)
-			mustAck = true
-		case <-p.joined:
+			mustAck, joined = true, p.joined
+		case <-joined:
 		case <-idle.C:
 			return
 		case <-p.ctx.Done():
 			return
 		}
-		if items := p.requests(); mustAck || len(items) > 0 {
-			if ok := p.upstream.send(frame{kind: frameToSource, items: items}); !ok {
+		items := p.requests()
+		if len(items) > 0 {
+			joined = nil
+		}
+		if mustAck || len(items) > 0 {
+			if ok := p.upstream.send(frame{items: items}); !ok {
 				return
 			}
 		}
@@ -223,7 +232,7 @@ func (p *proxy) handle(in frame) bool {
 func (p *proxy) publishLocked(r *read, it item) {
 	switch it.kind {
 	case itemLimit:
-		r.failLocked(fmt.Errorf("%w: the watch exceeds a limit on the shard's leader", statemachine.ErrWatchLimit))
+		r.failLocked(fmt.Errorf("%w: the watch exceeds a limit on the leader", statemachine.ErrWatchLimit))
 		return
 	case itemPanic:
 		r.failLocked(fmt.Errorf("%w on the shard's leader", node.ErrQueryPanic))

@@ -13,7 +13,9 @@ import (
 type read struct {
 	notifier   *notifier
 	id         uint64
+	key        string // in notifier.reads
 	query      []byte
+	line       line   // zero unless the watchers are waiters
 	request    []byte // passed to the node: the query or its ticket
 	isVolatile bool
 	isFeed     bool
@@ -29,6 +31,9 @@ type read struct {
 	tag        uint64     // identifies the proxy's upstream watch, or 0
 	notifiedAt time.Time  // when a proxy last notified the watchers
 
+	// The results of the last two executions, if the notifier grants turns. Guarded by hub.mu.
+	available, wasAvailable int
+
 	isDue bool // the read is in round.due; owned by notifier.run
 }
 
@@ -36,17 +41,21 @@ type read struct {
 // key.
 func readSize(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 
-func (n *notifier) addReadLocked(query []byte) *read {
+func (n *notifier) addReadLocked(key string, query []byte) *read {
 	h := n.hub
 	h.mu.lastReadID++
-	r := &read{notifier: n, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID),
+	r := &read{notifier: n, key: key, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID),
 		isVolatile: h.options.IsVolatile(query), isFeed: h.options.IsFeed(query)}
 	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
 		r.request = r.query
 		r.took.Store(int64(diskReadCost))
 	}
 	r.footprint.OnStale = func() { n.invalidate(r) }
-	n.reads[string(query)] = r
+	if d := h.options.Awaited(query); d != nil {
+		slot, _ := d.Slot(query) // 0 without a key
+		r.line = line{d, slot}
+	}
+	n.reads[key] = r
 	n.changes.Lock()
 	n.changes.byID[r.id] = r
 	n.changes.Unlock()
@@ -59,7 +68,7 @@ func (r *read) dropLocked() {
 	n, h := r.notifier, r.notifier.hub
 	r.footprint.Drop()
 	r.cancelUpstreamLocked()
-	delete(n.reads, string(r.query))
+	delete(n.reads, r.key)
 	n.changes.Lock()
 	delete(n.changes.byID, r.id)
 	n.changes.Unlock()
@@ -90,6 +99,7 @@ func (r *read) serveLocked(added []*watcher) {
 	for _, w := range added {
 		if w.read == r {
 			w.isServed = true
+			r.notifier.hasWaitersChanged = r.notifier.grantsTurns()
 			w.notifyLocked(true)
 		}
 	}
@@ -114,7 +124,12 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 		return 0
 	}
 	h.mu.Bytes, r.accounted = h.mu.Bytes+size-r.accounted, size
-	if r.response != nil && bytes.Equal(r.response.Bytes, result.Answer) {
+	if r.notifier.grantsTurns() {
+		r.wasAvailable, r.available = r.available, r.line.command.Wait.Available(result.Answer)
+		return 0
+	}
+	isRepeated := r.response != nil && bytes.Equal(r.response.Bytes, result.Answer)
+	if isRepeated && !r.notifier.key.hasWaiters { // a waiter needs each of its turns
 		return 0
 	}
 	r.response = &Response{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
 
-// source serves a peer's proxy from the local replica of a shard. It is an ordinary client of the hub, so the same limits apply. It
+// source serves a peer's proxy from the local replica. It is an ordinary client of the hub, so the same limits apply. It
 // sends a frame only after the previous one was acknowledged, so a slow peer skips intermediate responses.
 type source struct {
 	peerStream
+	key        sourceKey
 	dispatcher *node.Group
 	cancel     context.CancelFunc
 	stream     *Stream
@@ -23,24 +23,28 @@ type source struct {
 	rejected []item
 }
 
-// sourceKey identifies a source. A hub has at most one for each peer and shard.
-type sourceKey struct{ peer, group uint64 }
+// sourceKey identifies a source. A hub has at most one for each notifier of a peer.
+type sourceKey struct {
+	peer uint64
+	notifierKey
+}
 
 // keepalivesPerTimeout is how many frames an idle source sends in an election timeout.
 const keepalivesPerTimeout = 4
 
 // deliverToSource passes a frame to its source. The first frame of a stream replaces the peer's previous source.
-func (h *Hub) deliverToSource(from, group uint64, in frame) {
+func (h *Hub) deliverToSource(key sourceKey, in frame) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	key, dispatcher := sourceKey{from, group}, h.options.Dispatcher(group)
+	dispatcher := h.options.Dispatcher(key.group, key.hasWaiters)
 	if in.sequence == 1 && dispatcher != nil && !h.mu.isClosed {
 		if old := h.mu.sources[key]; old != nil {
 			old.cancel()
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &source{dispatcher: dispatcher, cancel: cancel, stream: h.NewStream(),
-			peerStream: peerStream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
+		s := &source{key: key, dispatcher: dispatcher, cancel: cancel, stream: h.NewStream(),
+			peerStream: peerStream{hub: h, peer: key.peer, group: key.group, id: in.stream, kind: frameToProxy,
+				inbox: make(chan frame, inboxFrames)}}
 		h.mu.sources[key] = s
 		h.wg.Go(func() { s.run(ctx) })
 	}
@@ -64,6 +68,7 @@ func (s *source) run(ctx context.Context) {
 				return
 			}
 			acked, receivedAt = in.ack, time.Now()
+			isDue = len(in.items) > 0 && in.items[len(in.items)-1].kind == itemCancel // no response would follow
 		case <-s.stream.Ready():
 		case <-keepalive.C:
 			isDue = true
@@ -83,8 +88,9 @@ func (s *source) run(ctx context.Context) {
 
 // hasReplica reports whether the local replica is current, or may still report a fatal read.
 func (s *source) hasReplica() bool {
-	n := s.hub.notifierOf(s.group)
-	return private.Of(s.dispatcher).Replica() != nil || (n != nil && n.awaitsFatalRead())
+	n := s.hub.notifierOf(s.key.notifierKey)
+	local, _ := s.hub.origin(s.dispatcher, s.key.hasWaiters)
+	return local != nil || (n != nil && n.awaitsFatalRead())
 }
 
 // handle executes the proxy's requests, and reports false if the proxy has closed the stream.
@@ -108,7 +114,7 @@ func (s *source) handle(items []item) bool {
 
 // nextFrame takes the waiting messages, up to about frameBytes.
 func (s *source) nextFrame() frame {
-	out := frame{kind: frameToProxy, age: math.MaxInt64, items: s.rejected}
+	out := frame{age: math.MaxInt64, items: s.rejected}
 	s.rejected = nil
 	for size := 0; size < frameBytes; {
 		m, ok := s.stream.Next()
@@ -121,7 +127,7 @@ func (s *source) nextFrame() frame {
 	}
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	if n := s.hub.notifierOf(s.group); n != nil {
+	if n := s.hub.notifierOf(s.key.notifierKey); n != nil {
 		out.age = time.Since(n.caughtUpAt)
 	}
 	return out
@@ -157,11 +163,11 @@ func (s *source) close() {
 			items = append(items, it)
 		}
 	}
-	s.send(frame{kind: frameToProxy, items: append(items, item{kind: itemClose})})
+	s.send(frame{items: append(items, item{kind: itemClose})})
 	s.stream.Close()
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	if key := (sourceKey{s.peer, s.group}); s.hub.mu.sources[key] == s {
-		delete(s.hub.mu.sources, key)
+	if s.hub.mu.sources[s.key] == s {
+		delete(s.hub.mu.sources, s.key)
 	}
 }

@@ -3,9 +3,11 @@ package watch
 import (
 	"container/list"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 
@@ -23,7 +25,7 @@ type Stream struct {
 type Request struct {
 	Tag   uint64 // identifies the watch within its stream
 	Group *node.Group
-	Query []byte // an admitted read; it is copied
+	Query []byte // an admitted read, or a write that waits; it is copied
 	// ProgressNotify requests a progress notification every few seconds while the response is unchanged.
 	ProgressNotify bool
 	// Bytes is the client-controlled memory that the caller retains for the watch. It counts against Options.Bytes.
@@ -49,6 +51,8 @@ type watcher struct {
 	position int   // index in read.watchers
 	err      error
 	bytes    int64 // accounted memory
+	arrival  uint64
+	turn     turn
 
 	joining    *list.Element // element of notifier.joining
 	pending    *list.Element // element of stream.pending, or nil
@@ -78,14 +82,15 @@ func (s *Stream) Watch(request Request) error {
 		return fmt.Errorf("%w: this node has been without a leader for too long", node.ErrNoLeader)
 	}
 	bytes := watcherBytes + request.Bytes
-	if n := h.notifierOf(request.Group.ID()); n == nil || n.reads[string(request.Query)] == nil {
+	if n := h.notifierOf(h.keyOf(request.Group, request.Query)); n == nil || n.reads[string(request.Query)] == nil {
 		bytes += readSize(request.Query)
 	}
 	if err := h.admitLocked(bytes); err != nil {
 		return err
 	}
 	w := &watcher{stream: s, tag: request.Tag, wantsProgress: request.ProgressNotify, bytes: watcherBytes + request.Bytes}
-	s.watchers[w.tag] = w
+	h.mu.arrivals++
+	w.arrival, s.watchers[w.tag] = h.mu.arrivals, w
 	h.mu.Watchers++
 	h.mu.Bytes += w.bytes
 	w.joinLocked(request.Group, request.Query)
@@ -95,13 +100,20 @@ func (s *Stream) Watch(request Request) error {
 // joinLocked adds the watcher to a read, and requests its first response. It creates the notifier and the read if necessary.
 func (w *watcher) joinLocked(g *node.Group, query []byte) {
 	h := w.stream.hub
-	n := h.notifierOf(g.ID())
+	key := h.keyOf(g, query)
+	n := h.notifierOf(key)
 	if n == nil {
-		n = h.startNotifierLocked(g)
+		n = h.startNotifierLocked(g, key)
 	}
-	r := n.reads[string(query)]
+	readKey := string(query)
+	if n.grantsTurns() {
+		n.waiters = append(n.waiters, w)
+	} else if key.hasWaiters { // each has its own turns, so they cannot share a watch at the source
+		readKey = strconv.FormatUint(w.arrival, 10)
+	}
+	r := n.reads[readKey]
 	if r == nil {
-		r = n.addReadLocked(query)
+		r = n.addReadLocked(readKey, query)
 	}
 	w.read, w.position = r, len(r.watchers)
 	r.watchers = append(r.watchers, w)
@@ -148,6 +160,9 @@ func (s *Stream) Next() (m Message, ok bool) {
 	m = Message{Tag: w.tag, Generation: n.generation, Index: max(w.read.index, n.validAt)}
 	if w.hasResponse {
 		m.Response = w.read.response
+		if n.grantsTurns() {
+			m.Response = &Response{Bytes: typed.TurnIf(w.hasTurn())}
+		}
 		h.mu.Sent++
 	}
 	s.pending.Remove(first)
@@ -202,6 +217,12 @@ func (w *watcher) leaveLocked() {
 	}
 	if w.joining != nil {
 		r.notifier.joining.Remove(w.joining)
+	}
+	if w.hasTurn() {
+		r.notifier.hasWaitersChanged = true
+		signal(r.notifier.wake)
+	} else if r.notifier.key.hasWaiters && r.notifier.upstream != nil {
+		signal(r.notifier.joined) // the waiter may have a turn at the source
 	}
 	last := len(r.watchers) - 1
 	moved := r.watchers[last]
