@@ -7,5 +7,5 @@ import (
 )
 
 func main() {
-	server.Main(server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Offers, queue.Size))
+	server.Main(server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Size))
 }

@@ -62,6 +62,14 @@ func (s *State) acquire(m statemachine.Meta, a AcquireArgs) (Lease, error) {
 	return lease, nil
 }
 
+// acquirable returns how many calls of acquire would succeed.
+func (s *State) acquirable(a AcquireArgs) int {
+	if lease, isHeld := s.Held.Get(a.Name); isHeld && lease.Owner != a.Owner {
+		return 0
+	}
+	return 1
+}
+
 // ReleaseArgs identifies the lock to release and its owner.
 type ReleaseArgs struct{ Name, Owner string }
 
@@ -90,9 +98,10 @@ func (s *State) Wake(m statemachine.Meta) {
 	}
 }
 
-// The commands of the service.
+// The commands of the service. Acquire.Call tries to take a lock, and Acquire.Await waits for it. Its key gives each lock its own
+// queue of waiters.
 var (
-	Acquire = statemachine.Write("acquire", (*State).acquire)
+	Acquire = statemachine.Write("acquire", (*State).acquire).Key("Name").Waits(ErrHeld, (*State).acquirable)
 	Release = statemachine.Write("release", (*State).release).Frees()
 	Holder  = statemachine.Read("holder", (*State).holder)
 )

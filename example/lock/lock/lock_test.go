@@ -59,3 +59,17 @@ func testLeaseExpires(t *testing.T) {
 		t.Errorf("got %+v, %v, want bob and %v", lease, err, lock.ErrHeld)
 	}
 }
+
+func TestWaiterGetsExpiredLock(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder), 1).Client(nettest.Dialer(t))
+		var previous lock.Lease
+		for _, owner := range []string{"ann", "bob"} {
+			lease, err := lock.Acquire.Await(t.Context(), c, lock.AcquireArgs{Name: "door", Owner: owner, For: time.Minute})
+			if err != nil || lease.Owner != owner || lease.Until.Before(previous.Until.Add(time.Minute)) {
+				t.Fatalf("got %+v, %v, want a lease of %s that starts after %+v", lease, err, owner, previous)
+			}
+			previous = lease
+		}
+	})
+}

@@ -39,10 +39,10 @@ func New() *State { return new(State) }
 // The commands of the service, and its errors.
 var (
 	Submit = statemachine.Write("submit", (*State).submit)
-	Claim  = statemachine.Write("claim", (*State).claim).Frees() // workers must be able to drain the queue at the memory limit
+	// With Frees, workers can drain the queue at the memory limit.
+	Claim  = statemachine.Write("claim", (*State).claim).Frees().Waits(ErrEmpty, (*State).readyJobs)
 	Renew  = statemachine.Write("renew", (*State).renew).Frees()
 	Finish = statemachine.Write("finish", (*State).finish).Frees()
-	Offers = statemachine.Read("offers", (*State).offers)
 	Size   = statemachine.Read("size", (*State).size)
 
 	ErrEmpty = statemachine.NewError("EMPTY", "no job is ready")
@@ -62,7 +62,7 @@ func (a SubmitArgs) Validate() error {
 
 func (s *State) submit(_ statemachine.Meta, a SubmitArgs) (uint64, error) {
 	id := s.increment("jobs")
-	s.offer(id, a.Job)
+	s.Ready.Set(id, a.Job)
 	return id, nil
 }
 
@@ -85,6 +85,9 @@ func (s *State) claim(m statemachine.Meta, a ClaimArgs) (Lease, error) {
 	}
 	return Lease{}, ErrEmpty
 }
+
+// readyJobs returns how many claims would succeed.
+func (s *State) readyJobs(ClaimArgs) int { return s.Ready.Len() }
 
 // RenewArgs identifies a lease and its new duration, measured from the renewal.
 type RenewArgs struct {
@@ -113,12 +116,6 @@ func (s *State) finish(_ statemachine.Meta, a FinishArgs) (uint64, error) {
 	return lease.ID, err
 }
 
-// offers returns the number of times a job has become ready. Workers watch it, and after each update claim jobs until ErrEmpty.
-//
-// The counter is monotonic, so workers cannot miss a change. Watching the size would be unsafe: if it went from 1 to 0 and back
-// between two updates, the watcher would not be notified and would sleep while a job is ready.
-func (s *State) offers(struct{}) (uint64, error) { return s.Counters.At("offers"), nil }
-
 func (s *State) size(struct{}) (int, error) { return s.Ready.Len() + s.Leases.Len(), nil }
 
 // NextWake returns the time at which the next lease expires. Connect calls Wake at that time.
@@ -136,13 +133,8 @@ func (s *State) Wake(m statemachine.Meta) {
 			return
 		}
 		lease, _ := s.revoke(token)
-		s.offer(lease.ID, lease.Job)
+		s.Ready.Set(lease.ID, lease.Job)
 	}
-}
-
-func (s *State) offer(id uint64, job string) {
-	s.Ready.Set(id, job)
-	s.increment("offers")
 }
 
 func (s *State) grant(lease Lease) Lease {

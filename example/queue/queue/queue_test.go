@@ -16,13 +16,13 @@ import (
 )
 
 func service() server.Service {
-	return server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Offers, queue.Size)
+	return server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Size)
 }
 
 func draw(r *rand.Rand) (statemachine.Request, error) {
 	lease, _ := smtest.Earlier(r, queue.Claim)
 	token, length := lease.Token, time.Duration(r.IntN(30))*time.Second
-	switch r.IntN(6) {
+	switch r.IntN(5) {
 	case 0:
 		return queue.Submit.With(queue.SubmitArgs{Job: strconv.Itoa(r.IntN(100))})
 	case 1:
@@ -31,8 +31,6 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 		return queue.Renew.With(queue.RenewArgs{Token: token, For: length})
 	case 3:
 		return queue.Finish.With(queue.FinishArgs{Token: token})
-	case 4:
-		return queue.Offers.With(struct{}{})
 	}
 	return queue.Size.With(struct{}{})
 }
@@ -67,9 +65,6 @@ func TestLeases(t *testing.T) {
 		claim(2*time.Second, "iron")
 		call(t, s, queue.Renew, queue.RenewArgs{Token: renewed.Token, For: time.Hour}, nil)
 		time.Sleep(4 * time.Second) // virtual time
-		if offers := call(t, s, queue.Offers, struct{}{}, nil); offers != 6 {
-			t.Errorf("got %d offers, want 6: 4 jobs and 2 expired leases", offers)
-		}
 		again := claim(time.Hour, "dry")
 		claim(time.Hour, "iron")
 		claim(time.Hour, "fold")

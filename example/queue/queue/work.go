@@ -18,18 +18,14 @@ import (
 // the job. Otherwise the job is requeued when its lease expires. Choose a leaseTime longer than an election, such as 10 seconds.
 func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do func(context.Context, Lease) error) error {
 	w := &worker{cluster: retryingClient{c}, leaseTime: leaseTime, do: do}
-	for _, err := range Offers.Watch(ctx, c, struct{}{}) {
-		if errors.Is(err, statemachine.ErrUnconfirmed) || errors.Is(err, statemachine.ErrHistoryReset) {
-			continue // the watch resumes when the cluster recovers
-		}
-		for err == nil {
-			err = w.runNextJob(ctx)
-		}
-		if !errors.Is(err, ErrEmpty) {
+	for {
+		claims := &timedClient{retryingClient: w.cluster}
+		lease, err := Claim.Await(ctx, claims, ClaimArgs{For: leaseTime})
+		if err != nil {
 			return err
 		}
+		w.runJob(ctx, lease, claims.sentAt)
 	}
-	return ctx.Err()
 }
 
 type worker struct {
@@ -38,17 +34,12 @@ type worker struct {
 	do        func(context.Context, Lease) error
 }
 
-// runNextJob claims a job and runs it. Errors after the claim are logged rather than returned.
-func (w *worker) runNextJob(ctx context.Context) error {
-	sentAt := time.Now()
-	lease, err := Claim.Call(ctx, w.cluster, ClaimArgs{For: w.leaseTime})
-	if err != nil {
-		return err
-	}
+// runJob runs a job whose claim was sent at sentAt, and logs any error.
+func (w *worker) runJob(ctx context.Context, lease Lease, sentAt time.Time) {
 	jobCtx, stop := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
 	renewing.Go(func() { stop(w.renewLease(jobCtx, lease.Token, sentAt)) })
-	err = w.do(jobCtx, lease)
+	err := w.do(jobCtx, lease)
 	stop(nil)
 	renewing.Wait()
 	if err == nil {
@@ -59,7 +50,6 @@ func (w *worker) runNextJob(ctx context.Context) error {
 	if err != nil {
 		log.Printf("failed to finish job %d: %v", lease.ID, err)
 	}
-	return nil
 }
 
 // renewLease renews a lease until ctx is done or the lease may have expired. Lease.Until is in cluster time, so expiry is measured
@@ -83,16 +73,28 @@ func (w *worker) renewLease(ctx context.Context, token uint64, sentAt time.Time)
 }
 
 // retryingClient retries commands through outages of any length.
-type retryingClient struct{ client *client.Client }
+type retryingClient struct{ *client.Client }
 
 // Call retries until it gets a response or ctx is done. After an outage longer than the client's Timeout, the retry is a new
 // command. If it claims a second job, the first is requeued when its lease expires.
 func (p retryingClient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	for {
-		response, err := p.client.Call(ctx, request)
+		response, err := p.Client.Call(ctx, request)
 		isOutage := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown)
 		if !isOutage || ctx.Err() != nil {
 			return response, err
 		}
 	}
+}
+
+// timedClient records when its last command was sent, which is the earliest time at which a lease can have started.
+type timedClient struct {
+	retryingClient
+	sentAt time.Time
+}
+
+// Call implements statemachine.Caller.
+func (c *timedClient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+	c.sentAt = time.Now()
+	return c.retryingClient.Call(ctx, request)
 }
