@@ -16,7 +16,7 @@ import (
 // session is evicted between two attempts. Concurrent writes may be applied in any order.
 //
 // The server has one session per shard. It opens the session on first use, and replaces it when it has expired.
-func (s *Server) Session() statemachine.Streamer {
+func (s *Server) Session() statemachine.Caller {
 	return sessionCaller{groupCaller{s, backend.FirstGroup}}
 }
 

@@ -2,7 +2,6 @@ package statemachine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -46,20 +45,23 @@ func (c *untypedCommand) declareWait(err *Error, function commandFunc, isNil boo
 
 // Await is like [Command.Call], but instead of returning the error given to [Command.Waits], it
 // waits until the write can proceed. Waiters are served in order, and add nothing to the log.
+// caller must also be a [Streamer], as clients, servers, their groups and their sessions are.
 //
 // Await continues through leader changes and outages until ctx is done. If it ends while waiting,
 // the write was not applied, and the error matches that of ctx. Other errors are those of
 // [Command.Call] and [Command.Watch].
-func (c *Command[S, A, R]) Await(ctx context.Context, streamer Streamer, args A) (R, error) {
-	answer, err := c.untyped.await(ctx, streamer, &args)
+func (c *Command[S, A, R]) Await(ctx context.Context, caller Caller, args A) (R, error) {
+	answer, err := c.untyped.await(ctx, caller, &args)
 	return as[R](answer), err
 }
 
-func (c *untypedCommand) await(ctx context.Context, streamer Streamer, args any) (any, error) {
+func (c *untypedCommand) await(ctx context.Context, caller Caller, args any) (any, error) {
 	d := c.declaration
+	streamer, isStreamer := caller.(Streamer)
 	request, err := c.encodeCopy(args)
-	if err == nil && !d.Waits() {
-		err = unsentError{errors.New("statemachine: cannot await '" + d.Name + "': declare it with Waits")}
+	if canWait := isStreamer && d.Waits(); err == nil && !canWait {
+		err = unsentError{fmt.Errorf("statemachine: cannot await '%s' through a %T: want a write that is declared "+
+			"with Waits, and a Streamer, such as a client or a server", d.Name, caller)}
 	}
 	if err != nil {
 		return nil, err

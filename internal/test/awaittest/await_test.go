@@ -25,7 +25,7 @@ import (
 )
 
 // await waits for a job in Go, and returns its number as "job N", or else the error.
-func await(ctx context.Context, s statemachine.Streamer, queue string) string {
+func await(ctx context.Context, s statemachine.Caller, queue string) string {
 	job, err := take.Await(ctx, s, takeArgs{Queue: queue})
 	if err != nil {
 		return err.Error()
@@ -50,8 +50,9 @@ func (w waiter) start(ctx context.Context, c *cluster, node int) <-chan string {
 	return background(func() string { return w.wait(ctx, c, node) })
 }
 
-// startWorkers runs workers with different arguments on all nodes until the test ends, and sends their jobs to the result.
-func startWorkers(c *cluster, count int) <-chan int {
+// startWorkers runs workers on all nodes until the test ends, and sends their jobs to the result.
+// They have the given number of different arguments.
+func startWorkers(c *cluster, count, arguments int) <-chan int {
 	jobs := make(chan int, 1000)
 	var workers sync.WaitGroup
 	clients := []*client.Client{c.clientOf(0, ""), c.clientOf(1, ""), c.clientOf(2, "")}
@@ -59,7 +60,7 @@ func startWorkers(c *cluster, count int) <-chan int {
 	for i := range count {
 		workers.Go(func() {
 			for {
-				job, err := take.Await(c.t.Context(), clients[i%len(clients)], takeArgs{"q", strconv.Itoa(i)})
+				job, err := take.Await(c.t.Context(), clients[i%len(clients)], takeArgs{"q", strconv.Itoa(i % arguments)})
 				if err != nil {
 					return
 				}
@@ -73,7 +74,7 @@ func startWorkers(c *cluster, count int) <-chan int {
 func TestWorkersRarelyMissAndIdleWithoutWrites(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, service(), 3)
-		jobs := startWorkers(c, 100)
+		jobs := startWorkers(c, 100, 100)
 		time.Sleep(5 * time.Second)
 		group := c.Servers[c.leader()].Node().Group(1)
 		before := group.Status().LastIndex
@@ -406,10 +407,16 @@ func TestMisuseIsRejected(t *testing.T) {
 // BenchmarkPushToWorker compares the time from the start of a push until one of 100 waiting workers has the job
 // with the time of one write. Both go through the Go client, to three nodes on loopback.
 func BenchmarkPushToWorker(b *testing.B) {
+	b.Run("equal arguments", func(b *testing.B) { benchmarkPushToWorker(b, 1) })
+	b.Run("different arguments", func(b *testing.B) { benchmarkPushToWorker(b, 100) })
+}
+
+func benchmarkPushToWorker(b *testing.B, arguments int) {
 	c := start(b, service(), 3)
-	jobs := startWorkers(c, 100)
+	jobs := startWorkers(c, 100, arguments)
 	var writes, deliveries []time.Duration
 	for b.Loop() {
+		c.put("other") // not measured, because the last worker is starting to wait again
 		started := time.Now()
 		c.put("other")
 		writes = append(writes, time.Since(started))

@@ -114,8 +114,12 @@ func (n *notifier) serveConfirmed() {
 // step runs the next batch of a round if the budget allows it. Otherwise it returns how long to wait.
 func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	h, now := n.hub, time.Now()
+	bucket, factor := &h.mu.work, time.Duration(costFactor)
+	if n.key.hasWaiters {
+		bucket, factor = &h.mu.waiterWork, waiterCostFactor
+	}
 	h.mu.Lock()
-	pause, hasWork = h.mu.work.pause(now), n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
+	pause, hasWork = bucket.pause(now), n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
 	h.mu.Unlock()
 	if !hasWork || pause > 0 {
 		return pause, hasWork
@@ -134,7 +138,7 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.work.spend(time.Now(), costFactor*work)
+	bucket.spend(time.Now(), factor*work)
 	if len(n.round.due) == 0 {
 		n.closeRoundLocked()
 	}

@@ -10,6 +10,8 @@ import (
 const (
 	// costFactor multiplies the work charged to a bucket, which limits watches to 1/costFactor of the node's time.
 	costFactor = 10
+	// waiterCostFactor applies to the reads of waiters, which have their own bucket, because writes wait for them.
+	waiterCostFactor = 2
 	// batchCost is the estimated cost of waking the goroutines that run a batch of reads, whatever its size.
 	batchCost = 25 * time.Microsecond
 	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
