@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -129,6 +130,29 @@ func TestShardWarnsOfAnEventThatIsStoredWithoutCrossSlot(t *testing.T) {
 			t.Errorf("got %v, want the write's own error", err)
 		}
 		wantWarnings(t, c, "a feed topic of another shard")
+	})
+}
+
+func TestReplayRollsBackAWriteToATopicOfAnotherShard(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := server.Typed(func() *orderFeed { return new(orderFeed) }, placeFeedOrder, countOrders, readOrders,
+			statemachine.Atomic[*orderFeed]())
+		c := servertest.Start(t, service, 3, withTwoShards)
+		for _, topic := range []string{"b", "a"} {
+			_, _ = placeFeedOrder.Call(t.Context(), c.Servers[0], feedOrder{Customer: "a", Topic: topic}) // the replay shows the outcomes
+		}
+		time.Sleep(time.Second)
+		c.Kill(0)
+
+		group := shard.Group(shard.Slot("a"), 2)
+		for topic, want := range map[string]string{"a": "1", "b": "0"} {
+			var out strings.Builder
+			err := server.ReplayLog(&out, t.Output(), service, c.Dirs[0], group, "0", "", []string{"count", "a", topic, "0"})
+			if err != nil || !strings.Contains(out.String(), want) {
+				t.Errorf("the topic %s has %q events, want %s; error: %v", topic, &out, want, err)
+			}
+		}
 	})
 }
 
