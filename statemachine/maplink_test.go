@@ -2,9 +2,9 @@ package statemachine_test
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"maps"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -19,7 +19,7 @@ type scripted[S any] struct {
 	write func(f func(*S))
 }
 
-func newScripted[S any](t *testing.T, format int, declared ...statemachine.On[*S]) scripted[S] {
+func newScripted[S any](t *testing.T, format int, isOnDisk bool, declared ...statemachine.On[*S]) scripted[S] {
 	var next func(*S)
 	run := statemachine.Write("run", func(s *S, _ statemachine.Meta, _ int) (bool, error) {
 		next(s)
@@ -27,6 +27,9 @@ func newScripted[S any](t *testing.T, format int, declared ...statemachine.On[*S
 	})
 	m := newRuleMachine(t, append(declared, run)...)
 	typed.SetFormat(m, format)
+	if isOnDisk {
+		m = openOnDisk(t, m)
+	}
 	return scripted[S]{m, func(f func(*S)) {
 		next = f
 		applyAtSecond(t, m, 1, 1, must[statemachine.Request](t)(run.With(0)).Command)
@@ -86,7 +89,7 @@ func TestWatchesOfElementsWithReferences(t *testing.T) {
 			l.Guests.Set(1, true)
 		}, true},
 	} {
-		m, isStale := newScripted[vault](t, typed.NewestFormat), false
+		m, isStale := newScripted[vault](t, typed.NewestFormat, false), false
 		m.write(fillVault)
 		transferSnapshot(t, m.Machine, m.Machine)
 		m.write(fillVault)
@@ -100,7 +103,7 @@ func TestWatchesOfElementsWithReferences(t *testing.T) {
 }
 
 func TestMapChangedThroughACopy(t *testing.T) {
-	m := newScripted[vault](t, typed.NewestFormat)
+	m := newScripted[vault](t, typed.NewestFormat, false)
 	m.write(fillVault)
 	change := func(s *vault, guest int, isPresent bool) {
 		if l := s.Lounges.At(1); isPresent {
@@ -146,7 +149,7 @@ func TestMapChangedThroughACopy(t *testing.T) {
 }
 
 func TestCopyOfAMapKeepsItsLengthBelowLevel14(t *testing.T) {
-	m := newScripted[vault](t, 13)
+	m := newScripted[vault](t, 13, false)
 	m.write(fillVault)
 	var lengths []int
 	join := func(s *vault) {
@@ -179,7 +182,7 @@ type (
 func TestRefusedPutRestoresItsRow(t *testing.T) {
 	byEmail := statemachine.Index("email", func(s *mailingList) *statemachine.Table[int, *subscriber] { return &s.Rows },
 		func(r *subscriber) statemachine.Key { return statemachine.NewKey(r.Email) }).Unique()
-	newRow := func(email, tag string) *subscriber { return &subscriber{email, []string{tag}, map[string]int{}} }
+	newRow := func(email, tag string) *subscriber { return &subscriber{email, []string{tag}, map[string]int{"x": 0}} }
 	collide := func(s *mailingList, row *subscriber) error {
 		row.Email, row.Tags[0], row.Visits["x"] = "a", "changed", 1
 		row.Tags = nil
@@ -217,15 +220,18 @@ func TestRefusedPutRestoresItsRow(t *testing.T) {
 		"old log": {13, func(s *mailingList) error { return collide(s, s.Rows.At(2)) },
 			&subscriber{"a", nil, map[string]int{"x": 1}}},
 	} {
-		m := newScripted(t, test.format, byEmail)
-		m.write(func(s *mailingList) { _, _ = s.Rows.Put(1, newRow("a", "")), s.Rows.Put(2, newRow("b", "old")) })
-		m.write(func(s *mailingList) { s.Rows.At(2).Tags[0] = "" }) // the copy of an earlier write must not return
+		for _, isOnDisk := range []bool{false, true} {
+			m := newScripted(t, test.format, isOnDisk, byEmail)
+			m.write(func(s *mailingList) { _, _ = s.Rows.Put(1, newRow("a", "")), s.Rows.Put(2, newRow("b", "old")) })
+			m.write(func(s *mailingList) { s.Rows.At(2).Tags[0] = "" }) // the copy of an earlier write must not return
 
-		var err error
-		m.write(func(s *mailingList) { err = test.write(s) })
-		got := stateIn[mailingList](m.Machine).Rows.At(2)
-		if !errors.Is(err, statemachine.ErrDuplicate) || !reflect.DeepEqual(got, test.want) {
-			t.Errorf("%s: the row is %+v, want %+v; error: %v", name, got, test.want, err)
+			var err error
+			var got *subscriber
+			m.write(func(s *mailingList) { err = test.write(s) })
+			m.write(func(s *mailingList) { got = s.Rows.At(2) })
+			if !errors.Is(err, statemachine.ErrDuplicate) || fmt.Sprint(got) != fmt.Sprint(test.want) {
+				t.Errorf("%s, on disk: %t: the row is %+v, want %+v; error: %v", name, isOnDisk, got, test.want, err)
+			}
 		}
 	}
 }
