@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -30,6 +31,7 @@ func TestFeedReadsNewEventsOnce(t *testing.T) {
 				cfg := anyPort(t)
 				cfg.State.Storage = storage
 				s := openWith(t, cfg, newsService(counted), server.Options{})
+				c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}})
 				web := newWebUser(t, s, nil)
 				mustPost(t, s, article{Text: "first"})
 
@@ -38,7 +40,8 @@ func TestFeedReadsNewEventsOnce(t *testing.T) {
 				for i := range 3 {
 					args := statemachine.FeedArgs{User: fmt.Sprint("user", i)}
 					streams = append(streams, web.start("GET", "/counted", "", acceptEvents)())
-					inGo = append(inGo, startConsumer(t, counted.Events(t.Context(), s, args)))
+					inGo = append(inGo, startConsumer(t, counted.Events(t.Context(), s, args)),
+						startConsumer(t, counted.Events(t.Context(), c, args)))
 				}
 				expect := func(offset int, text string) {
 					for _, stream := range streams {

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -9,9 +10,11 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/spans"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // serverKind is shared, because building it would allocate for every request.
@@ -112,5 +115,12 @@ func (b *Backend) SharePage(r *Request) *watch.Page {
 	if r.MinIndex == 0 || !r.Spec.Declaration.IsFeed() {
 		return nil
 	}
-	return b.Watches.SharePage(r.Group, r.Spec.Declaration, r.Command, r.MinIndex)
+	return b.Watches.SharePage(r.Group, r.Spec.Declaration, FeedArgs(r.Spec.Declaration, r.Command), r.MinIndex)
+}
+
+// FeedArgs returns the arguments of an admitted read of the feed d.
+func FeedArgs(d *typed.Declaration, query []byte) (args statemachine.FeedArgs) {
+	_, encoded, _ := typed.Split(query) // an admitted query is valid
+	_ = d.ParseArgs(encoded, reflect.ValueOf(&args).Elem())
+	return args
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"reflect"
 	"runtime"
+	"sync/atomic"
+	"time"
 	"weak"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -20,10 +22,11 @@ import (
 //
 // The hub refers to pages weakly, so they retain no memory beyond the one page that each consumer holds.
 type Page struct {
-	turn chan struct{} // a lock that guards the fields below
-
-	call     *node.Call // nil once it has been awaited
-	response *Response  // nil if the read has failed
+	call      node.Call
+	timeout   time.Duration
+	isAwaited atomic.Bool   // the first caller of Wait waits for call, and the others for done
+	done      chan struct{} // closed once response is final
+	response  *Response     // nil if the read has failed
 }
 
 // pageKey identifies the events of a page, whoever reads them. index is that of the head.
@@ -34,14 +37,12 @@ type pageKey struct {
 	limit        int
 }
 
-// SharePage starts or joins the read of a page, and does not block. query is an admitted read of the feed d, and feed.Consume
-// explains minIndex. It returns nil unless the caller watches a head on this node that is beyond the query's cursor.
-// The caller must call Wait.
-func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, query []byte, minIndex uint64) *Page {
-	var args statemachine.FeedArgs
-	_, encoded, _ := typed.Split(query) // an admitted query is valid
-	_ = d.ParseArgs(encoded, reflect.ValueOf(&args).Elem())
-
+// SharePage starts or joins the read of a page, and does not block. args are the admitted arguments of the feed d, and feed.Consume
+// explains minIndex. It returns nil unless the caller watches a head on this node that is beyond args.After. The caller must call Wait.
+func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, args statemachine.FeedArgs, minIndex uint64) *Page {
+	if minIndex == 0 {
+		return nil
+	}
 	head, index := h.head(g, d, args, minIndex)
 	count := feed.Distance(string(args.After), d.FeedCursor(head))
 	if count == 0 {
@@ -60,8 +61,8 @@ func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, query []byte, minIn
 		return p
 	}
 
-	query, _ = d.Encode(reflect.ValueOf(&args).Elem())
-	p := &Page{turn: make(chan struct{}, 1), call: new(g.GoRead(query, node.AtLeast(index)))}
+	query, _ := d.Encode(reflect.ValueOf(new(args)).Elem())
+	p := &Page{call: g.GoRead(query, node.AtLeast(index)), timeout: h.options.ElectionTimeout, done: make(chan struct{})}
 	ref = weak.Make(p)
 	h.pages.Store(key, ref)
 	runtime.AddCleanup(p, func(key pageKey) { h.pages.CompareAndDelete(key, ref) }, key)
@@ -85,19 +86,21 @@ func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedAr
 }
 
 // Wait returns the page. If that or p is nil, the caller must run its own query: an error is not shared, because it may apply only
-// to the consumer that started the read. The first caller's ctx limits the wait of all.
+// to the consumer that started the read. The wait takes at most an election timeout.
 func (p *Page) Wait(ctx context.Context) *Response {
 	if p == nil {
 		return nil
 	}
-	p.turn <- struct{}{}
-	defer func() { <-p.turn }()
+	if wasAwaited := p.isAwaited.Swap(true); wasAwaited {
+		<-p.done
+		return p.response
+	}
 
-	if p.call != nil {
-		if result, err := p.call.Wait(ctx); err == nil && !typed.IsError(result.Answer) {
-			p.response = &Response{Bytes: result.Answer}
-		}
-		p.call = nil
+	defer close(p.done)
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	if result, err := p.call.Wait(ctx); err == nil && !typed.IsError(result.Answer) {
+		p.response = &Response{Bytes: result.Answer}
 	}
 	return p.response
 }

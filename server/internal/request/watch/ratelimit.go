@@ -56,8 +56,8 @@ func (h *Hub) typicalSend() time.Duration {
 // feedSendCost returns the share of the node's time that one send takes. Unlike reads, sends run on all cores.
 func (h *Hub) feedSendCost() time.Duration { return h.typicalSend() / h.cores }
 
-// ChargeRequest charges the request with which a remote client fetches a page after a notification.
-func (h *Hub) ChargeRequest() { h.charge(2*h.feedSendCost() + pageSends*h.typicalSend()) }
+// ChargeRequest charges the two system calls with which a remote client fetches a page after a notification.
+func (h *Hub) ChargeRequest() { h.charge(2 * h.feedSendCost()) }
 
 func (h *Hub) charge(work time.Duration) {
 	h.mu.Lock()
