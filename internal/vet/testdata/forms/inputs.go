@@ -28,6 +28,9 @@ var (
 	_ = sm.Write("io", (*Host).io)
 	_ = sm.Write("exits", (*Host).exits)
 	_ = sm.Write("concurrency", (*Host).concurrency)
+	_ = sm.Write("take", (*Host).take).Waits(sm.NewError("EMPTY", "empty"), func(h *Host, _ struct{}) int {
+		return h.Number - time.Now().Second() // want local clock
+	})
 
 	_ = sm.Timer("due", func(h *Host) *sm.Timers[string] { return &h.Due }, (*Host).onTimer)
 	_ = sm.Effect("task", func(h *Host) *sm.Outbox[string] { return &h.Tasks }, onResult)
@@ -40,6 +43,8 @@ var (
 
 	calls int
 )
+
+func (h *Host) take(sm.Meta, struct{}) (int, error) { return h.Number, nil }
 
 func (h *Host) inputs(m sm.Meta, name string) (int, error) {
 	h.Number = int(time.Since(m.Time))                        // want local clock
