@@ -79,11 +79,12 @@ func (a ClaimArgs) Validate() error {
 
 // claim leases the oldest job that is ready.
 func (s *State) claim(m statemachine.Meta, a ClaimArgs) (Lease, error) {
-	for id, job := range s.Ready.All() {
-		s.Ready.Delete(id)
-		return s.grant(Lease{Token: s.increment("claims"), ID: id, Job: job, Until: m.Time.Add(a.For)}), nil
+	id, job, ok := statemachine.First(s.Ready.All())
+	if !ok {
+		return Lease{}, ErrEmpty
 	}
-	return Lease{}, ErrEmpty
+	s.Ready.Delete(id)
+	return s.grant(Lease{Token: s.increment("claims"), ID: id, Job: job, Until: m.Time.Add(a.For)}), nil
 }
 
 // readyJobs returns how many claims would succeed.
@@ -120,7 +121,7 @@ func (s *State) size(struct{}) (int, error) { return s.Ready.Len() + s.Leases.Le
 
 // NextWake returns the time at which the next lease expires. Connect calls Wake at that time.
 func (s *State) NextWake() time.Time {
-	for _, token := range s.Ends.All() {
+	if _, token, ok := statemachine.First(s.Ends.All()); ok {
 		return s.Leases.At(token).Until
 	}
 	return time.Time{}

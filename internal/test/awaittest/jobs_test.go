@@ -40,11 +40,12 @@ func (s *State) release(_ statemachine.Meta, id uint64) {
 }
 
 func (s *State) pop(statemachine.Meta, struct{}) (string, error) {
-	for id, job := range s.Ready.All() {
-		s.Ready.Delete(id)
-		return job, nil
+	id, job, ok := statemachine.First(s.Ready.All())
+	if !ok {
+		return "", ErrEmpty
 	}
-	return "", ErrEmpty
+	s.Ready.Delete(id)
+	return job, nil
 }
 
 // poppable returns how many calls of pop would succeed.
