@@ -77,16 +77,18 @@ func (j *snapshotJob) write() (err error) {
 	if !isLive || j.group.DiskState == nil {
 		defer j.group.recoverAsError(&err, "state machine snapshot", 0)
 	}
-	defer j.view.Close()
+	view := j.view
+	j.view = typed.View{Kind: view.Kind} // the job must not keep the view's memory alive
+	defer view.Close()
 
 	if j.file, err = j.group.Snapshots.Store.Create(j.manifest.Meta); err != nil {
 		return err
 	}
 	if isLive {
-		return j.view.Write(j.file)
+		return view.Write(j.file)
 	}
 	j.file.SyncIncrementally()
-	return j.view.Write(j)
+	return view.Write(j)
 }
 
 var errCopyDropped = errors.New("the memory of the snapshot's copy is needed")
