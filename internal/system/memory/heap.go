@@ -14,6 +14,8 @@ type heap struct {
 	footprint int64
 	// allocated is the sum of all allocations so far.
 	allocated int64
+	// cycles counts the collections that have ended.
+	cycles int64
 	// gcPercent is the current value of GOGC, or -1 if it is off.
 	gcPercent int64
 }
@@ -28,11 +30,12 @@ func readHeap() heap {
 		{Name: "/memory/classes/heap/released:bytes"},
 		{Name: "/gc/heap/allocs:bytes"},
 		{Name: "/gc/gogc:percent"},
+		{Name: "/gc/cycles/total:gc-cycles"},
 	}
 	metrics.Read(samples)
 
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	stacks, unused := value(0), value(4)+value(5)
 	return heap{live: value(1) + stacks, total: value(2) + stacks, footprint: value(3) - unused,
-		allocated: value(6), gcPercent: value(7)}
+		allocated: value(6), gcPercent: value(7), cycles: value(8)}
 }

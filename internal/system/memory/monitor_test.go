@@ -32,7 +32,7 @@ func (f *fakeHeap) read() heap {
 	}
 	total := f.live + f.garbage
 	return heap{live: (f.live + f.meanwhile) * percent, total: total * percent, footprint: (total + f.gaps) * percent,
-		allocated: f.allocated * percent, gcPercent: 100}
+		allocated: f.allocated * percent, gcPercent: 100, cycles: int64(f.collections)}
 }
 
 func newMonitor() (*Monitor, *fakeHeap) {
@@ -126,6 +126,52 @@ func TestGarbageOfACollectionIsNoState(t *testing.T) {
 	f.live, f.meanwhile = 58, 25
 	if m.measure(); m.Full() {
 		t.Error("Full() = true with a state of 58 %")
+	}
+}
+
+// A forced collection first waits for one that is in progress, and frees what was allocated until then.
+func TestMeasurementStartsAfterTheCollectionInProgress(t *testing.T) {
+	for name, test := range map[string]struct {
+		state, copied int64
+		isFull        bool
+	}{
+		"garbage does not hide state":     {state: 72, isFull: true},
+		"a new copy does not count as it": {state: 58, copied: 14},
+	} {
+		m, f := newMonitor()
+		f.live, f.meanwhile = test.state, 8
+		reads := 0
+		m.read = func() heap {
+			h := f.read()
+			if reads++; reads == 2 { // the earlier collection has ended, and the forced one has not
+				f.live, f.allocated = f.live+test.copied, f.allocated+10+test.copied
+				m.snapshots.copies.Add(test.copied * percent)
+				h.allocated, h.cycles = (10+test.copied)*percent, -1
+			}
+			return h
+		}
+
+		if m.measure(); m.Full() != test.isFull {
+			t.Errorf("%s: Full() = %t", name, m.Full())
+		}
+	}
+}
+
+// Requests and other groups keep allocating while apply waits. Waiting again would not stop them.
+func TestAllocationsOfOthersDoNotBlockEveryEntry(t *testing.T) {
+	m, f := newMonitor()
+	f.live, f.gaps, f.meanwhile = 66, 17, 6
+	m.measure()
+
+	before := forcedCollections()
+	for range 3 {
+		m.Pace()
+	}
+	if got := forcedCollections() - before; got != 1 {
+		t.Errorf("three entries waited for %d collections, want 1", got)
+	}
+	if !m.Reserve(1, 0) {
+		t.Error("Reserve = false right after a collection")
 	}
 }
 

@@ -2,8 +2,8 @@ package memory
 
 // measurement is the heap at the start of a forced collection, without its garbage, in bytes.
 type measurement struct {
-	live, footprint int64
-	// reserved is the part of both that the copies and buffers of snapshots account for.
+	heap
+	// reserved is the part of live and footprint that the copies and buffers of snapshots account for.
 	reserved int64
 	// hasSnapshot is set if a snapshot was being written or loaded. It may hold more than reserved,
 	// such as the values that commands have replaced, or the buffers of the user's code.
