@@ -4,8 +4,6 @@ import (
 	"reflect"
 	"slices"
 	"unsafe"
-
-	"github.com/connectraft/connect/internal/typed/undo"
 )
 
 // This file lets a refused Put revert the changes that the command has made to its row in place.
@@ -15,9 +13,6 @@ func (l *fieldLink) saveRow(row unsafe.Pointer, isAccepted bool) {
 	s := l.machine.commands.indexes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.savedRows == nil {
-		s.savedRows = undo.Checkpoint{}
-	}
 	s.savedRows.Save(l.elem, row, isAccepted)
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/heaptest"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/statemachine"
@@ -200,6 +201,19 @@ func TestRefusedPutRestoresItsRow(t *testing.T) {
 			return collide(s, row)
 		}, newRow("b", "")},
 		"loop": {14, func(s *mailingList) error { return collide(s, maps.Collect(s.Rows.All())[2]) }, newRow("b", "")},
+		"between many accesses": {14, func(s *mailingList) error {
+			access := func(key, times int) {
+				for range times {
+					s.Rows.At(key)
+				}
+			}
+			access(1, 9_000)
+			s.Rows.At(2).Email = "c"
+			access(1, 9_000)
+			row := s.Rows.At(2)
+			access(1, 9_000)
+			return collide(s, row)
+		}, newRow("b", "")},
 		"after a Put": {14, func(s *mailingList) error {
 			row := s.Rows.At(2)
 			row.Email = "c"
@@ -234,4 +248,26 @@ func TestRefusedPutRestoresItsRow(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The copies for a refused Put must not grow with the table, or a loop could exhaust every replica.
+func TestLoopOverUniqueRowsRetainsFewCopies(t *testing.T) {
+	const rows, bytesPerCopy = 100_000, 300
+	byEmail := statemachine.Index("email",
+		func(s *mailingList) *statemachine.Table[int, *subscriber] { return &s.Rows },
+		func(r *subscriber) statemachine.Key { return statemachine.NewKey(r.Email) }).Unique()
+	m := newScripted(t, 14, false, byEmail)
+	m.write(func(s *mailingList) {
+		for id := range rows {
+			_ = s.Rows.Put(id, &subscriber{Email: fmt.Sprint(id)}) // the addresses differ
+		}
+	})
+
+	m.write(func(s *mailingList) {
+		heaptest.AtMost(t, 20_000*bytesPerCopy, func() any {
+			for range s.Rows.All() {
+			}
+			return s
+		})
+	})
 }

@@ -22,7 +22,8 @@ type Table[K cmp.Ordered, V any] struct {
 // Put stores a row under a key, and updates the indexes. If a unique index has another row with the same index key, it returns
 // [ErrDuplicate] and changes nothing. If the command has changed an index key of the stored row in
 // place, Put also restores everything that this row refers to, as of the command's first access or
-// last successful Put. So a command copies those parts of each row that it obtains, except from Scan.
+// last successful Put. So a command copies those parts of each row that it obtains, except from Scan,
+// and keeps the copies of its last 10,000 accesses.
 func (t *Table[K, V]) Put(key K, row V) error {
 	link := t.rows.link
 	if t.indexes != nil {
