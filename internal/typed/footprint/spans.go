@@ -2,6 +2,7 @@ package footprint
 
 import (
 	"cmp"
+	"math/bits"
 	"math/rand/v2"
 )
 
@@ -25,8 +26,11 @@ func (x *Index) insert(i interval, r *Read) *span {
 
 func (s *span) remove() { s.index.root = s.index.root.without(s) }
 
+// precedes orders equal starts by the low bits of the priority. If their order were that of the
+// heap, the reads of one key would form a list.
 func (s *span) precedes(other *span) bool {
-	return cmp.Or(s.from.compare(other.from), cmp.Compare(s.priority, other.priority)) < 0
+	tie := cmp.Compare(bits.ReverseBytes64(s.priority), bits.ReverseBytes64(other.priority))
+	return cmp.Or(s.from.compare(other.from), tie) < 0
 }
 
 // find returns any span that contains p, or nil.
