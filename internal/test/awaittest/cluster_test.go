@@ -3,9 +3,11 @@ package awaittest_test
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -166,4 +168,40 @@ func expect(t *testing.T, result <-chan string, want string) {
 			t.Fatalf("the wait continues, want %q", want)
 		}
 	}
+}
+
+// freezer is a dialer whose connections send nothing from isFrozen until resumed is closed.
+type freezer struct {
+	client.Dialer
+	isFrozen atomic.Bool
+	resumed  chan struct{}
+}
+
+type frozenConn struct {
+	net.Conn
+	*freezer
+}
+
+func (f *freezer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := f.Dialer.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return frozenConn{conn, f}, nil
+}
+
+func (c frozenConn) Write(p []byte) (int, error) {
+	if c.isFrozen.Load() {
+		<-c.resumed
+	}
+	return c.Conn.Write(p)
+}
+
+// Close is also suspended, because a stopped process keeps its connections.
+func (c frozenConn) Close() error {
+	if c.isFrozen.Load() {
+		go func() { <-c.resumed; _ = c.Conn.Close() }()
+		return nil
+	}
+	return c.Conn.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -21,9 +22,19 @@ const (
 	accessCheckPeriod = time.Second // interval between permission checks for idle watches
 )
 
+// A client with waiters sends heartbeats. Without them, the node cancels all of its waiters at
+// once, or else each would hold a turn until it expires. A client that resumes starts them again.
+// The time is counted in checks, so that a pause of this node does not count against the client.
+const (
+	silenceCheckPeriod = 250 * time.Millisecond
+	silentChecksMax    = 5
+)
+
 // watchSet holds the watches of a connection. The reader goroutine adds and cancels them, and the writer consumes their messages.
 type watchSet struct {
 	stream *watch.Stream
+	// hasWaiters is set by the first waiter, and cleared by cancelWaiters.
+	hasWaiters atomic.Bool
 
 	// mu is also held during calls to stream, to keep reads consistent with it.
 	mu struct {
@@ -71,6 +82,9 @@ func (s *watchSet) add(request watch.Request, read commands.Validated, grant acc
 	s.mu.reads[request.Tag] = read
 	s.mu.grant = grant
 	s.mu.roles.Record(read.Spec.Declaration, &grant)
+	if read.Spec.Declaration.Waits() {
+		s.hasWaiters.Store(true)
+	}
 	return nil
 }
 
@@ -93,6 +107,20 @@ func (s *watchSet) cancelAllLocked() []uint64 {
 	for _, id := range ids {
 		s.cancelLocked(id)
 	}
+	return ids
+}
+
+// cancelWaiters cancels the watches of writes, and returns their IDs.
+func (s *watchSet) cancelWaiters() (ids []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, read := range s.mu.reads {
+		if read.Spec.Declaration.Waits() {
+			s.cancelLocked(id)
+			ids = append(ids, id)
+		}
+	}
+	s.hasWaiters.Store(false)
 	return ids
 }
 
@@ -157,7 +185,7 @@ func (w *writer) runWithWatches(s *watchSet) {
 	ready := make(chan struct{})
 	close(ready)
 	messages := s.stream.Ready()
-	var accessCheck <-chan time.Time // nil if no check is scheduled
+	var accessCheck, silenceCheck <-chan time.Time // nil if no check is scheduled
 	for {
 		hasWatches := false
 		select {
@@ -175,6 +203,15 @@ func (w *writer) runWithWatches(s *watchSet) {
 			}
 		case <-accessCheck:
 			accessCheck, hasWatches = nil, w.checkAccess(s)
+		case <-silenceCheck:
+			silenceCheck = nil
+			if checks := w.silentChecks.Add(1); checks >= silentChecksMax {
+				w.failAll(s.cancelWaiters(), wire.Frame{Kind: wire.Reply, Status: wire.Behind,
+					Payload: []byte("BEHIND the waiting client has sent no heartbeat; not applied, try again")})
+			}
+		}
+		if silenceCheck == nil && s.hasWaiters.Load() {
+			silenceCheck = time.After(silenceCheckPeriod)
 		}
 		if hasWatches && accessCheck == nil && w.backend.Auth != nil {
 			accessCheck = time.After(accessCheckPeriod)

@@ -59,8 +59,13 @@ func (s *source) run(ctx context.Context) {
 	timeout := s.hub.options.ElectionTimeout
 	keepalive := time.NewTicker(timeout / keepalivesPerTimeout)
 	defer keepalive.Stop()
+	silenceMax := maxUnconfirmedTimeouts * timeout
+	if s.key.hasWaiters { // the waiters of a stalled peer would hold up all others
+		silenceMax = timeout
+	}
+
 	acked, receivedAt := uint64(0), time.Now()
-	for s.hasReplica() && time.Since(receivedAt) < maxUnconfirmedTimeouts*timeout {
+	for s.hasReplica() && time.Since(receivedAt) < silenceMax {
 		isDue := false
 		select {
 		case in := <-s.inbox:
