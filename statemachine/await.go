@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -47,9 +48,10 @@ func (c *untypedCommand) declareWait(err *Error, function commandFunc, isNil boo
 // waits until the write can proceed. Waiters are served in order, and add nothing to the log.
 // caller must also be a [Streamer], as clients, servers, their groups and their sessions are.
 //
-// Await continues through leader changes and outages until ctx is done. If it ends while waiting,
-// the write was not applied, and the error matches that of ctx. Other errors are those of
-// [Command.Call] and [Command.Watch].
+// Await continues through leader changes and outages until ctx is done. It then returns an error
+// that matches the cause of ctx, and the write was not applied. ctx does not interrupt a write that
+// has started, because its response would be lost: that write has the default timeout of caller.
+// Other errors are those of [Command.Call] and [Command.Watch], and match no error of a context.
 func (c *Command[S, A, R]) Await(ctx context.Context, caller Caller, args A) (R, error) {
 	answer, err := c.untyped.await(ctx, caller, &args)
 	return as[R](answer), err
@@ -68,12 +70,12 @@ func (c *untypedCommand) await(ctx context.Context, caller Caller, args any) (an
 	}
 
 	for event, streamErr := range streamer.Stream(ctx, request, false) {
-		if err = streamErr; err != nil || string(event.Answer) != typed.Turn {
-			continue // a stream ends after a final error
+		if err = streamErr; err != nil || string(event.Answer) != typed.Turn || ctx.Err() != nil {
+			continue // a stream ends with a final error, also when ctx is done
 		}
-		response, err := streamer.Call(ctx, request)
+		response, err := streamer.Call(context.WithoutCancel(ctx), request)
 		if err != nil {
-			return nil, err
+			return nil, awaitedWriteError{err}
 		}
 		if !d.Wait.MustWait(response) {
 			return c.decodeAny(response)
@@ -81,3 +83,15 @@ func (c *untypedCommand) await(ctx context.Context, caller Caller, args any) (an
 	}
 	return nil, unsentError{fmt.Errorf("statemachine: the wait for '%s' has ended; not applied: %w", d.Name, err)}
 }
+
+// awaitedWriteError is the error of a waiter's write. It does not match the errors of a context,
+// because callers take those for the end of a wait, whereas this write may have been applied.
+type awaitedWriteError struct{ error }
+
+// Is is called by errors.Is.
+func (e awaitedWriteError) Is(target error) bool {
+	return target != context.DeadlineExceeded && target != context.Canceled && errors.Is(e.error, target)
+}
+
+// As is called by errors.As.
+func (e awaitedWriteError) As(target any) bool { return errors.As(e.error, target) }

@@ -19,12 +19,13 @@ import (
 func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do func(context.Context, Lease) error) error {
 	w := &worker{cluster: retryingClient{c}, leaseTime: leaseTime, do: do}
 	for {
-		claims := &timedClient{retryingClient: w.cluster}
+		claims := &timedClient{Client: c}
 		lease, err := Claim.Await(ctx, claims, ClaimArgs{For: leaseTime})
-		if err != nil {
+		if err == nil {
+			w.runJob(ctx, lease, claims.sentAt)
+		} else if !isOutage(err) || ctx.Err() != nil { // a job whose claim is lost is requeued when its lease expires
 			return err
 		}
-		w.runJob(ctx, lease, claims.sentAt)
 	}
 }
 
@@ -76,25 +77,28 @@ func (w *worker) renewLease(ctx context.Context, token uint64, sentAt time.Time)
 type retryingClient struct{ *client.Client }
 
 // Call retries until it gets a response or ctx is done. After an outage longer than the client's Timeout, the retry is a new
-// command. If it claims a second job, the first is requeued when its lease expires.
+// command.
 func (p retryingClient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	for {
 		response, err := p.Client.Call(ctx, request)
-		isOutage := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown)
-		if !isOutage || ctx.Err() != nil {
+		if !isOutage(err) || ctx.Err() != nil {
 			return response, err
 		}
 	}
 }
 
+func isOutage(err error) bool {
+	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown)
+}
+
 // timedClient records when its last command was sent, which is the earliest time at which a lease can have started.
 type timedClient struct {
-	retryingClient
+	*client.Client
 	sentAt time.Time
 }
 
 // Call implements statemachine.Caller.
 func (c *timedClient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	c.sentAt = time.Now()
-	return c.retryingClient.Call(ctx, request)
+	return c.Client.Call(ctx, request)
 }
