@@ -65,7 +65,7 @@
 //	WRONGPASS    not applied: wrong password
 //	NOPERM       not applied: the user may not use the command
 //	EXECABORT    not applied: a command of the transaction was rejected
-//	FOLLOWLIMIT  the node has reached its count or memory limit for watches; try another node
+//	FOLLOWLIMIT  the node has reached its count or memory limit for watches; try again later
 //	UNKNOWN      a write may have been applied, or may be applied later; for a read, a timeout
 //
 // Use [statemachine.NewError] to define your own codes; docs/errors.md says which of the above are reserved for the server.

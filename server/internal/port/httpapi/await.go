@@ -36,8 +36,9 @@ func (s *watcher) await(target watch.Request, timeout <-chan time.Time) ([]byte,
 		return nil, err
 	}
 
-	for {
-		switch m, err := s.next(timeout); {
+	// The first message has no timeout, so that even the shortest wait evaluates the condition.
+	for m, err := s.next(nil); ; m, err = s.next(timeout) {
+		switch {
 		case err == errWaitTimeout:
 			if response, isDone, err := s.repeatIfStored(target, key); isDone {
 				return response, err

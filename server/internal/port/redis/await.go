@@ -57,13 +57,17 @@ func (b *blockedCommand) await(connCtx context.Context, command []byte, deadline
 	b.turns = stream.Ready()
 	m := watch.Message{Err: stream.Watch(watch.Request{Group: b.group, Query: command, Bytes: int64(len(command))})}
 
+	var timeoutAt time.Time // zero until the first response, so that even the shortest wait evaluates the condition
 	for ok := true; m.Err == nil; m, ok = stream.Next() {
+		if m.Response != nil {
+			timeoutAt = deadline
+		}
 		if m.IsTurn() {
 			if result, err := b.attempt(connCtx, command); err != nil || !wait.MustWait(result.Answer) {
 				return result.Answer, err
 			}
 		} else if !ok {
-			if retry, err := b.awaitRetry(connCtx, nil, deadline); !retry {
+			if retry, err := b.awaitRetry(connCtx, nil, timeoutAt); !retry {
 				return typed.AppendFailure(nil, wait.Failure), err
 			}
 		}

@@ -124,11 +124,15 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	if !hasWork || pause > 0 {
 		return pause, hasWork
 	}
+	isFirstWaiter := !n.round.isOpen && n.key.hasWaiters
 	if !n.round.isOpen {
 		n.openRound()
 	}
-	var batch []*read
-	batch, n.round.due = cutBatch(n.round.due)
+	batch, _ := cutBatch(n.round.due)
+	if isFirstWaiter {
+		batch = batch[:min(1, len(batch))]
+	}
+	n.round.due = n.round.due[len(batch):]
 	for _, r := range batch {
 		r.isDue = false
 	}
@@ -141,6 +145,8 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	bucket.spend(time.Now(), factor*work)
 	if len(n.round.due) == 0 {
 		n.closeRoundLocked()
+	} else if isFirstWaiter {
+		n.grantTurnsLocked()
 	}
 	return 0, true
 }
@@ -179,6 +185,7 @@ func (n *notifier) openRound() {
 			}
 		}
 	}
+	n.promoteFirstWaiterLocked()
 	n.round.minIndex = n.minIndex()
 }
 
@@ -190,8 +197,8 @@ func (n *notifier) minIndex() uint64 { return max(n.group.Applied(), n.changes.c
 // closeRoundLocked completes a round. After a confirmation, it sends progress notifications to the watchers that requested them.
 func (n *notifier) closeRoundLocked() {
 	isConfirmed := n.round.isConfirmed
-	n.validAt, n.round = n.round.index, round{}
 	n.grantTurnsLocked()
+	n.validAt, n.round = n.round.index, round{}
 	if !isConfirmed {
 		return
 	}

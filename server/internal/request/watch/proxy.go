@@ -103,7 +103,8 @@ func (n *notifier) replaceLocked() {
 		if w.pending != nil {
 			w.stream.pending.Remove(w.pending)
 		}
-		w.pending, w.isServed, w.hasResponse, w.turn = nil, false, false, turn{}
+		w.pending, w.turn = nil, turn{}
+		w.isEvaluated, w.isServed, w.hasResponse = false, false, false
 		w.joinLocked(n.dispatcher, queries[w])
 		w.read.notifier.confirmedAt = n.confirmedAt
 	}
@@ -232,7 +233,7 @@ func (p *proxy) handle(in frame) bool {
 func (p *proxy) publishLocked(r *read, it item) {
 	switch it.kind {
 	case itemLimit:
-		r.failLocked(fmt.Errorf("%w: the watch exceeds a limit on the leader", statemachine.ErrWatchLimit))
+		r.failLocked(fmt.Errorf("%w: the watch exceeds a limit on the leader, such as limits.subscribers", statemachine.ErrWatchLimit))
 		return
 	case itemPanic:
 		r.failLocked(fmt.Errorf("%w on the shard's leader", node.ErrQueryPanic))

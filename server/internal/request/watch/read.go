@@ -94,12 +94,18 @@ func (r *read) failLocked(err error) {
 	}
 }
 
-// serveLocked queues the current response for new watchers, unless they were canceled.
+// serveLocked queues the current response for new watchers, unless they were canceled. The first
+// response of a waiter must tell whether it has a turn, so grantTurnsLocked sends it if it might.
 func (r *read) serveLocked(added []*watcher) {
 	for _, w := range added {
-		if w.read == r {
+		if w.read != r {
+			continue
+		}
+		w.isEvaluated = true
+		if r.available > 0 {
+			r.notifier.hasWaitersChanged = true
+		} else {
 			w.isServed = true
-			r.notifier.hasWaitersChanged = r.notifier.grantsTurns()
 			w.notifyLocked(true)
 		}
 	}

@@ -59,6 +59,7 @@ type watcher struct {
 	notifiedAt int64         // notifier.confirmations at the last notification
 
 	wantsProgress bool
+	isEvaluated   bool // the read has run for this watcher
 	isServed      bool // the first response has been queued
 	hasResponse   bool // the pending message carries a response
 }

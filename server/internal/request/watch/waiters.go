@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"slices"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
@@ -52,8 +53,8 @@ func (h *Hub) origin(dispatcher *node.Group, hasWaiters bool) (local *node.Group
 // pruneWaitersLocked runs when a round opens. It removes the waiters that have left. Their turns count
 // until now, because only this round is certain to observe their writes.
 //
-// A waiter that has held its turn for an election timeout moves to the end, so that a stalled client
-// does not block the others.
+// A waiter that has held its turn for an election timeout moves to the end, so that a slow write does
+// not block the others. The waiters of a stalled client or peer are canceled by their port or source.
 func (n *notifier) pruneWaitersLocked() {
 	var expired []*watcher
 	remaining := n.waiters[:0]
@@ -74,13 +75,24 @@ func (n *notifier) pruneWaitersLocked() {
 // availability returns the lowest and the highest result that a read may have had since the round opened.
 // The reads of a round observe different states, so a later change must not count until all have observed it.
 func (r *read) availability() (lowest, highest int) {
-	if r.index <= r.notifier.validAt {
+	if r.index <= r.notifier.round.index {
 		return r.available, r.available
 	}
 	return min(r.available, r.wasAvailable), max(r.available, r.wasAvailable)
 }
 
-// grantTurnsLocked runs when a round closes.
+// promoteFirstWaiterLocked moves the due read of the earliest waiter to the front of the round.
+func (n *notifier) promoteFirstWaiterLocked() {
+	isDue := func(w *watcher) bool { return w.read.isDue }
+	if i := slices.IndexFunc(n.waiters, isDue); i >= 0 {
+		due := n.round.due
+		j := slices.Index(due, n.waiters[i].read)
+		due[0], due[j] = due[j], due[0]
+	}
+}
+
+// grantTurnsLocked runs when a round closes. It also runs after the round's first read, so that the
+// earliest waiter does not wait for the reads of all others.
 func (n *notifier) grantTurnsLocked() {
 	turns := map[line]int{}
 	for _, w := range n.waiters {
@@ -98,9 +110,13 @@ func (n *notifier) grantTurnsLocked() {
 
 	for _, w := range n.waiters {
 		r := w.read
-		if r == nil || r.available <= 0 || !w.isServed {
+		if r == nil || !w.isEvaluated {
 			continue
 		}
+		if r.isDue {
+			return // no later waiter may overtake this one
+		}
+
 		lowest, _ := r.availability()
 		isGranted := !w.hasTurn() && turns[r.line] < lowest
 		if isGranted {
@@ -108,9 +124,11 @@ func (n *notifier) grantTurnsLocked() {
 			turns[r.line]++
 		}
 		// A turn is repeated after a change, because its write may have failed between two rounds.
-		isRepeated := w.hasTurn() && w.turn.index < r.index
-		if isGranted || isRepeated {
-			w.turn.index = r.index
+		isRepeated := w.hasTurn() && r.available > 0 && w.turn.index < r.index
+		isUndecided := lowest <= 0 && r.available > 0 // until the next round
+		isFirst := !w.isServed && !isUndecided
+		if isGranted || isRepeated || isFirst {
+			w.turn.index, w.isServed = r.index, true
 			w.notifyLocked(true)
 		}
 	}
