@@ -36,3 +36,12 @@ var (
 	Save    = statemachine.Write("save", (*State).save)
 	Members = statemachine.Read("members", (*State).members)
 )
+
+func (s *State) firstMember(team statemachine.Key) (User, error) {
+	rows, err := ByTeam.Range(s, team, team.End())
+	if err != nil {
+		return User{}, err // ErrIndexing, while the index is built or after its removal
+	}
+	_, user, _ := statemachine.First(rows)
+	return user, nil
+}
