@@ -13,9 +13,7 @@ import (
 type fieldLink struct {
 	machine *machine
 	field   *value.MapField
-	// state and header are views of the field; see mapUndo.
-	state  *mapState
-	header *tree.Header
+	state   *mapState // a view of the field; see mapUndo
 
 	// elem lists the references in an element. isOpaque is set if it omits some, such as those of a
 	// nested Map.
@@ -23,6 +21,10 @@ type fieldLink struct {
 	isOpaque bool
 	// hasUniqueIndex is set if the Map holds the rows of such a Table.
 	hasUniqueIndex bool
+	// shareInner is nil unless an element can contain a Map: see mapshare.go.
+	shareInner func(elem unsafe.Pointer)
+	// attachments counts the calls of attachLinks.
+	attachments uint64
 }
 
 // initLinks finds the Maps of a newly created state.
@@ -32,10 +34,11 @@ func (m *machine) initLinks() {
 	}
 	m.links = nil
 	for _, f := range m.stateType.Outline(reflect.ValueOf(m.state).Elem()).Maps {
-		state, header := viewsOf(f.Map.(anyMap))
+		state, _ := viewsOf(f.Map.(anyMap))
 		_, _, elem := f.Map.Types()
 		builder := &undo.Builder{IsMap: value.IsSorted}
-		l := &fieldLink{machine: m, field: f, state: state, header: header, elem: builder.Element(elem, f.Name)}
+		l := &fieldLink{machine: m, field: f, state: state, elem: builder.Element(elem, f.Name)}
+		l.shareInner = m.nested.sharer(f.Elem())
 		l.isOpaque, m.links = builder.Err != nil, append(m.links, l)
 	}
 	m.attachLinks()
@@ -45,7 +48,8 @@ func (m *machine) initLinks() {
 // because they may be concurrent.
 func (m *machine) attachLinks() {
 	for _, l := range m.links {
-		l.state.link, l.header.IsLegacy = l, &m.isLegacy
+		l.attachments++
+		l.state.link, l.state.attachment = l, l.attachments
 	}
 }
 
@@ -62,34 +66,16 @@ func (l *fieldLink) savesRows() bool {
 	return l.hasReferences() && l.hasUniqueIndex && l.machine.isApplying.Load() && !l.machine.isLegacy.Load()
 }
 
-// expose prepares for changes in place to an element that a Map is about to return, and returns that
-// element. mayBePut is false if the caller will not modify the element and then pass it to Put.
+// expose prepares for changes in place to an element that a Map is about to return. mayBePut is
+// false if the caller will not modify the element and then pass it to Put.
 //
 // Each step receives a copy, so that elem does not escape to the heap if none of them runs.
-func expose[V any](l *fieldLink, elem V, mayBePut bool) V {
+func expose[V any](l *fieldLink, elem V, mayBePut bool) {
 	m := l.machine
-	isCommand := m.isApplying.Load()
-	if m.tracker.NeedsElements(isCommand) {
+	if m.tracker.NeedsElements(m.isApplying.Load()) {
 		m.tracker.BeforeAccess(l.elem, l.isOpaque, unsafe.Pointer(new(elem)))
 	}
 	if mayBePut && l.savesRows() {
 		l.saveRow(unsafe.Pointer(new(elem)), false)
 	}
-	if isCommand && l.isOpaque && m.isLegacy.Load() {
-		return *m.markLegacy(new(elem)).(*V)
-	}
-	return elem
-}
-
-// markLegacy sets tree.Tree.IsLegacy in the Maps inside the element that elem points to, and returns
-// elem. It skips empty Maps, which a command may compare with the zero value.
-func (m *machine) markLegacy(elem any) any {
-	v := reflect.ValueOf(elem).Elem()
-	elemType, _ := value.Of(v.Type()) // it is part of the state's type
-	for _, f := range elemType.Outline(v).Maps {
-		if _, header := viewsOf(f.Map.(anyMap)); f.Map.Len() > 0 {
-			header.IsLegacy = &m.isLegacy
-		}
-	}
-	return elem
 }

@@ -1,6 +1,7 @@
 package statemachine_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -149,22 +150,186 @@ func TestMapChangedThroughACopy(t *testing.T) {
 	wantGuests(0)
 }
 
-func TestCopyOfAMapKeepsItsLengthBelowLevel14(t *testing.T) {
-	m := newScripted[vault](t, 13, false)
-	m.write(fillVault)
-	var lengths []int
-	join := func(s *vault) {
-		l := s.Lounges.At(1)
-		l.Guests.Set(len(lengths)+1, true)
-		l = s.Lounges.At(1)
-		lengths = append(lengths, l.Guests.Len())
+type (
+	storey struct {
+		Direct  lounge
+		List    []lounge
+		ByName  map[string]lounge
+		Pointer *lounge
+		Inner   statemachine.Map[int, lounge]
+	}
+	tower struct {
+		Storeys statemachine.Map[int, storey]
+		Annex   map[int]lounge
+	}
+)
+
+func newLounge(guests int) (l lounge) {
+	for guest := range guests {
+		l.Guests.Set(guest, true)
+	}
+	return l
+}
+
+func fillTower(s *tower) {
+	f := storey{Direct: newLounge(1), List: []lounge{newLounge(1)}, Pointer: new(newLounge(1))}
+	f.ByName = map[string]lounge{"a": newLounge(1)}
+	f.Inner.Set(1, newLounge(1))
+	s.Storeys.Set(1, f)
+	s.Annex = map[int]lounge{1: newLounge(1)}
+}
+
+// loungeCopies has a function for each place of a lounge inside an element, which returns a copy.
+var loungeCopies = map[string]func(*tower) lounge{
+	"direct":  func(s *tower) lounge { return s.Storeys.At(1).Direct },
+	"slice":   func(s *tower) lounge { return s.Storeys.At(1).List[0] },
+	"Go map":  func(s *tower) lounge { return s.Storeys.At(1).ByName["a"] },
+	"pointer": func(s *tower) lounge { return *s.Storeys.At(1).Pointer },
+	"loop":    func(s *tower) lounge { return maps.Collect(s.Storeys.All())[1].Direct },
+	"copied field": func(s *tower) lounge {
+		storeys := s.Storeys
+		return storeys.At(1).Direct
+	},
+	"Map": func(s *tower) lounge {
+		f := s.Storeys.At(1)
+		return f.Inner.At(1)
+	},
+}
+
+func annex(s *tower) lounge { return s.Annex[1] }
+
+// countGuests returns the length of a lounge, and the number of guests that a loop yields.
+func countGuests(l lounge) [2]int { return [2]int{l.Guests.Len(), len(maps.Collect(l.Guests.All()))} }
+
+// admit adds the guests below end through one copy.
+func admit(l lounge, end int) {
+	for guest := range end {
+		l.Guests.Set(guest, true)
+	}
+}
+
+func TestMapsAtAnyDepthAreConsistent(t *testing.T) {
+	for name, obtain := range loungeCopies {
+		for _, isOnDisk := range []bool{false, true} {
+			m, want := newScripted[tower](t, 14, isOnDisk), [2]int{100, 100}
+			var during, after [2]int
+			m.write(fillTower)
+			m.write(func(s *tower) {
+				admit(obtain(s), 100)
+				during = countGuests(obtain(s))
+			})
+			err := m.Snapshot(io.Discard)
+			m.write(func(s *tower) { after = countGuests(obtain(s)) })
+			if during != want || after != want || err != nil {
+				t.Errorf("%s, on disk: %t: counts are %v and %v, want %v; snapshot: %v", name, isOnDisk, during, after, want, err)
+			}
+		}
+	}
+}
+
+func TestFrozenStateMissesChangesThroughCopies(t *testing.T) {
+	m := newScripted[tower](t, 14, false)
+	m.write(fillTower)
+	want, write := snapshotOf(t, m.Machine), typed.FreezeOf(m.Machine)
+	for _, obtain := range loungeCopies {
+		m.write(func(s *tower) { admit(obtain(s), 100) })
 	}
 
-	m.write(join)
-	typed.SetFormat(m.Machine, 14)
-	m.write(join)
-	if err := m.Snapshot(io.Discard); err != nil || !slices.Equal(lengths, []int{1, 3}) {
-		t.Errorf("the lengths are %v, want 1 and 3; snapshot: %v", lengths, err)
+	var got bytes.Buffer
+	if err := write(&got); err != nil || got.String() != string(want) {
+		t.Errorf("the snapshot is %x, want %x; error: %v", got.Bytes(), want, err)
+	}
+}
+
+// The counts are those of release 0.13. With 100 guests, the stored copy keeps half of a split root.
+func TestCopiesOfAMapAreUnchangedBelowLevel14(t *testing.T) {
+	places := maps.Clone(loungeCopies)
+	places["field"] = annex
+	for name, obtain := range places {
+		for guests, want := range map[int][2]int{2: {1, 2}, 100: {1, 38}} {
+			m := newScripted[tower](t, 13, false)
+			var inWrite [2]int
+			m.write(fillTower)
+			m.write(func(s *tower) {
+				admit(obtain(s), guests)
+				inWrite = countGuests(obtain(s))
+			})
+			if inRead := countGuests(obtain(stateIn[tower](m.Machine))); inWrite != want || inRead != want {
+				t.Errorf("%s: a write counts %v, and a read %v, want %v", name, inWrite, inRead, want)
+			}
+		}
+	}
+}
+
+func TestLevel14RepairsAMapThatAWriteObtains(t *testing.T) {
+	for name, test := range map[string]struct {
+		before, want int
+		damage       func(lounge)
+	}{
+		"added": {1, 2, func(l lounge) { admit(l, 2) }},
+		"split": {1, 38, func(l lounge) { admit(l, 100) }},
+		"collapsed": {100, 3, func(l lounge) {
+			l.Guests.DeleteFunc(func(guest int, _ bool) bool { return guest >= 3 })
+		}},
+	} {
+		m := newScripted[vault](t, 13, false)
+		m.write(func(s *vault) { s.Lounges.Set(1, newLounge(test.before)) })
+		m.write(func(s *vault) { test.damage(s.Lounges.At(1)) })
+
+		typed.SetFormat(m.Machine, 14)
+		m.write(func(s *vault) { s.Lounges.Get(1) })
+		transferSnapshot(t, m.Machine, m.Machine)
+		if got := countGuests(stateIn[vault](m.Machine).Lounges.At(1)); got != [2]int{test.want, test.want} {
+			t.Errorf("%s: counts are %v, want %d", name, got, test.want)
+		}
+	}
+}
+
+func TestMapThatLeavesItsElementActsLikeARestoredOne(t *testing.T) {
+	var counts [][2]int
+	for _, restarts := range []bool{false, true} {
+		m := newScripted[tower](t, 14, false)
+		m.write(fillTower)
+		m.write(func(s *tower) {
+			s.Annex[1] = s.Storeys.At(1).Direct
+			admit(annex(s), 3)
+			s.Storeys.Delete(1)
+		})
+		if restarts {
+			transferSnapshot(t, m.Machine, m.Machine)
+		}
+		m.write(func(s *tower) {
+			l := annex(s)
+			l.Guests.Set(3, true)
+			counts = append(counts, countGuests(l), countGuests(annex(s)))
+		})
+	}
+	if want := [][2]int{{4, 4}, {3, 4}, {4, 4}, {3, 4}}; !slices.Equal(counts, want) {
+		t.Errorf("counts are %v, want %v", counts, want)
+	}
+}
+
+func TestNewMapChangedAfterItWasStored(t *testing.T) {
+	m := newScripted[tower](t, 14, false)
+	m.write(fillTower)
+	m.write(func(s *tower) {
+		f := storey{Direct: newLounge(1)}
+		s.Storeys.Set(2, f)
+		admit(f.Direct, 2)
+
+		// The element is obtained while its copy of the Map is out of date.
+		byName, l := s.Storeys.At(1).ByName, newLounge(1)
+		byName["a"] = l
+		l.Guests.Set(1, true)
+		s.Storeys.Get(1)
+		byName["a"] = l
+	})
+
+	s := stateIn[tower](m.Machine)
+	for _, l := range []lounge{s.Storeys.At(2).Direct, s.Storeys.At(1).ByName["a"]} {
+		if got := countGuests(l); got != [2]int{2, 2} {
+			t.Errorf("counts are %v, want 2", got)
+		}
 	}
 }
 

@@ -1,0 +1,64 @@
+package statemachine
+
+import (
+	"sync"
+	"unsafe"
+
+	"github.com/connectraft/connect/internal/typed/tree"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// nestedMaps puts the Maps inside the elements that a command obtains or sets into scopes, so that
+// their copies stay consistent. The scopes end with the command: a restored replica has none.
+type nestedMaps struct {
+	mu sync.Mutex // a command may read a Map from several goroutines
+	// scopes has a Scope for each type of elements that the nested Maps have.
+	scopes map[*value.Type]*tree.Scope
+}
+
+// sharer returns the function that shares the Maps inside an element of type t, or nil if it has none.
+func (n *nestedMaps) sharer(t *value.Type) func(elem unsafe.Pointer) {
+	if !t.HasSorted() {
+		return nil
+	}
+	return func(elem unsafe.Pointer) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		t.EachSorted(elem, n.add)
+	}
+}
+
+func (n *nestedMaps) add(m value.Sorted, elem *value.Type) {
+	if n.scopes == nil {
+		n.scopes = map[*value.Type]*tree.Scope{}
+	}
+	if n.scopes[elem] == nil {
+		n.scopes[elem] = &tree.Scope{ShareInner: n.sharer(elem)}
+	}
+	_, header := viewsOf(m.(anyMap))
+	n.scopes[elem].Add(header)
+}
+
+func (n *nestedMaps) afterCommand() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range n.scopes {
+		s.End()
+	}
+	n.scopes = nil
+}
+
+// sharer returns the function that the Map must call with each element that it returns or stores, or
+// nil. scope is that of its tree. A Map that has left its field ignores its link, which a restored
+// replica lacks.
+func (m *mapState) sharer(scope *tree.Scope) func(elem unsafe.Pointer) {
+	if scope != nil {
+		return scope.ShareInner
+	}
+	l := m.link
+	hasNested := l != nil && l.shareInner != nil && l.attachments == m.attachment
+	if hasNested && l.machine.isApplying.Load() && !l.machine.isLegacy.Load() {
+		return l.shareInner
+	}
+	return nil
+}
