@@ -104,6 +104,7 @@ func (t *tableIndexes) put(key, row any) error {
 			// A row that the backfill has not reached may already have been a duplicate, and must remain writable.
 			mayBeOld := from == "" && x.work() != "" && t.table.has(key)
 			if !mayBeOld {
+				x.set.accessed.refuse()
 				return x.set.commands.audit.Record(fmt.Errorf("%s: %w", x.declaration.Name, ErrDuplicate))
 			}
 		}

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"cmp"
 	"reflect"
 	"unsafe"
 
@@ -19,8 +20,8 @@ type fieldLink struct {
 	// nested Map.
 	elem     *undo.Layout
 	isOpaque bool
-	// hasUniqueIndex is set if the Map holds the rows of such a Table.
-	hasUniqueIndex bool
+	// uniqueIndex is nil unless the Map holds the rows of a Table with such an index.
+	uniqueIndex *boundIndex
 	// shareInner is nil unless an element can contain a Map: see mapshare.go.
 	shareInner func(elem unsafe.Pointer)
 	// attachments counts the calls of attachLinks.
@@ -61,21 +62,21 @@ func viewsOf(m anyMap) (*mapState, *tree.Header) {
 // hasReferences reports whether the Map must call expose. l may be nil.
 func (l *fieldLink) hasReferences() bool { return l != nil && l.field.HasReferences }
 
-// savesRows reports whether a refused Put restores its row. l may be nil.
+// savesRows reports whether the Map must call saveRow. l may be nil.
 func (l *fieldLink) savesRows() bool {
-	return l.hasReferences() && l.hasUniqueIndex && l.machine.isApplying.Load() && !l.machine.isLegacy.Load()
+	return l.hasReferences() && l.uniqueIndex != nil && l.machine.isApplying.Load() && !l.machine.isLegacy.Load()
 }
 
 // expose prepares for changes in place to an element that a Map is about to return. mayBePut is
 // false if the caller will not modify the element and then pass it to Put.
 //
 // Each step receives a copy, so that elem does not escape to the heap if none of them runs.
-func expose[V any](l *fieldLink, elem V, mayBePut bool) {
+func expose[K cmp.Ordered, V any](l *fieldLink, key K, elem V, mayBePut bool) {
 	m := l.machine
 	if m.tracker.NeedsElements(m.isApplying.Load()) {
 		m.tracker.BeforeAccess(l.elem, l.isOpaque, unsafe.Pointer(new(elem)))
 	}
 	if mayBePut && l.savesRows() {
-		l.saveRow(unsafe.Pointer(new(elem)), false)
+		saveRow(l, key, new(elem), false)
 	}
 }

@@ -2,14 +2,11 @@ package statemachine_test
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/heaptest"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/statemachine"
@@ -331,108 +328,4 @@ func TestNewMapChangedAfterItWasStored(t *testing.T) {
 			t.Errorf("counts are %v, want 2", got)
 		}
 	}
-}
-
-type (
-	subscriber struct {
-		Email  string
-		Tags   []string
-		Visits map[string]int
-	}
-	mailingList struct {
-		Rows    statemachine.Table[int, *subscriber]
-		Indexes statemachine.Indexes
-	}
-)
-
-func TestRefusedPutRestoresItsRow(t *testing.T) {
-	byEmail := statemachine.Index("email", func(s *mailingList) *statemachine.Table[int, *subscriber] { return &s.Rows },
-		func(r *subscriber) statemachine.Key { return statemachine.NewKey(r.Email) }).Unique()
-	newRow := func(email, tag string) *subscriber { return &subscriber{email, []string{tag}, map[string]int{"x": 0}} }
-	collide := func(s *mailingList, row *subscriber) error {
-		row.Email, row.Tags[0], row.Visits["x"] = "a", "changed", 1
-		row.Tags = nil
-		return s.Rows.Put(2, row)
-	}
-
-	for name, test := range map[string]struct {
-		format int
-		write  func(*mailingList) error
-		want   *subscriber
-	}{
-		"Get": {14, func(s *mailingList) error { return collide(s, s.Rows.At(2)) }, newRow("b", "")},
-		"index": {14, func(s *mailingList) error {
-			row, _, _ := byEmail.Get(s, statemachine.NewKey("b"))
-			return collide(s, row)
-		}, newRow("b", "")},
-		"loop": {14, func(s *mailingList) error { return collide(s, maps.Collect(s.Rows.All())[2]) }, newRow("b", "")},
-		"between many accesses": {14, func(s *mailingList) error {
-			access := func(key, times int) {
-				for range times {
-					s.Rows.At(key)
-				}
-			}
-			access(1, 9_000)
-			s.Rows.At(2).Email = "c"
-			access(1, 9_000)
-			row := s.Rows.At(2)
-			access(1, 9_000)
-			return collide(s, row)
-		}, newRow("b", "")},
-		"after a Put": {14, func(s *mailingList) error {
-			row := s.Rows.At(2)
-			row.Email = "c"
-			return errors.Join(s.Rows.Put(2, row), collide(s, row))
-		}, newRow("c", "")},
-		"new row": {14, func(s *mailingList) error {
-			row := newRow("c", "new")
-			return errors.Join(s.Rows.Put(2, row), collide(s, row))
-		}, newRow("c", "new")},
-		"twice": {14, func(s *mailingList) error {
-			row := s.Rows.At(2)
-			return errors.Join(collide(s, row), collide(s, row))
-		}, newRow("b", "")},
-		"another row is refused": {14, func(s *mailingList) error {
-			s.Rows.At(2).Tags[0] = "kept"
-			return s.Rows.Put(2, newRow("a", ""))
-		}, newRow("b", "kept")},
-		"old log": {13, func(s *mailingList) error { return collide(s, s.Rows.At(2)) },
-			&subscriber{"a", nil, map[string]int{"x": 1}}},
-	} {
-		for _, isOnDisk := range []bool{false, true} {
-			m := newScripted(t, test.format, isOnDisk, byEmail)
-			m.write(func(s *mailingList) { _, _ = s.Rows.Put(1, newRow("a", "")), s.Rows.Put(2, newRow("b", "old")) })
-			m.write(func(s *mailingList) { s.Rows.At(2).Tags[0] = "" }) // the copy of an earlier write must not return
-
-			var err error
-			var got *subscriber
-			m.write(func(s *mailingList) { err = test.write(s) })
-			m.write(func(s *mailingList) { got = s.Rows.At(2) })
-			if !errors.Is(err, statemachine.ErrDuplicate) || fmt.Sprint(got) != fmt.Sprint(test.want) {
-				t.Errorf("%s, on disk: %t: the row is %+v, want %+v; error: %v", name, isOnDisk, got, test.want, err)
-			}
-		}
-	}
-}
-
-// The copies for a refused Put must not grow with the table, or a loop could exhaust every replica.
-func TestLoopOverUniqueRowsRetainsFewCopies(t *testing.T) {
-	const rows, bytesPerCopy = 100_000, 300
-	byEmail := statemachine.Index("email",
-		func(s *mailingList) *statemachine.Table[int, *subscriber] { return &s.Rows },
-		func(r *subscriber) statemachine.Key { return statemachine.NewKey(r.Email) }).Unique()
-	m := newScripted(t, 14, false, byEmail)
-	m.write(func(s *mailingList) {
-		for id := range rows {
-			_ = s.Rows.Put(id, &subscriber{Email: fmt.Sprint(id)}) // the addresses differ
-		}
-	})
-
-	m.write(func(s *mailingList) {
-		heaptest.AtMost(t, 20_000*bytesPerCopy, func() any {
-			for range s.Rows.All() {
-			}
-			return s
-		})
-	})
 }

@@ -3,7 +3,6 @@ package statemachine
 import (
 	"cmp"
 	"iter"
-	"unsafe"
 )
 
 // Table is a [Map] with secondary indexes, which [Index] declares. The zero value is empty and ready to use. It has the encoding of a
@@ -20,22 +19,18 @@ type Table[K cmp.Ordered, V any] struct {
 }
 
 // Put stores a row under a key, and updates the indexes. If a unique index has another row with the same index key, it returns
-// [ErrDuplicate] and changes nothing. If the command has changed an index key of the stored row in
-// place, Put also restores everything that this row refers to, as of the command's first access or
-// last successful Put. So a command copies those parts of each row that it obtains, except from Scan,
-// and keeps the copies of its last 10,000 accesses.
+// [ErrDuplicate] and changes nothing.
+//
+// When a command or handler ends after a refused Put, each row that it has changed in place and that
+// no longer matches its index entries is restored, as of its first access or last successful Put.
+// That excludes rows from Scan, and rows that were obtained over 10,000 accesses before the refusal
+// or the change. A field of the row keeps its changes if it contains a Map, or was a slice with more
+// than 1,024 elements or a Go map with more than 64. A command copies the rest of each row it obtains.
 func (t *Table[K, V]) Put(key K, row V) error {
-	link := t.rows.link
 	if t.indexes != nil {
 		if err := t.indexes.put(key, new(row)); err != nil {
-			if stored, ok := t.rows.Get(key); ok && link.savesRows() {
-				t.indexes.restoreRow(link, key, new(stored))
-			}
 			return err
 		}
-	}
-	if link.savesRows() {
-		link.saveRow(unsafe.Pointer(new(row)), true)
 	}
 	t.rows.Set(key, row)
 	return nil
