@@ -1,3 +1,5 @@
+//go:build jsonreference
+
 package value_test
 
 import (

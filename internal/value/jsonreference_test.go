@@ -1,3 +1,7 @@
+// The tag keeps this file out of go test ./..., which would otherwise compile package statemachine
+// and its dependencies again. .ci/run sets it.
+//go:build jsonreference
+
 package value
 
 import (
@@ -312,7 +316,11 @@ func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *budget)
 	if err := t.elem.fromJSON(m.Value, m.source, elem, name, mem); err != nil {
 		return err
 	}
+	count := t.entryCount(v)
 	put()
+	if t.entryCount(v) == count { // release 0.13 dropped one of the entries
+		return errDuplicate(name)
+	}
 	return nil
 }
 

@@ -532,3 +532,11 @@ func TestUntrustedPointersCountTowardBudget(t *testing.T) {
 		t.Errorf("ParseUntrusted(%d bytes) = %d structs, %v; want ErrMalformed", len(src), len(got), err)
 	}
 }
+
+func TestJSONRejectsTwoNamesOfOneKey(t *testing.T) {
+	var counts map[time.Duration]int
+	err := typeOf(t, counts).ParseJSON([]byte(`{"60s":1,"1m":2}`), reflect.ValueOf(&counts).Elem())
+	if want := "1m is specified 2 times: want one value"; err == nil || err.Error() != want {
+		t.Errorf("got %v and the error %v, want %q", counts, err, want)
+	}
+}
