@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -126,7 +127,8 @@ func TestProxyLimitsTheRateOfNotifications(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startTopics(t, 4, "memory")
 		outsider := c.Servers[slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(2) == nil })]
-		const watchers, writes = 20, 300
+		const writes = 300
+		watchers := int64(100 * runtime.GOMAXPROCS(0)) // the cost of a notification is divided by the cores
 		var notifications atomic.Int64
 		for range watchers {
 			go func() {

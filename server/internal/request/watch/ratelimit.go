@@ -44,17 +44,18 @@ func (b *tokenBucket) pause(now time.Time) time.Duration { return b.availableAt.
 // median, which ignores the writes that were blocked or preempted. A concurrent call may be lost.
 func (h *Hub) ObserveSend(bytes int, took time.Duration) {
 	isMeasured := bytes > 0 && took > 0 // the clock may be too coarse
-	if median := h.typicalSend(); isMeasured && bytes <= smallSendBytes {
+	if median := h.TypicalSend(); isMeasured && bytes <= smallSendBytes {
 		h.medianSend.Store(int64(median + median/32*time.Duration(cmp.Compare(took, median))))
 	}
 }
 
-func (h *Hub) typicalSend() time.Duration {
+// TypicalSend returns the estimate of ObserveSend.
+func (h *Hub) TypicalSend() time.Duration {
 	return cmp.Or(time.Duration(h.medianSend.Load()), sendCost)
 }
 
 // feedSendCost returns the share of the node's time that one send takes. Unlike reads, sends run on all cores.
-func (h *Hub) feedSendCost() time.Duration { return h.typicalSend() / h.cores }
+func (h *Hub) feedSendCost() time.Duration { return h.TypicalSend() / h.cores }
 
 // ChargeRequest charges the two system calls with which a remote client fetches a page after a notification.
 func (h *Hub) ChargeRequest() { h.charge(2 * h.feedSendCost()) }
