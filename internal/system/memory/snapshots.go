@@ -70,7 +70,13 @@ func (m *Monitor) ReserveCopy(bytes int64) (release func()) {
 // hasSpaceFor reports whether copies of this size fit. The heap may already include some of them,
 // and counting those again errs on the safe side.
 func (m *Monitor) hasSpaceFor(copies int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	h := m.read()
+	if isMeasured := h.cycles > 0 && h.cycles == m.cycles; isMeasured {
+		h.live = m.live // without the garbage that was allocated during that collection
+	}
+
 	live := max(0, h.live-m.snapshots.uncollected.Load())
 	heapGoal := func(liveBytes int64) int64 { return liveBytes / 100 * (100 + h.gcPercent) }
 	peak := h.footprint + copies

@@ -95,3 +95,13 @@ func TestUncollectedCopyDoesNotPreventTheNext(t *testing.T) {
 		t.Error("the second copy was refused")
 	}
 }
+
+func TestGarbageOfAMeasurementDoesNotPreventACopy(t *testing.T) {
+	m, f := newMonitor()
+	f.live, f.meanwhile = 56, 8
+	m.measure()
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(m.limit))
+	if m.ReserveCopy(2*percent) == nil {
+		t.Error("a copy of 2 % was refused for a state of 56 %")
+	}
+}
