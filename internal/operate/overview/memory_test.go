@@ -28,7 +28,7 @@ func TestFullMemberIsStoppedOnlyIfEveryQuorumRemains(t *testing.T) {
 			a[1].Status.Memory = admin.Memory{LiveBytes: 690, LimitBytes: 1000}
 		}, false},
 		"its heap has gaps, like the others": {func(a []overview.Response) {
-			a[2].Status.Memory.LiveBytes, a[2].Status.Memory.LimitBytes = 400, 1000
+			a[2].Status.Memory.Cause = "gaps in the heap take about 85 MiB"
 		}, false},
 		"another one is down":       {func(a []overview.Response) { setDown(a, 2) }, false},
 		"the quorum is lost":        {func(a []overview.Response) { setDown(a, 1, 2) }, false},
@@ -56,5 +56,17 @@ func TestFullMemberIsStoppedOnlyIfEveryQuorumRemains(t *testing.T) {
 		if got != test.want {
 			t.Errorf("%s: advises stopping member 3 = %v, want %v", name, got, test.want)
 		}
+	}
+}
+
+// A replay would create the gaps again, and the members that are not full yet have them too.
+func TestGapsNeedSnapshotsOnAllMembersAndNoHigherLimit(t *testing.T) {
+	responses := three()
+	responses[2].Status.Memory = admin.Memory{Full: true, Cause: "gaps in the heap take about 85 MiB"}
+
+	advice := overview.Next(responses, overview.Rows(responses, 1), 1)
+	if len(advice) != 1 || !strings.HasPrefix(advice[0].Command, "connect snapshot 1 2 3") ||
+		strings.Contains(advice[0].Text, "raise the limit") {
+		t.Errorf("got %+v, want only a snapshot on every member", advice)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -77,10 +78,18 @@ func (v *advisor) collect(ctx context.Context) []overview.Advice {
 // log logs the advice that is not in logged.
 func (v *advisor) log(list, logged []overview.Advice) {
 	for _, a := range list {
-		if !slices.Contains(logged, a) {
+		if !slices.ContainsFunc(logged, func(old overview.Advice) bool { return withoutSizes(old) == withoutSizes(a) }) {
 			v.port.backend.Logger.Warn("next step", "situation", string(a.Situation), "advice", a.Text, "command", a.Command)
 		}
 	}
+}
+
+var sizePattern = regexp.MustCompile(`\d+ MiB`)
+
+// withoutSizes removes the measured sizes from advice, because they change with every measurement.
+func withoutSizes(a overview.Advice) overview.Advice {
+	a.Text = sizePattern.ReplaceAllString(a.Text, "")
+	return a
 }
 
 // publish stores the text for /readyz. Probes are unauthenticated, so if the status requires a login, the
