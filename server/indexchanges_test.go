@@ -83,7 +83,7 @@ func TestPausedBuildDoesNotDelayItsRemoval(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const keyBytes = 8 << 10
 		cfg := anyPort(t)
-		cfg.Limits.Memory = 2*liveHeap() + 64<<20
+		cfg.Limits.Memory = limitAboveHeap(2, 64<<20)
 		key := func(int) any {
 			time.Sleep(10 * time.Millisecond) // virtual, so that the node measures its heap during the build
 			return strings.Repeat("x", keyBytes)

@@ -83,7 +83,7 @@ func TestFullMemoryPausesIndexBuildButNotTimers(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		const keyBytes = 8 << 10
 		cfg := anyPort(t)
-		cfg.Limits.Memory = 2*liveHeap() + 64<<20
+		cfg.Limits.Memory = limitAboveHeap(2, 64<<20)
 		storeNumbers(t, cfg, int(cfg.Limits.Memory/keyBytes))
 		var indexed atomic.Int64
 		key := func(int) statemachine.Key {

@@ -68,11 +68,16 @@ func (to *reportReceiver) service() server.Service {
 		statemachine.Effect("send", func(r *reporter) *statemachine.Outbox[string] { return &r.Reports }, done).Limit(1, time.Second).Bind(send))
 }
 
-// liveHeap returns the size of the heap without the garbage of earlier tests. Pools release theirs only in the second collection.
-func liveHeap() int64 {
+// limitAboveHeap returns a memory limit of factor times the live heap, plus extra bytes. It is high
+// enough that the gaps of earlier tests do not make a node full before its state does.
+func limitAboveHeap(factor, extra int64) int64 {
 	runtime.GC()
-	runtime.GC()
-	return memory.NewMonitor(0, nil).Live()
+	runtime.GC() // pools release their items only in the second collection
+
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	gaps := int64(stats.Sys - stats.HeapIdle - stats.HeapAlloc)
+	return max(factor*memory.NewMonitor(0, nil).Live()+extra, 8*gaps)
 }
 
 // openReporters opens three nodes, of which only a follower has a memory limit, and stops the other follower. It returns the
@@ -83,7 +88,7 @@ func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, lim
 	for _, cfg := range configs {
 		cfg.Raft.Balance = false
 		if cfg.Node.ID == 3 {
-			limited, cfg.Limits.Memory = cfg, 2*liveHeap()+64<<20 // the nodes share the heap of the tests
+			limited, cfg.Limits.Memory = cfg, limitAboveHeap(2, 64<<20) // the nodes share the heap of the tests
 		}
 		nodes = append(nodes, serve(t, cfg, to.service))
 	}
@@ -187,7 +192,7 @@ func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		size := statemachine.Read("size", func(h *growingWaker, _ struct{}) (int, error) { return h.Items.Len(), nil })
 		cfg := anyPort(t)
-		cfg.Limits.Memory = 2*liveHeap() + 64<<20
+		cfg.Limits.Memory = limitAboveHeap(2, 64<<20)
 		s := serve(t, cfg, func() server.Service {
 			return server.Typed(func() *growingWaker { return &growingWaker{Next: time.Unix(1, 0)} }, size)
 		})
@@ -207,7 +212,7 @@ func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		cfg := anyPort(t)
-		cfg.Limits.Memory = 4*liveHeap() + 32<<20
+		cfg.Limits.Memory = limitAboveHeap(4, 32<<20)
 		s := serve(t, cfg, to.service)
 		awaitReady(t, s)
 		if _, err := startReports.Call(t.Context(), s, struct{}{}); err != nil {
