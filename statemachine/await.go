@@ -81,6 +81,9 @@ func (c *untypedCommand) await(ctx context.Context, caller Caller, args any) (an
 			return c.decodeAny(response)
 		}
 	}
+	if ctx.Err() != nil { // a deadline is the normal end of a wait, and no sign of an outage
+		err = context.Cause(ctx)
+	}
 	return nil, unsentError{fmt.Errorf("statemachine: the wait for '%s' has ended; not applied: %w", d.Name, err)}
 }
 

@@ -32,6 +32,8 @@ func TestDeadlineLosesNoJob(t *testing.T) {
 				switch {
 				case err == nil && job == received+1:
 					received++
+				case errors.Is(err, client.ErrUnavailable):
+					t.Fatalf("%T: a healthy cluster is reported as unavailable: %v", caller, err)
 				case errors.Is(err, context.DeadlineExceeded) && node.OutcomeOf(err) == node.NotApplied:
 					timeouts++
 				default:
