@@ -257,6 +257,25 @@ func TestUsageAttributesTheRestToTheState(t *testing.T) {
 
 // After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
 // collection, so without a forced one, the operator would delete more than necessary.
+func TestCauseEndsWithItsShortage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, f := newMonitor()
+		ctx, stop := context.WithCancel(t.Context())
+		go m.report(ctx)
+		for _, f.live = range []int64{75, 30} {
+			m.measure()
+			synctest.Wait()
+		}
+		stop()
+		synctest.Wait()
+
+		f.gaps = 62
+		if m.measure(); !m.Full() || m.Cause() != "" {
+			t.Errorf("full is %t, and the cause is %q; want a shortage without a cause yet", m.Full(), m.Cause())
+		}
+	})
+}
+
 func TestReleasedMonitorCollectsOnlyAfterWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, f := newMonitor()
