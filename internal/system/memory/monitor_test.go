@@ -255,8 +255,6 @@ func TestUsageAttributesTheRestToTheState(t *testing.T) {
 	}
 }
 
-// After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
-// collection, so without a forced one, the operator would delete more than necessary.
 func TestCauseEndsWithItsShortage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, f := newMonitor()
@@ -276,6 +274,8 @@ func TestCauseEndsWithItsShortage(t *testing.T) {
 	})
 }
 
+// After a Release, the operator deletes data until the live heap is small enough. Deletes allocate too little to cause a
+// collection, so without a forced one, the operator would delete more than necessary.
 func TestReleasedMonitorCollectsOnlyAfterWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, f := newMonitor()
