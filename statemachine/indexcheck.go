@@ -60,9 +60,9 @@ func (x *boundIndex) matchesSample() bool {
 	}
 	for _, isBackward := range []bool{false, true} {
 		count = 0
-		x.of.rows.scanInto(entry, nil, nil, isBackward, func() bool { compare(); return count < sampleRows })
+		x.of.rows.scanInto(entry, nil, nil, scanOptions{isBackward: isBackward}, func() bool { compare(); return count < sampleRows })
 		x.scan(indexRange{to: Key("").End(), isBackward: isBackward}, key.Addr().Interface(), func(string) bool {
-			x.of.rows.scanInto(entry, key.Interface(), nil, false, func() bool { compare(); return false })
+			x.of.rows.scanInto(entry, key.Interface(), nil, scanOptions{}, func() bool { compare(); return false })
 			return count < 2*sampleRows
 		})
 	}

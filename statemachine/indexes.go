@@ -219,7 +219,7 @@ func (x *boundIndex) eachRow(first *string, visit func(primary primaryKey, index
 		parsePrimary(*first, key)
 		from = key.Interface()
 	}
-	x.of.rows.scanInto(entry, from, nil, false, func() bool {
+	x.of.rows.scanInto(entry, from, nil, scanOptions{}, func() bool {
 		return visit(primaryOf(key.Interface()), string(x.index.keyOf(row.Addr().Interface())))
 	})
 }

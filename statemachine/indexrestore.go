@@ -53,8 +53,6 @@ type savedRow struct {
 func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 	log := &l.uniqueIndex.set.accessed
 	log.mu.Lock()
-	defer log.mu.Unlock()
-
 	r := log.next()
 	entry, ok := r.entry.(*tree.Entry[K, V])
 	if !ok {
@@ -66,6 +64,7 @@ func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 		entry.Elem = *row
 		r.checkpoint.Save(l.elem, unsafe.Pointer(&entry.Elem))
 	}
+	log.mu.Unlock() // each Map would compile a deferred call
 }
 
 // next returns the empty record of a new access.

@@ -74,7 +74,7 @@ func readPage(m anyMap, from, to any, paging Paging, rows any) (next string, err
 	list, size := reflect.ValueOf(rows).Elem(), 0
 	list.Set(reflect.MakeSlice(list.Type(), 0, 0)) // not null in JSON
 	var encoded []byte
-	m.scanInto(entry, start, end, paging.Backward, func() bool {
+	m.scanInto(entry, start, end, scanOptions{isBackward: paging.Backward}, func() bool {
 		n := list.Len()
 		if n == 0 && paging.Cursor != "" && key.Interface() == start { // the last row of the previous page
 			return true

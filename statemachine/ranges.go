@@ -1,9 +1,11 @@
 package statemachine
 
 import (
-	"cmp"
 	"iter"
+	"reflect"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/typed/tree"
 )
 
 // First returns the first row of an iteration over a [Map], a [Table] or an index, and reports
@@ -22,28 +24,36 @@ func First[K, V any](rows iter.Seq2[K, V]) (key K, row V, ok bool) {
 // CountFrom returns the number of keys with first <= key < end. Without end, the range has no
 // upper bound. It visits each key in the range, and retains no element.
 func (p *pager[K, V]) CountFrom(first K, end ...K) int {
-	return eachKeyFrom((*Map[K, V])(unsafe.Pointer(p)), first, end, func(K) {})
+	return eachKeyFrom((*Map[K, V])(unsafe.Pointer(p)), first, end, nil)
 }
 
 // DeleteFrom removes the keys that CountFrom counts, and returns their number.
 func (m *Map[K, V]) DeleteFrom(first K, end ...K) int {
-	return eachKeyFrom(m, first, end, m.Delete)
+	return eachKeyFrom(m, first, end, deleteEntry)
 }
 
 // DeleteFrom is like [Map.DeleteFrom], and also removes the rows from the indexes.
 func (t *Table[K, V]) DeleteFrom(first K, end ...K) int {
-	return eachKeyFrom(&t.rows, first, end, t.Delete)
+	return eachKeyFrom(&t.rows, first, end, func(_ anyMap, entry any) {
+		t.Delete(entry.(*tree.Entry[K, V]).Key)
+	})
 }
 
-// eachKeyFrom visits the keys of a range in a read-only scan, and returns their number.
-func eachKeyFrom[K cmp.Ordered, V any](m *Map[K, V], first K, end []K, visit func(K)) (count int) {
-	r := keyRange[K]{from: first, hasFrom: true, isReadOnly: true}
-	if len(end) > 0 {
-		r.to, r.hasTo = end[0], true
+func deleteEntry(m anyMap, entry any) { m.setEntry(entry, false) }
+
+// eachKeyFrom visits the entries of a range in a read-only scan, and returns their number. ends is a
+// slice of keys, and visit may be nil. It is not generic, because every Map would compile it again.
+func eachKeyFrom(m anyMap, first, ends any, visit func(m anyMap, entry any)) (count int) {
+	var end any
+	if list := reflect.ValueOf(ends); list.Len() > 0 {
+		end = list.Index(0).Interface()
 	}
 
-	walk(m, r, func(key K, _ V) bool {
-		visit(key)
+	entry, _, _ := stored{anyMap: m}.newEntry()
+	m.scanInto(entry, first, end, scanOptions{isReadOnly: true}, func() bool {
+		if visit != nil {
+			visit(m, entry)
+		}
 		count++
 		return true
 	})

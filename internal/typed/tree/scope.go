@@ -17,6 +17,12 @@ type Scope struct {
 	changes atomic.Uint64
 }
 
+// scopePointer is an atomic.Pointer[Scope], whose methods every service would compile again.
+type scopePointer struct{ to unsafe.Pointer }
+
+func (p *scopePointer) Load() *Scope   { return (*Scope)(atomic.LoadPointer(&p.to)) }
+func (p *scopePointer) Store(s *Scope) { atomic.StorePointer(&p.to, unsafe.Pointer(s)) }
+
 // Add puts a tree and its copies into s, unless it is empty. It also corrects the length if an
 // earlier change through a copy has left it wrong.
 //
