@@ -11,7 +11,7 @@ import (
 // maxHeadlineRepetitions allows three excluded runs to be replaced.
 const maxHeadlineRepetitions = report.HeadlineRuns + 3
 
-// headlineJobs returns the jobs that must run again, because a ratio of the README's table has too few runs in r. A job ends
+// headlineJobs returns the jobs that must run again, because a ratio of the headline table has too few runs in r. A job ends
 // with the last row that the table needs. Its earlier rows stay, so that every run measures a cluster with the same history.
 func (s *study) headlineJobs(r *report.Report) (jobs []job) {
 	incomplete := slices.DeleteFunc(comparisons(nil), func(c report.Comparison) bool {
@@ -41,7 +41,7 @@ func (j *job) rowIndex(name string) int {
 	return slices.IndexFunc(j.rows, func(row trial.Row) bool { return row.Name == name })
 }
 
-// checkHeadlines fails if these results would update the README's table with a ratio from too few runs.
+// checkHeadlines fails if these results would update the headline table with a ratio from too few runs.
 func (o *options) checkHeadlines(results map[*study]*report.Report) error {
 	figures, delayed := o.headlineSources(results)
 	if figures == nil {
@@ -57,7 +57,7 @@ func (o *options) checkHeadlines(results map[*study]*report.Report) error {
 	return nil
 }
 
-// headlineSources returns the reports of the README's table. figures is nil if these results leave the table unchanged.
+// headlineSources returns the reports of the headline table. figures is nil if these results leave the table unchanged.
 func (o *options) headlineSources(results map[*study]*report.Report) (figures, delayed *report.Report) {
 	figures, hasNewFigures := o.latest("figures", results)
 	delayed, hasNewDelays := o.latest("delays", results)

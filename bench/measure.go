@@ -76,7 +76,7 @@ func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, 
 }
 
 // measureStudy runs every job, and saves the results after each repetition. If they are saved, it then repeats the jobs of the
-// README's table until that has enough runs.
+// headline table until that has enough runs.
 func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info, measure measureFunc) (*report.Report, error) {
 	r := s.report(time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1)))
 	r.Machine = *info

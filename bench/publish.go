@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/report"
@@ -98,7 +99,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		if err != nil {
 			return err
 		}
-		if report.Section(string(text), "headlines") != "" {
+		if report.Section(string(text), "headlines") != "" || report.Section(string(text), "short headlines") != "" {
 			if err := o.checkHeadlines(results); err != nil {
 				return fmt.Errorf("%s: %w", page, err)
 			}
@@ -118,7 +119,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": "",
-		"snapshots": "", "growth": "", "interfaces": ""}
+		"snapshots": "", "growth": "", "interfaces": "", "short headlines": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {
@@ -138,12 +139,14 @@ func (o *options) sections(results map[*study]*report.Report, charts, environmen
 
 	if figures, delayed := o.headlineSources(results); figures != nil {
 		all["headlines"] = figures.Headlines(comparisons(delayed), charts+"/"+report.HeadlineChart)
+		short := slices.DeleteFunc(comparisons(delayed), func(c report.Comparison) bool { return !c.InReadme })
+		all["short headlines"] = figures.Headlines(short, "")
 	}
 	return all
 }
 
 // latest returns a study's results from this run, or else those in the output directory. The report is nil if neither
-// is available. The README's table combines two studies, which can be measured separately.
+// is available. The headline table combines two studies, which can be measured separately.
 func (o *options) latest(name string, results map[*study]*report.Report) (r *report.Report, isNew bool) {
 	for s, r := range results {
 		if s.name == name {

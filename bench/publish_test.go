@@ -20,7 +20,7 @@ func TestPublishSavedResults(t *testing.T) {
 	if err := os.CopyFS(directory, os.DirFS("../docs")); err != nil {
 		t.Fatal(err)
 	}
-	page := filepath.Join(directory, "benchmarks.md")
+	page := filepath.Join(directory, "benchmarks", "results.md")
 	o := &options{all: true, studies: allStudies(systems(), publishedSizes(), "", growthKeys()), out: directory, from: directory, pages: []string{page}}
 	processor := "Abacus"
 	save := func(s *study, commit string) {
@@ -44,9 +44,10 @@ func TestPublishSavedResults(t *testing.T) {
 	for _, s := range o.studies {
 		save(s, "c0ffee")
 	}
-	expect(false, "c0ffee", len(o.studies))
+	onPage := len(o.studies) - 1 // The table of -interfaces is in benchmarks.md.
+	expect(false, "c0ffee", onPage)
 	expect(false, "Abacus", 1)
-	expect(false, "Left out: a run of ", len(o.studies)) // Every study has a section.
+	expect(false, "Left out: a run of ", onPage) // Every study has a section.
 
 	save(o.studies[1], "decade+") // Results from a dirty tree are rejected.
 	expect(true, "decade", 0)
@@ -62,7 +63,7 @@ func TestPublishSavedResults(t *testing.T) {
 	if err := os.Remove(filepath.Join(directory, o.studies[1].name+".json")); err != nil {
 		t.Fatal(err)
 	}
-	expect(true, "Left out: a run of ", len(o.studies)-1)
+	expect(true, "Left out: a run of ", onPage-1)
 }
 
 // Publishing only the comparison study updates its tables and the README's headline, and leaves the other studies unchanged.
@@ -70,8 +71,9 @@ func TestPublishComparison(t *testing.T) {
 	s := comparison(systems())
 	r := uniformReport(s, 777)
 	for source, want := range map[string]string{
-		"../docs/benchmarks.md": "| write 4 KiB, 64 clients | 777 ",
-		"../README.md":          "| three servers, 64 writers | 777 (",
+		"../docs/benchmarks/results.md": "| write 4 KiB, 64 clients | 777 ",
+		"../docs/benchmarks.md":         "| three servers, 64 linearizable readers | 777 (",
+		"../README.md":                  "| three servers, 64 writers | 777 (",
 	} {
 		before, err := os.ReadFile(source)
 		if err != nil {
@@ -96,7 +98,7 @@ func TestPublishComparison(t *testing.T) {
 	}
 }
 
-// Each of the two studies updates its rows of the README's table, and keeps the other's.
+// Each of the two studies updates its rows of the headline table, and keeps the other's.
 func TestHeadlinesCombineStudies(t *testing.T) {
 	o := &options{out: t.TempDir()}
 	figures, delayed := comparison(systems()), delays(systems())
@@ -153,9 +155,9 @@ func TestPublishRejects(t *testing.T) {
 		selected               *study
 		results                *report.Report
 	}{
-		{"another study", "figures.json", "docs/benchmarks.md", "results of -watch", figures, uniformReport(watching, 777)},
-		{"another study's older file", "following.json", "docs/benchmarks.md", "results of -watch", figures, unnamed},
-		{"three rounds of one run", "a.json", "docs/benchmarks.md", "a single run", watching, rounds},
+		{"another study", "figures.json", "docs/benchmarks/results.md", "results of -watch", figures, uniformReport(watching, 777)},
+		{"another study's older file", "following.json", "docs/benchmarks/results.md", "results of -watch", figures, unnamed},
+		{"three rounds of one run", "a.json", "docs/benchmarks/results.md", "a single run", watching, rounds},
 		{"six runs for the README", "a.json", "README.md", "has 6 runs, and needs 7", figures, truncated(figures, 6)},
 	} {
 		t.Run(test.name, func(t *testing.T) {

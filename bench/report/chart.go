@@ -30,10 +30,10 @@ text { font: 13px system-ui, sans-serif; fill: #24292f }
 </style>
 `
 
-// HeadlineChart is the file name of the README's chart.
+// HeadlineChart is the file name of the headline chart.
 const HeadlineChart = "headlines.svg"
 
-// WriteCharts writes one SVG chart for each kind of system into directory. It also writes the README's chart, which shows
+// WriteCharts writes one SVG chart for each kind of system into directory. It also writes the headline chart, which shows
 // headlineRows for the systems of headlineKind.
 func (r *Report) WriteCharts(directory, headlineKind string, headlineRows []string) error {
 	charts := make(map[string]string)

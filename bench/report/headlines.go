@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// HeadlineRuns is the minimum number of repetitions behind a ratio in the README's table.
+// HeadlineRuns is the minimum number of repetitions behind a ratio in the headline table.
 const HeadlineRuns = 7
 
 // Comparison compares Connect with another system in one row.
@@ -20,6 +20,8 @@ type Comparison struct {
 	Connect, Other string
 	// Difference explains how the two systems differ in the work that they do per request.
 	Difference string
+	// InReadme selects the comparison for the README's short table.
+	InReadme bool
 }
 
 // PairedRatios returns Connect's throughput divided by the other system's, for each repetition that has measured both.
@@ -39,7 +41,7 @@ func (r *Report) PairedRatios(c Comparison) (ratios []float64) {
 	return ratios
 }
 
-// Headlines renders the summary for the README: a table of the comparisons, and a link to the chart.
+// Headlines renders a table of the comparisons, and a link to the chart unless that is empty.
 func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	b := new(strings.Builder)
 	f := &r.Machine
@@ -59,10 +61,12 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 			ratioCell(ours.perSecond/theirs.perSecond, ratios), c.Difference)
 	}
 
-	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
-	b.WriteString("Every system fsyncs before it acknowledges a write. ")
-	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
-		f.Time.Format("January 2006"))
+	if chart != "" {
+		fmt.Fprintf(b, "\n![requests per second](%s)\n", chart)
+	}
+	b.WriteString("\nEvery system fsyncs before it acknowledges a write. ")
+	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s, commit `%s`.\n", f.Processor, f.Cores, f.Sync.P50,
+		f.Time.Format("January 2006"), f.Commit)
 	if len(runs) > 0 {
 		fmt.Fprintf(b, "The median of %s of %v s. A ratio is the quotient of the two medians, and its range covers each run's own ratio.\n",
 			Count(slices.Min(runs), "alternating run"), r.Seconds)
