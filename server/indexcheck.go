@@ -69,7 +69,7 @@ func (c *indexCheck) CheckStart() error {
 
 	err := errcode.IncompatibleBinary.Errorf("this program is incompatible with the data of group %d, which "+
 		"was not modified: the key function of the index %s has changed, so existing rows would not be found. "+
-		`Run the previous binary, and see "Replace an index" in docs/tables.md. If the function is unchanged, `+
+		`Run the previous binary, and see "Replace an index" in docs/services.md. If the function is unchanged, `+
 		"set %s", c.group, name, override.Setting)
 	if c.group != backend.FirstGroup { // other groups must not use the function, even if their samples match
 		private.Of(c.server.backend.Node).Fail(err)

@@ -48,6 +48,12 @@ func newRule[S any](description string, r *rule) *Rule[S] {
 // Each write copies the fields outside Maps, and whatever the elements that it accesses refer to, so keep collections in Maps, and
 // search them with [Map.Scan]. The service does not start if its state has a Go map outside Map elements, a nested Map, or its own
 // Snapshot or Freeze method.
+//
+// Nor does it start with floating-point keys, or with a marshaler that contains an interface, a function, a channel or a lock.
+// The error names the field. The node logs the first write that copies more than 256 KiB.
+//
+// Each write of a Redis transaction rolls back separately. Timers that fire before a failed write keep their changes, and the
+// function of an [Upgrade] is not rolled back.
 func Atomic[S any]() *Rule[S] {
 	r := newRule[S]("atomic writes", &rule{isAtomic: true})
 	r.rule.declaration.TemporaryCode = typed.IndexingCode

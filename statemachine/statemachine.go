@@ -61,6 +61,54 @@
 // not use a clock, a random source, a file, the network or the iteration order of a Go map. Take the time from [Meta],
 // and pass other inputs as arguments. Package smtest and the command connect vet find violations.
 //
+// # What a snapshot preserves
+//
+// The state may contain the types that [Command] lists. A marshaler is a type with MarshalBinary or MarshalText and the matching
+// unmarshal method. "What the state may contain" in docs/state-rules.md has the rules, and these are the details:
+//
+//   - Nil and empty slices and Go maps stay distinct in commands, responses and snapshots, unless a marshaler merges them. JSON's
+//     omitempty, URL parameters and Redis arguments can also lose the difference.
+//   - Pointers and Go maps stay shared. A restore gives separate copies to slices that share elements, to one Map in two places,
+//     to a Go map type that is a marshaler, and to references inside a marshaler. To share a marshaler, share a pointer to it.
+//   - Snapshots fail for a cycle, and for a pointer into a slice or struct of the state. If the target of such a pointer never
+//     changes, tag the pointer's field snapshot:"unchecked" to accept a copy.
+//   - A marshaler must preserve everything that commands depend on; a 4-byte net.IP argument arrives with 16 bytes. Its unmarshal
+//     method must replace the value, not merge into it. In the state, these marshalers are restored exactly: booleans, numbers,
+//     strings, bytes, big.Float (except Acc), and structs whose fields are all exported booleans, numbers, strings or times. Any
+//     other, such as type Day time.Time, keeps only what its methods write; use struct{ time.Time } instead.
+//   - A time keeps a zone from time.LoadLocation or time.FixedZone. time.Local is stored as UTC. So are the deadlines of timers,
+//     and the times in arguments, responses, the arguments of effects, and rows that the constructor adds to a Map on disk. A
+//     time in the key of a Go map must be in UTC.
+//   - A zone is stored by name, so snapshots fail for a name that time.LoadLocation does not know. The tag snapshot:"unchecked"
+//     stores only the offset. Package server embeds time/tzdata, and a program that uses only package node should import it. A
+//     host's own zone files take precedence.
+//
+// Zones, sharing and exact marshalers require format level 14. An older snapshot yields UTC and copies, so each member replaces
+// it after that level is activated.
+//
+// # Snapshot pauses
+//
+// A node writes the snapshot of a state in memory concurrently with commands, within these limits:
+//
+//   - Numbers, strings, times, and structs, arrays or Maps of them are plain data. It has no limit, and never delays commands.
+//   - Commands wait while one Map element with slices, maps, pointers, Maps or marshalers is encoded. The limit is 32 MiB per
+//     element, and for all elements that one write accesses, counting about 100 bytes per element or reference.
+//   - Commands wait while the slices, Go maps, pointers and marshalers outside Maps are encoded. The limit is 1 MiB in total, and
+//     65,536 entries per map.
+//
+// Beyond a limit, the node logs the field and uses blocking snapshots until it restarts. Members then take turns, unless the
+// pause is under a quarter of the election timeout. Clients notice such a short pause, and any pause of a single-node cluster.
+// During its turn, a member forwards reads to the leader, and its /readyz returns 503. AtLeast and Stale(0) reads wait, except
+// that the Go client tries another node. If only Go maps of plain data are too large, a member pauses just to copy them, provided
+// that its heap with the copy is within 60 % of its memory limit.
+//
+// A background snapshot keeps a replaced or deleted Map element in memory until it has written it. If a write obtains an element
+// that is not plain data meanwhile, even with Scan or DeleteFunc, its encoding and the memory that it refers to stay until the
+// snapshot ends. Setting such an element costs about 64 bytes until then.
+//
+// Background snapshots cannot detect subslices, unchecked pointers into a slice or struct, or memory that marshalers share, and
+// may capture later changes to them. If Map elements have these, force blocking snapshots with a [Freezer] that returns nil.
+//
 // # Optional interfaces
 //
 // A StateMachine, or the state of a typed service, can implement:
@@ -86,6 +134,15 @@ import (
 )
 
 // Meta describes the context of a command. It is the same on every replica and in every replay.
+//
+// Replicated time follows the majority of clocks, so one wrong clock is harmless, except in a single-node cluster. A node logs a
+// warning if its clock is over a second off. After Time has jumped ahead, skipped timers and retention are due within a second,
+// and effects are checked against MaxAge after their next attempt. Once the clocks are corrected, durations are right again, but
+// Time and the times of a point-in-time restore stay ahead, so wall-clock deadlines pass early. A restart then delays timers by
+// the group's downtime plus at most 10 s.
+//
+// If pausing a virtual machine stops both its wall clock and its monotonic clock, the node detects the pause only at the next
+// heartbeat from a peer. Until then, it may serve Lease and Stale reads from its state before the pause.
 type Meta struct {
 	// Index is the log index of the entry that carried the command. Several commands may share one entry, so Index
 	// never decreases but may repeat.
@@ -106,6 +163,8 @@ type Meta struct {
 // Without those methods, Connect encodes the machine like the state of a typed service. The machine must then be a pointer, and its
 // fields must be exported. Snapshots store fields by position, so add new ones only at the end; [Command] has the rules.
 // The methods cannot be added or removed once a snapshot exists.
+//
+// Apply needs a pointer receiver, and so does Restore, unless the machine is a map or has no fields.
 type Applier[C, R any] interface {
 	// Apply executes one committed command and returns its response. It must copy any part of command that it retains.
 	Apply(meta Meta, command C) (R, error)

@@ -19,6 +19,11 @@ import (
 // No timer fires while a member's heap keeps growing at its memory limit.
 //
 // Adding a timer to an existing write changes the behavior of that write, so it needs a new service version.
+//
+// A pending timer that another member does not declare is reported as divergence.
+//
+// An idle leader proposes its entry up to 100 ms late. After a start, reads wait for up to three seconds, until the overdue
+// timers have fired and an overdue [Waker] has been called once.
 func Timer[S any, K cmp.Ordered](name string, field func(state S) *Timers[K], fire func(state S, meta Meta, key K)) On[S] {
 	d := typed.Declare(name, false, reflect.TypeFor[K](), reflect.TypeFor[struct{}]())
 	t := &timerDeclaration[S, K]{declaration: d, field: field, fire: fire}

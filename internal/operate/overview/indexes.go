@@ -49,7 +49,7 @@ func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
 			remedy = "If other members have also run an edited function, keep all data directories and follow the manual. " +
 				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also " + rejoinEmpty
 		}
-		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/tables.md.",
+		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/services.md.",
 			rows[i].ID, rows[i].indexMismatch, remedy)
 		list = append(list, Advice{Situation: IndexMismatch, Member: rows[i].ID, Text: text})
 	}
@@ -61,7 +61,8 @@ func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
 				remedy = "Free or add memory or disk space"
 			}
 			list = append(list, Advice{Situation: IndexBlocked, Member: r.ID, Text: fmt.Sprintf("The build of index %s in group %d is blocked, "+
-				"so its queries fail. %s, or remove the index with Until. See docs/tables.md.", Line(b.Name), b.Group, remedy)})
+				"so its queries fail. %s, or remove the index with Until. See \"Add or remove an index\" in docs/services.md.",
+				Line(b.Name), b.Group, remedy)})
 		}
 	}
 	return list
