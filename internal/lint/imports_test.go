@@ -102,18 +102,21 @@ func TestClientsLinkNeitherRaftNorBbolt(t *testing.T) {
 	visit(module+"statemachine", "statemachine")
 }
 
-func TestReadmeListsEveryDependency(t *testing.T) {
-	_, section, _ := strings.Cut(readFile(t, root+"/README.md"), "\n## Dependencies\n")
+// A comment in go.mod gives the reason for each module that the product imports.
+func TestEveryDependencyHasAReason(t *testing.T) {
+	requirement := regexp.MustCompile(`(?m)^\t(\S+) v\S+ // (.+)$`)
 	var listed []string
-	for _, match := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(section, -1) {
-		listed = append(listed, match[1])
+	for _, match := range requirement.FindAllStringSubmatch(readFile(t, root+"/go.mod"), -1) {
+		if match[2] != "indirect" {
+			listed = append(listed, match[1])
+		}
 	}
 	for _, s := range sources(t) {
 		for _, imported := range s.imports() {
 			host, _, _ := strings.Cut(imported, "/")
 			isThirdParty := strings.Contains(host, ".") && !strings.HasPrefix(imported, module)
 			if isThirdParty && !s.test && !within(imported, listed...) {
-				t.Errorf("%s imports %s, which is missing from the dependencies in README.md", s.path, imported)
+				t.Errorf("%s imports %s, whose module has no comment in go.mod", s.path, imported)
 			}
 		}
 	}

@@ -6,12 +6,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Meta lets the README show the interfaces below as package statemachine declares them.
+// Meta lets the README show the interface below as package statemachine declares it.
 type Meta = statemachine.Meta
-
-type Applier[C, R any] interface {
-	Apply(meta Meta, command C) (R, error)
-}
 
 type StateMachine[C, R any] interface {
 	Apply(meta Meta, command C) (R, error)
@@ -19,11 +15,8 @@ type StateMachine[C, R any] interface {
 	Restore(r io.Reader) error
 }
 
-// Each interface is assignable to its original and back, so they have the same methods.
+// The interface is assignable to its original and back, so they have the same methods.
 var (
-	_ Applier[string, int]              = statemachine.Applier[string, int](nil)
-	_ statemachine.Applier[string, int] = Applier[string, int](nil)
-
 	_ StateMachine[string, int]              = statemachine.StateMachine[string, int](nil)
 	_ statemachine.StateMachine[string, int] = StateMachine[string, int](nil)
 )

@@ -35,8 +35,7 @@ func readmeScript(t *testing.T) (script string, env []string) {
 		t.Fatal(err)
 	}
 	_, sections, hasStart := strings.Cut(string(page), "\n## 1. ")
-	sections, _, hasEnd := strings.Cut(sections, "\n## Architecture\n")
-	if !hasStart || !hasEnd {
+	if !hasStart {
 		t.Fatal("the headings of README.md have changed")
 	}
 
@@ -47,6 +46,9 @@ func readmeScript(t *testing.T) (script string, env []string) {
 		if block.language == "go" {
 			if strings.HasPrefix(block.code, "package ") {
 				steps = append(steps, saveStep(t, block))
+			}
+			if strings.HasPrefix(block.code, "package ballot\n") { // Step 1 also saves the program at the top of the page.
+				steps = append(steps, "printf %s "+quote(blocks(t, "../README.md", "go")[0])+" > main.go")
 			}
 			continue
 		}
