@@ -38,7 +38,12 @@
 // CPU.
 //
 // Each group has its own membership, so repeat a membership change for all groups. A node joins group 1 first, and
-// leaves it last.
+// leaves it last. A node keeps the data of a group that has moved away from it; only RemoveGroup deletes a group's data.
+//
+// Never use one ID with both StartGroup and CreateGroup. If a node with such a group is down, the others create a new,
+// empty one. When the node returns, its replica stops with "the leader lacks entries", and keeps its data. But the new
+// group can overwrite that data if it has compacted its log and restarted by then, or if its first leader had a clock
+// before 2026.
 //
 // # Disk loss
 //
@@ -46,6 +51,61 @@
 // missing or truncated may have lost votes and acknowledged entries. If the other members have a quorum, the node
 // starts a new WAL and, after [Options.ReplaceAfter], rejoins under the same member ID, initially as a learner.
 // Until then, [Group.Ready] returns an error that wraps [ErrRejoining].
+//
+// # Coming from hashicorp/raft or dragonboat
+//
+// docs/embedding.md lists what differs. These are the equivalent calls of hashicorp/raft 1.8.0, and of dragonboat's v4
+// development branch of July 2025:
+//
+//	hashicorp/raft              dragonboat                     Connect
+//	Raft                        a shard on a NodeHost          a Group on a Node
+//	FSM.Apply                   IStateMachine.Update           Machine.Apply
+//	FSM.Snapshot, Persist       SaveSnapshot, PrepareSnapshot  Freeze, or the blocking Snapshot
+//	FSM.Restore                 RecoverFromSnapshot            Machine.Restore
+//	                            IOnDiskStateMachine            statemachine.Store, which supports sessions
+//	BootstrapCluster            StartReplica with members      Options.Members
+//	StreamLayer                                                Options.PeerListener and PeerDial
+//	Raft.Apply, on the leader   SyncPropose                    Group.Propose, on any member
+//	VerifyLeader and a read     SyncRead                       Group.Read
+//	Barrier                     ReadIndex                      Group.CatchUp, on any member
+//	ErrNotLeader                                               NotLeaderError, with Group.WithLeadership
+//	your own deduplication      SyncGetSession                 Group.OpenSession
+//	AddVoter                    SyncRequestAddReplica          Change.Add
+//	RemoveServer                SyncRequestDeleteReplica       Change.Remove
+//	AddVoter at a new address                                  Change.Readdress
+//	AddNonvoter                 SyncRequestAddNonVoting        Change.Learn
+//	DemoteVoter                                                Change.Remove, and then Change.Learn
+//	LeadershipTransferToServer  RequestLeaderTransfer          Group.TransferLeadership
+//	LeaderCh, State                                            Group.IsLeader
+//	Raft.Snapshot, for a copy                                  backup.Backup
+//	Raft.Restore                                               backup.Restore, which creates a new cluster offline
+//	RecoverCluster, peers.json  tools.ImportSnapshot           connect recover, once for all survivors
+//
+// Unlike Barrier, CatchUp does not wait for writes that are still in flight. A new leader may still be applying its log,
+// so call CatchUp before you use its local state. Node.Close waits for dials in progress, so make PeerDial end with its
+// context.
+//
+// Member IDs range from 1 to 2^62-1. If your state machine needs a log index for each command, set [Options.EntryBytes]
+// to 1 on every node, which lowers the throughput.
+//
+// To bootstrap with one node, set [Options.Join] on the others and add them. Each node's Options.Members need only list
+// that node. After the bootstrap, set Join on the first node too, or it would bootstrap a second cluster after losing
+// its disk.
+//
+// # Membership from gossip
+//
+// Every node can run the same handlers, if they use [Group.WithLeadership] and ignore [NotLeaderError]. When a node joins,
+// first pass it as [Change.Readdress] if it is a member already, and then as [Change.Add]. When it leaves, remove it.
+//
+//   - Run each handler in its own goroutine, with a timeout, because Add waits until a new member has caught up.
+//   - Repeat the handlers on a new leader. An event during an election has no effect, and a change stops when leadership ends.
+//   - A member must run until it is removed from every group, because the quorum may need it. To leave at shutdown, remove
+//     the node's own ID without WithLeadership, and close the node after that call, even if it fails. The last member
+//     cannot leave.
+//   - Restart members at new addresses one at a time, each after the previous one has been readdressed and is ready. If
+//     several move at once, list the new addresses of all members in each node's Options.Members, and set Join.
+//   - A member that has lost its disk does not vote yet when Add returns; see [Options.ReplaceAfter].
+//   - Readdress overrides every node's Options.Members. Omit it for a member that the others reach through a relay.
 //
 // # The write path
 //

@@ -79,7 +79,7 @@ func (s *site) checkUnlisted(ids string) {
 	}
 }
 
-// This follows "Several groups" in docs/migrating.md.
+// This follows the comment of backup.Import on several groups.
 func TestGroupCreateKeepsImportedGroups(t *testing.T) {
 	t.Parallel()
 	for storage, size := range map[string]uint64{"memory": 2, "disk": 1} {

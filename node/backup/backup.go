@@ -27,6 +27,9 @@ var errSharded = errors.New("backup: the cluster is sharded: use the commands co
 // No catalog lists the other groups of [node.Node.StartGroup], so Backup omits those of which this node is not a member. Back them
 // up on one of their members.
 //
+// Prefer a follower: unless the state machine implements Freeze, a leader may transfer its leadership for the snapshot. Backup fails
+// if the node's WAL stalls for 30 s. Give ctx a deadline for the hangs that it cannot detect.
+//
 // After an error, the output is incomplete, and [Restore] rejects it. Backup neither fsyncs nor closes w.
 func Backup(ctx context.Context, n *node.Node, w io.Writer) ([]uint64, error) {
 	o := private.Of(n).Options()

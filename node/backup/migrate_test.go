@@ -32,7 +32,7 @@ func createImported(ctx context.Context, n *node.Node, count uint64) error {
 	return nil
 }
 
-// checkCreatedImport follows "Several groups" in docs/migrating.md. The backup has groups 1 and 2, and next returns count+1 at its
+// checkCreatedImport follows the comment of Import. The backup has groups 1 and 2, and next returns count+1 at its
 // first call on group 2, count+2 at its second, and so on.
 func (c *cluster) checkCreatedImport(content []byte, count uint64, next func(*node.Group) (uint64, error)) {
 	increment := func(member uint64) {

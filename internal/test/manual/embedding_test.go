@@ -20,7 +20,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file holds the code of embedding.md and migrating.md.
+// This file holds the code and the procedures of embedding.md.
 
 func run(ctx context.Context, clusterFile string, application func(*server.Server) error) error {
 	cfg, err := config.Load(clusterFile, config.Overrides{Environ: os.Getenv})

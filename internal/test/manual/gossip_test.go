@@ -20,7 +20,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file holds the code of "Membership from gossip" in migrating.md.
+// This file tests the handlers that "Membership from gossip" in the comment of package node describes.
 
 func onJoin(ctx context.Context, group *node.Group, m node.Member) error {
 	ctx = group.WithLeadership(ctx)

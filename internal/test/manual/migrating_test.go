@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file holds the validated command of migrating.md.
+// This file tests a command of bytes with a Validate method, as embedding.md advises.
 
 type Request []byte
 
