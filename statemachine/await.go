@@ -20,6 +20,12 @@ import (
 //
 // Waiters compete with all others of the command. If it has a [Command.Key], such as the name of a
 // lock, they compete only with those of the same key, also on a cluster without shards.
+//
+// If available cannot compute its result, for example because an index query fails, it should return 1, so that the write runs
+// and returns the error. The leader evaluates it like a watched read, once for all waiters with equal arguments.
+//
+// Adding Waits to a deployed write needs no service version. Until all members have it, the others reject waits, and waiters may
+// race.
 func (c *Command[S, A, R]) Waits(err *Error, available func(state S, args A) int) *Command[S, A, R] {
 	c.untyped.declareWait(err, &conditionFunc[S, A]{available}, available == nil)
 	return c
@@ -52,6 +58,10 @@ func (c *untypedCommand) declareWait(err *Error, function commandFunc, isNil boo
 // that matches the cause of ctx, and the write was not applied. ctx does not interrupt a write that
 // has started, because its response would be lost: that write has the default timeout of caller.
 // Other errors are those of [Command.Call] and [Command.Watch], and match no error of a context.
+//
+// A waiter needs the permissions of the write, and counts as a watch on its node and on the leader. After a leader change, the
+// waiters of each node keep their order. A waiter moves to the end of the queue if its write takes one to two election timeouts,
+// if its client is silent for about a second, or if its node is silent for an election timeout.
 func (c *Command[S, A, R]) Await(ctx context.Context, caller Caller, args A) (R, error) {
 	answer, err := c.untyped.await(ctx, caller, &args)
 	return as[R](answer), err

@@ -15,6 +15,18 @@ import (
 
 // EffectOf is a call to another system, with arguments of type A and results of type R, in a service whose state has type S.
 // [Effect] creates one.
+//
+// The leader runs effects within these limits:
+//
+//   - Retries, and items inherited from another leader, get at most half of the concurrency. An item in its backoff takes none,
+//     and a leader change resets the backoff.
+//   - It schedules the oldest 250,000 items of an outbox. Later ones wait, whatever their order key or tenant.
+//   - A result above limits.command fails the attempt. During an upgrade, a result waits until all members know its fields.
+//   - A call that ignores its timeout is retried, but its late success still counts. Beyond 1,000 such calls per outbox and node,
+//     they count against the concurrency and are not retried.
+//   - Shutdown, draining, transfers and leader balancing wait up to 3 seconds for running effects. An automatic transfer from a
+//     slow, full or snapshotting leader does not.
+//   - An outbox logs at most one retried error in ten seconds.
 type EffectOf[S, A, R any] struct {
 	outbox func(S) *Outbox[A]
 	done   func(S, Meta, A, R, error)

@@ -23,6 +23,8 @@ type FeedReader[S, E any] struct {
 //
 // On a sharded cluster, a write that appends to a topic of another shard then fails with the code
 // CROSSSLOT. Its changes remain unless the service is [Atomic].
+// If a deployed service has such writes, declare the read with [Command.Since], so that they replay as before. The handler of a
+// timer or an effect cannot fail, so its append only causes a warning.
 func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S, E] {
 	r := new(FeedReader[S, E])
 	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // Read reports the error for the page's type

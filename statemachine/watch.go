@@ -32,6 +32,22 @@ var ErrWatchLimit = ParseError("FOLLOWLIMIT too many watches")
 // The watch continues after an error returned by the read's own function, after [ErrUnconfirmed] and after
 // [ErrHistoryReset]. Any other error ends the watch, for example a canceled context, invalid arguments or a missing
 // permission.
+//
+// A watch is not subject to the client's Timeout and Inflight options. It fails over when its node stops, is silent, or has no
+// leader or capacity, except in-process. It ends if every responding node is at its limit. A node reports within three election
+// timeouts that it cannot confirm a response. Over HTTP, a stream sends a comment at least every 10 seconds, and is closed if it
+// stalls for one to two times limits.request_timeout.
+//
+// A node evaluates each distinct read once for all its watchers, and delays notifications that would take over a tenth of its
+// time. It evaluates a read again:
+//
+//   - after a change to the keys, ranges or length of a [Map] that the read accessed. More than 32 accesses count as one range;
+//   - if the read obtained an element with slices, maps or pointers, after a write changes any such element in place, or obtains
+//     one that has a Go map, a Map, or more than 64 slices and pointers or 256 KiB of them;
+//   - after a change to a field outside the Maps;
+//   - after every write, if such a field has pointers, slices or Go maps, or if the state has float keys, over 4 KiB of plain
+//     fields or its own snapshots, uses bbolt directly, or belongs to a RESP service;
+//   - once per election timeout, for a RESP or [Command.Volatile] read.
 func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A) iter.Seq2[R, error] {
 	return typedResults[R](c.untyped.watch(ctx, streamer, &args))
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // boltRule lists methods of bbolt that a command must not use, because many commands share one transaction and each node
-// commits it at a different moment. A test compares the rules with the table in docs/bbolt.md.
+// commits it at a different moment. A test compares the rules with the list in the comment of package bolt.
 type boltRule struct {
 	kinds   kind   // of the functions that must not
 	isValue bool   // only the result harms, so a command may log it

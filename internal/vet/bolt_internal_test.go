@@ -15,17 +15,18 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the table in the docs does not have, and when
-// the table and the rules disagree.
+// TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the list in the comment of package bolt does not
+// have, and when the list and the rules disagree.
 func TestEveryBoltMethodIsClassified(t *testing.T) {
-	page, err := os.ReadFile("../../docs/bbolt.md")
+	source, err := os.ReadFile("../../statemachine/bolt/doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	isUnsafe := map[string]bool{}
-	for _, row := range regexp.MustCompile(`(?m)^\| (.*) \| (safe|unsafe)\b`).FindAllStringSubmatch(string(page), -1) {
-		for name := range strings.FieldsSeq(strings.ReplaceAll(row[1], "`", "")) {
-			isUnsafe[name] = row[2] == "unsafe"
+	text := strings.ReplaceAll(string(source), "\n//     ", " ") // one line per list item
+	for _, item := range regexp.MustCompile(`(?m)^//   - (Safe|Unsafe)\b.*: (.*)\.$`).FindAllStringSubmatch(text, -1) {
+		for name := range strings.SplitSeq(item[2], ", ") {
+			isUnsafe[name] = item[1] == "Unsafe"
 		}
 	}
 	embedded := reflect.TypeOf(bbolt.Bucket{}.InBucket)
@@ -47,7 +48,7 @@ func TestEveryBoltMethodIsClassified(t *testing.T) {
 			}
 			hasRule := slices.ContainsFunc(boltRules, func(r boltRule) bool { return matches(declared, r.methods) })
 			if want, ok := isUnsafe[name]; !ok {
-				t.Errorf("%s is not classified: read its source, and add it to docs/bbolt.md", name)
+				t.Errorf("%s is not classified: read its source, and add it to statemachine/bolt/doc.go", name)
 			} else if hasRule != want {
 				t.Errorf("%s: unsafe in the docs: %t, has a rule: %t", name, want, hasRule)
 			}

@@ -25,11 +25,33 @@
 //   - Count keys with Bucket.Inspect or a counter, not with Bucket.Stats.
 //   - For a key without a value, put an empty value, not nil: Get returns nil for a nil value until the next commit.
 //
-// docs/bbolt.md lists which bbolt methods are safe. The connect vet command, smtest.Vet and smtest.CheckDurable
-// report the unsafe calls.
+// The connect vet command, smtest.Vet and smtest.CheckDurable report unsafe calls. They can miss values that are nil only
+// at run time, changes to slices that bbolt holds, stale buckets or cursors, and writes in a read.
 //
 // A slow read runs in its own read-only transaction and does not block writes. The file may grow in the meantime,
 // because bbolt cannot reuse pages that the read still references.
+//
+// # Methods of bbolt
+//
+// This list has every method and field of a transaction, a bucket and a cursor:
+//
+//   - Safe: Tx.Bucket, Tx.CreateBucket, Tx.CreateBucketIfNotExists, Tx.WriteFlag, Bucket.Bucket, Bucket.CreateBucket,
+//     Bucket.CreateBucketIfNotExists, Bucket.Get, Bucket.Delete, Bucket.Sequence, Bucket.InSequence, Bucket.SetSequence,
+//     Bucket.NextSequence, Bucket.Inspect, Bucket.Tx, Bucket.Cursor, Bucket.FillPercent, Bucket.InBucket, Cursor.Bucket,
+//     Cursor.First, Cursor.Seek.
+//   - Safe unless the value is nil: Bucket.Put.
+//   - Safe unless the bucket changes meanwhile: Bucket.ForEach, Bucket.ForEachBucket, Cursor.Next.
+//   - Safe on the key just returned, if First or Seek follows: Cursor.Delete.
+//   - Safe unless the name is empty: Tx.DeleteBucket, Bucket.DeleteBucket.
+//   - Unsafe, because they hang or stop early on emptied pages: Cursor.Last, Cursor.Prev.
+//   - Unsafe, because they lose or miss uncommitted changes: Tx.MoveBucket, Tx.Check, Tx.Copy, Tx.CopyFile, Tx.WriteTo,
+//     Bucket.MoveBucket, Bucket.Stats.
+//   - Unsafe, because they expose Connect's records: Tx.ForEach, Tx.Cursor, Tx.Inspect.
+//   - Unsafe outside logging and Volatile reads, because they describe the local file: Tx.ID, Tx.Size, Tx.Stats, Tx.Page,
+//     Bucket.Root, Bucket.RootPage, Bucket.InlinePage, Bucket.String.
+//   - Unsafe, because they vary between reads: Tx.Writable, Bucket.Writable.
+//   - Unsafe, because a commit may lose the change: Bucket.SetInSequence, Bucket.IncSequence, Bucket.SetRootPage.
+//   - Unsafe, because the node owns the transaction: Tx.Commit, Tx.Rollback, Tx.OnCommit, Tx.DB.
 //
 // # Files
 //

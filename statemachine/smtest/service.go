@@ -149,6 +149,7 @@ func (s *Service) Outage(d time.Duration) {
 }
 
 // Activate upgrades the service to version, running each upgrade function on the way.
+// It does not wait for the build of an index, so call [Service.Advance] between two versions that add one.
 func (s *Service) Activate(version int) {
 	s.t.Helper()
 	s.mu.Lock()

@@ -30,6 +30,8 @@ const (
 // For a service whose state is on disk, use [CheckDurable] and [NewCluster] instead.
 //
 // [Check] finds most mistakes sooner, and reports the command that causes them.
+//
+// If draw uses [Earlier], the clusters get random commands from those that the short Check has generated.
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
 	if m, err := service.NewMachine(); err == nil && apply.DurableOf(m) != nil {

@@ -23,6 +23,10 @@ import (
 // A possible dependence on the order of a Go map is always a warning.
 //
 // It skips the test if there is no go command or no source.
+//
+// Values that are used only in logs and metrics are allowed. Vet misses a partial write that has a defer, or whose check and
+// change are in different blocks. It cannot see panics, snapshot bugs, unbounded growth, ambiguous dynamic calls, cgo, the files
+// of other platforms, or most code in other modules.
 func Vet(t testing.TB) {
 	t.Helper()
 	if os.Getenv(processVariable) != "" { // the parent process reports the findings

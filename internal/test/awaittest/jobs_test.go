@@ -1,4 +1,4 @@
-// Package awaittest_test tests writes that wait, on every interface. This file is the service of docs/waiting.md.
+// Package awaittest_test tests writes that wait, on every interface. This file is the service of docs/watches.md.
 package awaittest_test
 
 import (

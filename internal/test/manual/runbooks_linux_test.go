@@ -265,7 +265,7 @@ func (o *operator) upgrade() {
 	for _, diff := range blocks(o.T, "tutorial.md", "diff") { // the second corrects the first
 		o.run("TERMINALS=/dev/null" + prelude + editStep(diff))
 	}
-	steps := o.steps("upgrades.md", "Upgrade the service", 3)
+	steps := o.steps("changing-a-service.md", "Upgrade the service", 3)
 	o.runRepeatable(steps[0])
 	o.upload("bin/queue bin/connect", "/root/", o.members...)
 	o.runOn(steps[1], o.members...)

@@ -1,4 +1,4 @@
-// Package chat is the example of feeds.md.
+// Package chat is the example of watches.md.
 package chat
 
 import (
