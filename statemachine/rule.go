@@ -106,6 +106,7 @@ func (c *Command[S, A, R]) Since(version int) *Command[S, A, R] {
 }
 
 // ErrInactive is the error of a command whose service version is not active yet. Nothing was applied, and a later retry can succeed.
+// Its HTTP status is 503, and it is always a [Temporary] error.
 var ErrInactive = NewError(typed.InactiveCode, "the command needs a service version that is not active yet")
 
 // setVersion sets d.Since or d.Until.

@@ -1,4 +1,4 @@
-// Package users is the example of tables.md.
+// Package users is the example of tables in services.md.
 package users
 
 import "github.com/connectraft/connect/statemachine"
