@@ -15,7 +15,7 @@ type CommandSpec struct{ spec commands.Spec }
 // name and at least one argument.
 //
 // A two-word name, such as "script load", declares a subcommand. Both words count toward the arity, and neither is part of
-// [Command.Args].
+// [Command.Args]. Its parent replaces a built-in command of the same name entirely.
 func Write(name string, arity int) CommandSpec {
 	return CommandSpec{commands.Spec{Name: strings.ToLower(name), Arity: arity, Kind: commands.Write}}
 }

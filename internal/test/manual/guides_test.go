@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
-// TestModulesOfTheGuides compiles and tests the programs from which state-machine.md, services.md, tables.md and watches.md quote.
+// TestModulesOfTheGuides compiles and tests the programs from which services.md and watches.md quote.
 // They are modules of their own, like a reader's, so they can use only the public API.
 func TestModulesOfTheGuides(t *testing.T) {
 	fulltest.Only(t)
