@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the fault table of docs/internals/durability.md as Markdown: 100 acknowledged entries, one fault in the real
+# Prints the fault table of wal/testdata/faults.md as Markdown: 100 acknowledged entries, one fault in the real
 # files, and a normal open. Exits with 1 if a row is not what it should be.
 set -euo pipefail
 cd "$(dirname "$0")/.."

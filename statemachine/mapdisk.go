@@ -10,6 +10,11 @@ import (
 )
 
 // This file implements the interfaces of package backing, through which package diskstate stores the Maps of a state on disk.
+// The first of three layers that has a key determines its element:
+//
+//	backing.Map           decoded elements that the command may still modify, until Scope.Flush
+//	the table's changes   encoded entries and tombstones, until a commit is durable
+//	the bbolt bucket      committed entries
 var (
 	_ backing.Machine  = (*machine)(nil)
 	_ backing.Field    = stored{}

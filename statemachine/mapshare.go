@@ -10,6 +10,9 @@ import (
 
 // nestedMaps puts the Maps inside the elements that a command obtains or sets into scopes, so that
 // their copies stay consistent. The scopes end with the command: a restored replica has none.
+//
+// Outside a scope, copies of a tree modify the same nodes, but each has its own length and root. Logs below format level 14 depend on
+// that. Inside one, the root holds the length and keeps its address, so all copies agree.
 type nestedMaps struct {
 	mu sync.Mutex // a command may read a Map from several goroutines
 	// scopes has a Scope for each type of elements that the nested Maps have.

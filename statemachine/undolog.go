@@ -17,7 +17,15 @@ import (
 const largeUndoBytes = 256 << 10
 
 // undoLog rolls back an atomic write. It saves the state's struct and the memory that this refers to. Maps record their own changes;
-// see mapundo.go.
+// see mapundo.go. A rollback runs in this order:
+//
+//  1. Saved memory is restored in place, which also repairs its aliases.
+//  2. The struct is restored, which returns moved and replaced Maps to their fields.
+//  3. Derived data, such as the firing order of timers, is repaired.
+//  4. On disk, live elements are discarded, and a savepoint restores the uncommitted changes of the tables.
+//  5. In memory, each Map reverts its recorded entries, newest first. These are ordinary updates, so a frozen clone is not affected.
+//
+// Invalidations of watched reads are not retracted: those reads run again.
 type undoLog struct {
 	state, saved reflect.Value
 	layout       *undo.Layout

@@ -82,12 +82,12 @@ func TestFaultTable(t *testing.T) {
 		})
 	}
 	fmt.Print(table)
-	readme, err := os.ReadFile("../docs/internals/durability.md")
+	saved, err := os.ReadFile("testdata/faults.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(readme), table) {
-		t.Error("docs/internals/durability.md does not show this table")
+	if !strings.Contains(string(saved), table) {
+		t.Error("wal/testdata/faults.md does not show this table; replace it with the output of scripts/faults.sh")
 	}
 }
 

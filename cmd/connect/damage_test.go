@@ -76,7 +76,7 @@ const (
 	frameHeader = 112
 )
 
-// faults are the rows of the table in docs/internals/durability.md: what is done to a log of 100 entries.
+// faults are the rows of the table in wal/testdata/faults.md: what is done to a log of 100 entries.
 var faults = []struct {
 	name string
 	// killed and closed are the exit codes for a log that was killed and for one that was closed.

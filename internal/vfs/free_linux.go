@@ -14,7 +14,8 @@ const (
 )
 
 // isFreeable returns the size of a file, and reports whether it should be truncated by one step. That requires that f is the only way
-// to reach the file.
+// to reach the file. The check misses a client of an NFS export, and a program that holds only an O_PATH descriptor. Such a reader may
+// find the file shortened.
 func isFreeable(f *os.File) (size int64, ok bool) {
 	var file unix.Stat_t
 	var system unix.Statfs_t

@@ -14,4 +14,8 @@
 // let the node serve, change a shard's members and leader, write tombstones and compact evicted logs.
 // It uses a Raft core only inside Group.Do, and other files only through [Host]. Package drive
 // calls it through drive.ShardManager. It has no goroutines, locks or clocks, so the simulation runs the same code.
+//
+// Initial members compare their shard and replica counts before the bootstrap, because the first leader's file would otherwise decide.
+// Only group 1's first command can create shards, so that adding [shards] later cannot hide data. Peers, addresses and rejoin use only
+// group 1.
 package shards

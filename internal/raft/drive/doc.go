@@ -27,6 +27,25 @@
 //
 // snapshottake.go and snapshotsend.go list the steps of taking, sending and installing a snapshot.
 //
+// # Delays
+//
+// Several mechanisms delay work to batch it. None affects safety. An event loop flushes commitDelay after it first has something to
+// delay. It is busy if several groups had something delayed at the last flush, and then flushes after busyDelay.
+//
+//	name           what waits                          for what                                  file
+//	AppendsAhead   the leader's next entry             the fsync of its previous entry           replica/ready.go
+//	pace           the leader's next entry             the previous entry to be applied          replica/pace.go
+//	gather.holds   the leader's next entry             as many commands as that entry had        replica/pace.go
+//	busy.holds     all leaders of a busy loop          the previous round to be applied          rounds.go
+//	deferred       a commit index, a spare heartbeat   a later message that replaces it          replica/deferred.go
+//	collects       entries for a spare follower        more entries, if the loop is busy         replica/busy.go
+//	Deferrable     events that cannot be handled yet   another event, or the next tick           inbox.go
+//
+// # The Group types
+//
+// A node.Group is the public handle of a replica, and holds what needs goroutines and locks. Its [Driver] owns the core, and embeds
+// the [Group] that the three stages share. That points to a wal.Group, which reads the group's entries in the shared WAL.
+//
 // # Files
 //
 //	shared state    node.go, group.go, errors.go, notification.go, logger.go

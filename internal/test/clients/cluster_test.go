@@ -1,5 +1,11 @@
 // Package clients tests the common Redis clients, with their default options, on three nodes of example/kv. It also tests a
 // TypeScript client that is generated from /openapi.json.
+//
+// It is a separate module, which keeps the clients out of Connect's dependencies, and needs Node.js 26. It does not cover clients of a
+// paused node. Run it in this directory:
+//
+//	apt-get install redis-tools python3-redis && npm install --no-package-lock
+//	go test -v
 package clients
 
 import (

@@ -3,6 +3,9 @@
 //
 // scripts/prove.sh always sets that variable. .ci/run repeats the tests that Only has skipped, which it recognizes
 // by the message, and the Test functions that mention Count. Call Count from those, not from their helpers.
+//
+// If such a test skips itself because the host lacks something, the script fails, so that no test drops out unnoticed. The exception is
+// a reason that starts with "requires root", if .ci/run runs as another user.
 package fulltest
 
 import (

@@ -1,4 +1,10 @@
 // Package mutanttest supports mutation testing: it builds tests against deliberately broken source to check that they fail.
+//
+// A mutant replaces text in a copy of a file. If you change that text, update the mutant, or even the default tests fail. These
+// commands run the mutants:
+//
+//	go test ./internal/raft/replica -run Mutants -v -replica.mutants
+//	go test ./internal/test/sim -run Mutants -v -sim.mutants
 package mutanttest
 
 import (

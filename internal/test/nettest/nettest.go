@@ -1,5 +1,9 @@
 // Package nettest selects a test's network: an in-memory network inside [Virtual], and loopback otherwise. This lets tests in
 // virtual time and tests on real sockets share their helpers.
+//
+// In virtual time, retry loops must sleep and load generators must await responses, or the clock stops. Waiting for a mutex or a real
+// socket stops it too; the stack dump at -timeout shows where. Inject faults with the Drop method of [Network]'s result. In a
+// servertest cluster, a node's host is its ID.
 package nettest
 
 import (

@@ -1,4 +1,8 @@
 // Package page tests the status page in a real browser.
+//
+// It is a separate module, and runs Chromium or $CHROMIUM. In this directory, this command regenerates the manual's screenshots:
+//
+//	go test -run Pictures -timeout 20m -args -pictures=5m
 package page
 
 import (

@@ -1,5 +1,9 @@
 // Package proctest runs clusters of real processes for tests: real binaries, sockets and files, and
 // a real kill -9.
+//
+// Expect late responses and leader changes at any moment. Wait with Cluster.Await or waittest.Until. Count writes with typed calls, a
+// session, or bounds that allow for each unknown outcome. To expect exact responses without a session, use Cluster.StartSteady. The
+// request timeout is long unless a test asks for DefaultTimeout.
 package proctest
 
 import (

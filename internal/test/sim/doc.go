@@ -17,4 +17,17 @@
 // -sim.seconds sets the virtual duration of the fault phase, -sim.faults the kinds of faults to inject into three nodes
 // ("wipe,kill,change"), and -sim.traces the directory for failure traces. -sim.brief reports violations without minimizing
 // them. -sim.mutant selects the runs that are designed to catch a source mutant.
+//
+// A cluster has one to seven initial members, up to four that join, and one to four groups. faults.go names the faults, and
+// scenarios.go combines them. Porcupine checks linearizability. After the faults only a quorum is healed, which must serve within ten
+// election timeouts. Then all nodes are healed, and must rejoin and converge. With -v, a run counts rare states.
+//
+// The simulation does not cover:
+//
+//   - goroutines, sockets, the encoding of handshakes, wrong addresses, and the code of earlier releases;
+//   - restores, forced recovery, and the creation or removal of groups during crashes;
+//   - fairness under overload;
+//   - the loss of a quorum's fsynced data (but see TestQuorumRollbackIsDetected), of half the disks during a bootstrap, or of the
+//     last initial members' disks after a group has moved;
+//   - shard keys, the ownership check, watches, the leader balancer and splits, which internal/test/shards tests on servers.
 package sim
