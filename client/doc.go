@@ -31,6 +31,17 @@
 // so the write is still applied only once. [Group.Write] uses no session and returns ErrUnknown in those cases, because
 // only the caller knows whether a retry is safe.
 //
+// Opening a session costs a round trip, on the first write and after an idle minute. A busy client opens up to eight.
+// Reads, watches and writes in a session move to another node when the leader is replaced, or when their follower has been
+// silent for half a second. With a password, that takes longer if the next node has not checked it before.
+//
+// # Types
+//
+// Fields are sent by position, so import the service's types instead of copying them. If a field of the arguments or the
+// response has another position in the service's type, the call fails with [ErrRefused] before the command runs. Fields are
+// matched by name, in any case, so renamed and appended fields keep working. The check misses a copy whose fields all have
+// other names, types whose description exceeds 64 KiB, and calls to or from release 0.13.
+//
 // # Read consistency
 //
 // Reads are [Linearizable] by default. [Group.At] and [Group.Read] accept cheaper levels: [Lease] relies on clock

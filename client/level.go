@@ -17,13 +17,14 @@ type ReadLevel struct {
 var (
 	// Linearizable reads reflect every write that was acknowledged anywhere before the read began.
 	Linearizable = ReadLevel{}
-	// Lease reads give the same guarantee as long as the nodes' clocks run at about the same speed. They are faster,
-	// because a leader that holds a lease does not contact a quorum.
+	// Lease reads give the same guarantee as long as the nodes' clock rates are within 10 % of each other, and all
+	// members have the same raft.tick and raft.election_ticks. They are faster, because a leader that holds a lease does
+	// not contact a quorum, but they delay failover. Pausing a virtual machine can break the guarantee, and that of Stale.
 	Lease = ReadLevel{level: wire.Lease}
 )
 
 // AtLeast returns a read level at which the serving node first waits until it has applied index. Pass the Result.Index
-// of a write to read that write from any node. Each shard has its own indexes.
+// of a write to read that write from any node. Each shard has its own indexes. A typed call returns no index.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{wire.AtLeast, index} }
 
 // Stale returns a read level with bounded staleness. Any node can serve the read, and the response is at most maxAge

@@ -68,7 +68,7 @@
 //	FOLLOWLIMIT  the node has reached its count or memory limit for watches; try again later
 //	UNKNOWN      a write may have been applied, or may be applied later; for a read, a timeout
 //
-// Use [statemachine.NewError] to define your own codes; docs/errors.md says which of the above are reserved for the server.
+// Use [statemachine.NewError] to define your own codes; docs/clients.md says which of the above are reserved for the server.
 // After "ERR Protocol error" the server closes the connection, because it cannot find the start of the next command.
 //
 // # Admin port

@@ -77,7 +77,7 @@ func (document) Generate(r *rand.Rand, _ int) reflect.Value {
 	return reflect.ValueOf(document{append(json.RawMessage(nil), texts[r.Intn(len(texts))]...)})
 }
 
-// places has a T in every kind of place. It avoids the rows of the table in docs/json.md.
+// places has a T in every kind of place. It avoids the differences that package httpapi documents.
 type places[T any] struct {
 	Value   T                `json:"value"`
 	Pointer *T               `json:"pointer"`
@@ -144,7 +144,7 @@ func mutateJSON(r *rand.Rand, text string) string {
 }
 
 // stricterRows matches the errors for the requests that only Connect rejects, according to the
-// table in docs/json.md. laxerRows matches the errors for those that only encoding/json rejects.
+// comment of package httpapi. laxerRows matches the errors for those that only encoding/json rejects.
 var (
 	stricterRows = regexp.MustCompile(`= null: want|unknown field`)
 	laxerRows    = regexp.MustCompile(`,string struct tag|field .*\.id of type int64`)

@@ -31,6 +31,9 @@ func (s CommandSpec) Waits() CommandSpec {
 // arrival of the command, the client receives timeoutResponse, which may be an error. A timeout of 0 means no limit, and a negative
 // timeout expires immediately.
 //
+// Each retried write costs a log entry, so keep a key's version constant while there is nothing to take. With
+// [Service.WithDatabases], include the database in the key. To wait for a deadline, let Wake change the state.
+//
 // Commands block only for Redis clients outside a transaction. In all other cases the client receives timeoutResponse immediately.
 func WouldBlock(timeout time.Duration, timeoutResponse any, keys ...string) error {
 	return &wouldBlockError{timeout: timeout, timeoutResponse: timeoutResponse, keys: keys}

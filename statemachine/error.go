@@ -20,10 +20,15 @@ type Error struct {
 // NewError returns an error with a code and a human-readable message. The code is one uppercase word, such as TAKEN;
 // NewError panics if the code is malformed. Store the error in a package-level variable next to the commands.
 //
-// Connect reserves the codes in the first table of docs/errors.md, except ERR, to report that a write was not applied
-// or that its outcome is unknown. During package initialization, NewError panics on a reserved code. After
-// initialization, a panic would stop a running service, so NewError accepts the code, and clients of a typed command
-// receive ERR instead. An error with an empty message may have any code; use it as a target for errors.Is.
+// Connect reserves the codes in the first table under "Errors" in docs/clients.md, except ERR, MEMORYFULL and QUEUETIMEOUT,
+// to report that a write was not applied or that its outcome is unknown.
+//
+// During package initialization, NewError panics on a reserved code. After initialization, a panic would stop a running
+// service, so NewError accepts the code, and clients of a typed command receive ERR instead. An error with an empty
+// message may have any code; use it as a target for errors.Is.
+//
+// Errors from Validate, Check and Connection keep a reserved code. So do a RESP service's NOAUTH, WRONGPASS, NOPERM,
+// NOPROTO and EXECABORT, and the NOGROUP of Redis's consumer groups, which must not follow a state change.
 func NewError(code, text string) *Error {
 	if !isCode(code) {
 		panic(fmt.Sprintf("statemachine: NewError(%q, …): the code must consist of the letters A to Z", code))
@@ -31,7 +36,7 @@ func NewError(code, text string) *Error {
 	if text != "" && typed.IsClusterCode(code) && isInitializing() {
 		panic(fmt.Sprintf("statemachine: %s: NewError(%q, …): %[2]s is a reserved error code, so callers would misjudge whether "+
 			"their write was applied; choose another code. To match the cluster's own error, or if a running service "+
-			"already returns this code, see \"Errors of your service\" in docs/errors.md", applyerror.Caller(), code))
+			"already returns this code, see \"Errors of your service\" in docs/clients.md", applyerror.Caller(), code))
 	}
 	return &Error{code: code, text: text}
 }

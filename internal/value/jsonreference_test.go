@@ -24,7 +24,7 @@ import (
 )
 
 // This file is the reference for the JSON forms. It converts through a tree of interface values,
-// which is simple and slow. Change it only if a form in docs/json.md changes.
+// which is simple and slow. Change it only if a form in the comment of package httpapi changes.
 
 // ReferenceParseJSON is the reference for ParseJSON.
 func (t *Type) ReferenceParseJSON(src []byte, v reflect.Value) error {

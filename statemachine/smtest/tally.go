@@ -172,7 +172,7 @@ func (s *subject) blameCode(name string, d *typed.Declaration, code string) erro
 		place = s.place(d.Func)
 	}
 	return fmt.Errorf("smtest: the command %s%s returns the error code %s. That code is reserved, so clients get "+
-		"ERR instead.\nChoose another code: see \"Errors of your service\" in docs/errors.md", name, place, code)
+		"ERR instead.\nChoose another code: see \"Errors of your service\" in docs/clients.md", name, place, code)
 }
 
 // judge returns an error for the commands that the test has not tested, or that do nothing.

@@ -32,7 +32,7 @@ const (
 
 const clusterModeConfig = "[redis]\ncluster = true\n"
 
-// mode is a row of the table in docs/redis.md: a way to give several addresses to a library.
+// mode is a way to give several addresses to a library, from docs/redis.md or the comment of package redis.
 type mode struct {
 	name          string
 	needsCluster  bool   // requires clusterModeConfig

@@ -21,7 +21,7 @@ func captured(pattern string, texts ...string) (found []string) {
 }
 
 func TestEveryClientErrorIsDocumented(t *testing.T) {
-	text, err := readPage("errors.md")
+	text, err := readPage("clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,19 +41,19 @@ func TestEveryClientErrorIsDocumented(t *testing.T) {
 	builtIn := captured(`(?:NewError\(|Code += )"([A-Z]{3,})"`, slices.Concat(code, productSources(t, repository+"/statemachine"))...)
 	listed = slices.DeleteFunc(listed, func(word string) bool { return slices.Contains(builtIn, word) && !slices.Contains(sent, word) })
 	if len(sent) == 0 || !slices.Equal(sent, listed) {
-		t.Errorf("the server sends the codes\n%v\nand errors.md has\n%v", sent, listed)
+		t.Errorf("the server sends the codes\n%v\nand clients.md has\n%v", sent, listed)
 	}
 
 	table := slices.DeleteFunc(captured("(?m)^\\| `([A-Z]+)` \\|", page), func(code string) bool {
 		return slices.Contains([]string{"ERR", "MEMORYFULL", "QUEUETIMEOUT"}, code) // these are not reserved
 	})
 	if codes := typed.ClusterCodes(); !slices.Equal(codes, table) {
-		t.Errorf("services must not use the codes\n%v\nand the table of errors.md has\n%v", codes, table)
+		t.Errorf("services must not use the codes\n%v\nand the table of clients.md has\n%v", codes, table)
 	}
 
 	declared := captured(`\b(Err[A-Z]\w*) += (?:errors\.New|errcode\.Err)`, productSources(t, repository+"/client")...)
 	rows := captured("(?m)^\\| `(Err\\w+)` \\|", page)
 	if len(declared) == 0 || !slices.Equal(declared, rows) {
-		t.Errorf("package client has the errors\n%v\nand errors.md has rows for\n%v", declared, rows)
+		t.Errorf("package client has the errors\n%v\nand clients.md has rows for\n%v", declared, rows)
 	}
 }

@@ -1,8 +1,3 @@
-// Package redis implements the Redis protocol on the client port: pipelining, transactions and builtin commands. See docs/redis.md.
-//
-// One goroutine serves each connection. conn.go reads commands, dispatch.go checks them, and pipeline.go runs them and replies.
-// subscribe.go and push.go implement watches, and waiter.go blocking commands. listener.go delivers pub/sub messages (pubsub.go)
-// and invalidations (tracking.go). members.go describes the emulation of Redis Cluster and Sentinel.
 package redis
 
 import (
