@@ -181,7 +181,7 @@ func TestStartErrorSaysThatRestoreRejectedAllSnapshots(t *testing.T) {
 		c.addAndSnapshot(1, 0)
 		c.stop(1)
 
-		const want = `unlucky total (Restore rejected an intact snapshot: see "Restore rejected a snapshot" in docs/state-warnings.md)`
+		const want = `unlucky total (Restore rejected an intact snapshot: see "Restore rejected a snapshot" in docs/incidents.md)`
 		if _, err := c.open(1).StartGroup(1, new(strictSum)); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("StartGroup = %v, want an error that ends with %s", err, want)
 		}

@@ -21,7 +21,8 @@ func newMemberRemove() *cobra.Command {
 	command := &cobra.Command{Use: "remove ID...", Args: wantSome(checkIDs),
 		Short: "Remove members from the cluster",
 		Long: `Remove members in a single membership change. A leader transfers leadership first. A removed node
-no longer serves clients and can be stopped. It can be added again only with an empty data directory.
+no longer serves clients and can be stopped. It can be added again only with an empty data directory,
+and if its ID is at most 65535. The leader rejects the removal unless a quorum of the remaining members responds.
 
 If fewer than half of the voters would remain, the command prompts for confirmation. When not running
 in a terminal, confirm with --force.

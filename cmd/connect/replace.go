@@ -21,7 +21,9 @@ catches up; then a single membership change promotes it to voter and removes OLD
 have a previously unused ID, or be member OLD after the loss of its log. In the second case, this command is
 needed only if replace_after = "never", or to rejoin before replace_after has elapsed.
 
-With multiple groups, group 1 keeps both the old and the new voter until all other groups have been changed.`}
+With multiple groups, group 1 keeps both the old and the new voter until all other groups have been changed.
+Only groups that OLD has are changed. If one of them lacks a quorum, the command fails without changing any.
+After any other failure, keep the new nodes running, because they may already vote, and repeat the command.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		old, addresses, err := parsePairs(distinct(args))
 		if err == nil {

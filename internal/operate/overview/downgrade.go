@@ -50,7 +50,7 @@ func outdatedAdvice(rows []Row) []Advice {
 		return nil
 	}
 	return []Advice{{Situation: NotReady, Member: rows[i].ID, Text: fmt.Sprintf("Member %d %v. "+
-		`See "Upgrade an older cluster" in docs/upgrades.md.`, rows[i].ID, rollout.ErrOutdated)}}
+		`See "Upgrade an older cluster" in docs/members.md.`, rows[i].ID, rollout.ErrOutdated)}}
 }
 
 // lacksFormat reports whether another member uses a format level that this one does not support.

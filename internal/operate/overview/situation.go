@@ -2,8 +2,8 @@ package overview
 
 // Situation identifies a kind of cluster problem. Scripts and runbooks depend on the values, so they never change.
 //
-// Each situation is declared next to its advice. It needs an entry in docs/incidents.md, and a test case in
-// internal/test/situations that reproduces it and follows the advice.
+// Each situation is declared next to its advice. The advice states the next step, or names the runbook in docs/incidents.md.
+// A test case in internal/test/situations must reproduce the situation and follow the advice.
 type Situation string
 
 // Advice is the recommended action for a situation.

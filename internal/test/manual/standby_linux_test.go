@@ -19,12 +19,12 @@ func (o *operator) printedCommand(output, prefix string) string {
 	return command
 }
 
-// failOverAndReturn follows standby.md. The standby replicates group 20, but the operator removes it from group 21.
+// failOverAndReturn follows "A standby site" in backup.md. The standby replicates group 20, but is removed from group 21.
 func (o *operator) failOverAndReturn() {
 	primary := slices.Clone(o.members)
 	o.startNewNode(standby)
 	o.members = primary
-	o.runRepeatable(o.steps("standby.md", "Set up", 1)[0])
+	o.runRepeatable(o.steps("backup.md", "A standby site", 2)[0])
 	o.runRepeatable("connect group create 20")
 	o.checkStandby()
 	o.stop(standby, syscall.SIGTERM) // so that it gets no data of that group
@@ -59,7 +59,7 @@ func (o *operator) failOverAndReturn() {
 // checkStandby requires that the standby is a learner in groups 1 and 20, and that there are no others.
 func (o *operator) checkStandby() {
 	o.Helper()
-	block := o.steps("standby.md", "Check the standby", 1)[0]
+	block := o.steps("backup.md", "A standby site", 2)[1]
 	o.await(block)
 	out := o.run(block)
 	groups := submatches(regexp.MustCompile(`(?m)^(\d+) .* 1 2 3 +9 +ok$`), out)
@@ -69,7 +69,7 @@ func (o *operator) checkStandby() {
 }
 
 func (o *operator) failOver() {
-	steps := o.steps("standby.md", "Fail over", 3)
+	steps := o.steps("backup.md", "Fail over", 3)
 	o.runOn(steps[0], standby)
 	printed := o.runOn(steps[1], standby)
 	o.members = []int{standby}
@@ -87,7 +87,7 @@ func (o *operator) failOver() {
 }
 
 func (o *operator) returnTo(primary []int) {
-	steps := o.steps("standby.md", "Return to the primary site", 5)
+	steps := o.steps("backup.md", "Return to the primary site", 3)
 	o.emptyDirectories(primary...)
 	o.members = append(slices.Clone(primary), standby)
 	o.editConfig(`(?m)\[\[member\]\]\s+id = [123]$`, "$0\njoin = true")
@@ -98,6 +98,6 @@ func (o *operator) returnTo(primary []int) {
 	o.runRepeatable(steps[2])
 	o.members = primary
 	o.emptyDirectories(standby)
-	o.runOn(steps[3], standby)
-	o.runRepeatable(steps[4])
+	o.runOn(steps[0], standby)
+	o.runRepeatable(o.steps("backup.md", "A standby site", 2)[0])
 }

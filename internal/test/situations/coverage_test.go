@@ -19,7 +19,7 @@ func read(t *testing.T, path string) string {
 }
 
 // The situations are parsed from the source of package overview, so no separate list needs maintenance.
-func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
+func TestEverySituationHasARow(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../operate/overview/*.go")
 	if err != nil {
@@ -27,7 +27,7 @@ func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 	}
 	declared := regexp.MustCompile(`\bSituation = "(.*)"`)
 	unnamed := regexp.MustCompile(`Advice\{+(Member|Text|Command):.*`)
-	page, rows, found := read(t, "../../../docs/incidents.md"), table(), map[string]bool{}
+	rows, found := table(), map[string]bool{}
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		source := read(t, file)
 		if advice := unnamed.FindString(source); advice != "" {
@@ -38,9 +38,6 @@ func TestEverySituationHasARowAndIsDocumented(t *testing.T) {
 			found[name] = true
 			if !slices.ContainsFunc(rows, func(r row) bool { return string(r.situation) == name }) {
 				t.Errorf("%s has no row in the table of this package", name)
-			}
-			if !strings.Contains(page, "`"+name+"`") {
-				t.Errorf("%s is not in the table of situations in docs/incidents.md", name)
 			}
 		}
 	}

@@ -31,6 +31,10 @@ func newBackupVerify() *cobra.Command {
 --follow, verify all files and list the time ranges that connect restore --until can restore.
 The backup may be in an object store: s3://BUCKET/PREFIX.
 
+Always copy an entire directory. It is INCOMPLETE if files of the latest state are missing, but a local copy that lacks only
+its newest files gets a warning. An older missing log leaves a gap in the ranges. With --json, as_of is the time up to
+which all groups are covered, ranges lists the restorable periods, and suspect says why a backup may be wrong.
+
 Exit codes: 0 the backup is intact; 1 it is corrupted, incomplete or too old; 2 the input is unreadable or not a backup.`}
 	command.Flags().BoolVar(&asJSON, "json", false, "print the result as one JSON object")
 	command.Flags().StringVar(&maxAge, "max-age", "0s", "fail if the latest state is older than this `duration`, "+

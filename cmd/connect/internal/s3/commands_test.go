@@ -78,7 +78,7 @@ func (s *store) awaitCurrent(c cluster, dir string) string {
 	return now.Format(time.RFC3339Nano)
 }
 
-// testGuide runs the commands of docs/object-stores.md against a sharded cluster with authentication and an unreliable store.
+// testGuide runs the commands of "Object stores" in docs/backup.md against a sharded cluster with authentication and an unreliable store.
 func (s *store) testGuide(t *testing.T) {
 	const dir, secret, accounts = "s3://backups/shop", "the-secret-of-the-operator", 20
 	work := t.TempDir()
@@ -101,7 +101,7 @@ func (s *store) testGuide(t *testing.T) {
 	must(t, os.Symlink(c.Binary, filepath.Join(work, "connect")))
 	t.Setenv("PATH", work+":"+os.Getenv("PATH"))
 	s.proxy(t, unreliable())
-	blocks := guidetest.Blocks(t, root+"docs/object-stores.md", "sh", "https://s3.example.com", os.Getenv("AWS_ENDPOINT_URL"),
+	blocks := guidetest.Blocks(t, root+"docs/backup.md#Object stores", "sh", "https://s3.example.com", os.Getenv("AWS_ENDPOINT_URL"),
 		"TIME", "$UNTIL")
 	exports, single, follow, inspect, restoreArguments := blocks[0], blocks[1], blocks[2], blocks[3], strings.TrimSpace(blocks[4])
 	if !strings.Contains(exports, "AWS_ENDPOINT_URL=http://127.0.0.1:") {

@@ -12,7 +12,7 @@ import (
 )
 
 var errNoCredentials = errors.New("an s3:// path needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or other credentials: " +
-	"see docs/object-stores.md")
+	"see connect backup --help")
 
 // newProvider selects the one source of credentials that the environment configures. It sends no request.
 //
