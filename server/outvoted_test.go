@@ -254,7 +254,7 @@ func TestOutvotedMemberWithTheOnlyCompleteLogRestoresTheQuorum(t *testing.T) {
 	})
 }
 
-// These are steps 6 and 7 of "Diverged members" in docs/incidents.md.
+// These are steps 5 and 6 of "Diverged members" in docs/incidents.md.
 func TestCorrectMinorityReplacesTheStateOfTheQuorum(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

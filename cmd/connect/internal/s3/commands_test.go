@@ -78,7 +78,7 @@ func (s *store) awaitCurrent(c cluster, dir string) string {
 	return now.Format(time.RFC3339Nano)
 }
 
-// testGuide runs the commands of "Object stores" in docs/backup.md against a sharded cluster with authentication and an unreliable store.
+// testGuide follows "Object stores" in docs/backup.md, with a sharded cluster, authentication and an unreliable store.
 func (s *store) testGuide(t *testing.T) {
 	const dir, secret, accounts = "s3://backups/shop", "the-secret-of-the-operator", 20
 	work := t.TempDir()
