@@ -35,7 +35,8 @@ func TestManual(t *testing.T) {
 	sections := append(c.sections(), section{memberTable, c.Members[0].settings()}, section{oidcTable, c.Access.OIDC.settings()})
 	for _, section := range sections {
 		for _, s := range section.settings {
-			if !strings.Contains(words, s.value.want()) {
+			// The manual names the units of sizes only once.
+			if !strings.Contains(words, strings.ReplaceAll(s.value.want(), " in B, KiB, MiB or GiB", "")) {
 				t.Errorf("the manual does not say of %s.%s: %s", section.name, s.key, s.value.want())
 			}
 			isAutomatic := s.unset() && strings.Contains(text, "\n# "+s.key+" = ")

@@ -13,6 +13,24 @@ import (
 )
 
 // OIDC configures authentication with the tokens of an OpenID Connect provider.
+//
+// A token may have 14 KiB. Its user claim must have 1 to 255 printable ASCII characters without spaces. A selected claim whose name
+// ends in "email" requires NAME_verified; for the primary address, email_verified or Entra ID's xms_edov suffices. The roles claim is
+// a string or a list; scope and scp are split at spaces, and dots select nested claims. A token can map to 32 roles.
+//
+// An unknown key causes another fetch of the keys, at most once per second. The tokens of a withdrawn key stop working after the next
+// fetch, even on open connections. On Linux, SSL_CERT_FILE selects a private CA.
+//
+// Connect is tested against npm's oidc-provider and Kubernetes. The other settings follow each provider's documentation:
+//
+//	Kubernetes  roles_claim "sub" or "kubernetes.io.namespace"; mount the cluster's CA, and a service account token for token_file
+//	Keycloak    roles_claim "realm_access.roles"; add an audience mapper
+//	Entra ID    user_claim "oid", roles_claim "roles"; tokens omit groups above 200
+//	Cognito     audience_claim "client_id", roles_claim "cognito:groups" or "scope"
+//	Okta        roles_claim "scp"; use a custom authorization server
+//	Auth0       roles_claim "permissions"; enable RBAC with permissions in tokens; request the audience; the issuer ends with /
+//	Google      roles_claim "email"; request the scope email; send ID tokens
+//	Dex         request the scope groups
 type OIDC struct {
 	access[*privateOIDC] //lint:ignore U1000 used by private.Of
 

@@ -74,6 +74,6 @@
 // # Admin port
 //
 // The admin port serves /healthz (liveness), /readyz (readiness for clients, or 503 with the reason), /status (JSON),
-// /metrics (Prometheus) and /debug/pprof. Under /v1/ it has the API of the connect command (docs/admin-api.md). It
+// /metrics (Prometheus) and /debug/pprof. Under /v1/ it has the API of the connect command (docs/configuration.md). It
 // rejects cross-origin browser requests. docs/security.md describes passwords and certificates.
 package server

@@ -25,18 +25,18 @@ import (
 )
 
 const (
-	monitoringPage  = "../docs/monitoring.md"
+	metricsList     = "testdata/metrics.txt"
 	monitoringFiles = "../docs/monitoring/"
 )
 
-// metricInfo describes a metric in /metrics or in the manual.
+// metricInfo describes a metric in /metrics or in metricsList.
 type metricInfo struct {
 	kind   string // counter, gauge or histogram
 	labels string // sorted, with commas
 }
 
-// The monitoring page lists exactly the metrics that a node exports, with their types and labels.
-func TestManualListsEveryMetric(t *testing.T) {
+// Users' dashboards depend on the names, types and labels of the metrics, so metricsList pins them.
+func TestExportedMetricsAreStable(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		configs := threeConfigs(t)
@@ -47,30 +47,30 @@ func TestManualListsEveryMetric(t *testing.T) {
 		if _, err := openClient(t, configs[0].Self().Client).Write(t.Context(), client.Command("incr")); err != nil {
 			t.Fatal(err)
 		}
-		served, listed := metricsIn(metricsText(t, configs[0], "/metrics")), documentedMetrics(t)
+		served, listed := metricsIn(metricsText(t, configs[0], "/metrics")), listedMetrics(t)
 		_, withEffects := open(t, courierService(new(recipient), deliverByName), "")
 		maps.Copy(served, metricsIn(metricsText(t, withEffects, "/metrics")))
 		for _, name := range slices.Sorted(maps.Keys(served)) {
-			if page, ok := listed[name]; !ok {
-				t.Errorf("%s lacks %s, %+v", monitoringPage, name, served[name])
-			} else if page != served[name] {
-				t.Errorf("%s lists %s as %+v, want %+v", monitoringPage, name, page, served[name])
+			if info, ok := listed[name]; !ok {
+				t.Errorf("%s lacks %s, %+v", metricsList, name, served[name])
+			} else if info != served[name] {
+				t.Errorf("%s lists %s as %+v, want %+v", metricsList, name, info, served[name])
 			}
 			delete(listed, name)
 		}
 		for name := range listed {
-			t.Errorf("%s lists %s, which /metrics does not have", monitoringPage, name)
+			t.Errorf("%s lists %s, which /metrics does not have", metricsList, name)
 		}
 	})
 }
 
-// The alert rules and the dashboard reference only existing metrics.
+// The alert rules, the dashboard and the manual reference only existing metrics.
 func TestRulesAndPanelsNameMetricsThatExist(t *testing.T) {
 	t.Parallel()
-	listed := documentedMetrics(t)
+	listed := listedMetrics(t)
 	listed["connect_backup_age_seconds"] = metricInfo{kind: "gauge"} // exported by connect backup, not by nodes
 	name := regexp.MustCompile(`\bconnect_[a-z_]+`)
-	for _, file := range []string{"alerts.yml", "alerts_test.yml", "dashboard.json"} {
+	for _, file := range []string{"alerts.yml", "alerts_test.yml", "dashboard.json", "../monitoring.md"} {
 		named := name.FindAllString(monitoringFile(t, file), -1)
 		if len(named) == 0 {
 			t.Errorf("%s names no metric", file)
@@ -110,7 +110,7 @@ func TestLatencyThresholdsAreBucketBounds(t *testing.T) {
 	})
 }
 
-// Each alert has a test, and an entry in the manual.
+// Each alert has a test and a description, and the manual names only existing alerts.
 func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 	t.Parallel()
 	rules, tests, page := monitoringFile(t, "alerts.yml"), monitoringFile(t, "alerts_test.yml"), monitoringFile(t, "../monitoring.md")
@@ -122,8 +122,13 @@ func TestEveryAlertIsTestedAndDocumented(t *testing.T) {
 		if !strings.Contains(tests, `alertname="`+name[1]+`"`) {
 			t.Errorf("alerts_test.yml does not test %s", name[1])
 		}
-		if !strings.Contains(page, "\n| `"+name[1]+"` | ") {
-			t.Errorf("%s does not document %s", monitoringPage, name[1])
+	}
+	if described := strings.Count(rules, " description: "); described != len(names) {
+		t.Errorf("%d alerts have %d descriptions", len(names), described)
+	}
+	for _, name := range regexp.MustCompile("`(Connect[A-Z]\\w+)`").FindAllStringSubmatch(page, -1) {
+		if !strings.Contains(rules, "- alert: "+name[1]+"\n") {
+			t.Errorf("the manual names the unknown alert %s", name[1])
 		}
 	}
 }
@@ -273,14 +278,18 @@ func metricsIn(text string) map[string]metricInfo {
 	return metrics
 }
 
-// documentedMetrics parses the table rows of the monitoring page: | `name` | type | `label`, `label` | meaning |.
-func documentedMetrics(t *testing.T) map[string]metricInfo {
+// listedMetrics parses metricsList. Each line has a name, a type and any labels.
+func listedMetrics(t *testing.T) map[string]metricInfo {
 	t.Helper()
+	text, err := os.ReadFile(metricsList)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	metrics := map[string]metricInfo{}
-	row := regexp.MustCompile("(?m)^\\| `(connect_[a-z_]+)` \\| (\\w+) \\| ([^|]*) \\| [^|]+ \\|$")
-	for _, found := range row.FindAllStringSubmatch(monitoringFile(t, "../monitoring.md"), -1) {
-		labels := strings.FieldsFunc(found[3], func(r rune) bool { return strings.ContainsRune("`, –", r) })
-		metrics[found[1]] = metricInfo{found[2], strings.Join(slices.Sorted(slices.Values(labels)), ",")}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		metrics[fields[0]] = metricInfo{fields[1], strings.Join(slices.Sorted(slices.Values(fields[2:])), ",")}
 	}
 	return metrics
 }

@@ -20,7 +20,7 @@ func (m *hookedMachine) warnOfSlowSnapshot(start time.Time) {
 
 	log = log.With("took", took)
 	if m.Machine.(typed.Machine).Freezer().LacksMemory {
-		log = log.With("hint", "a higher limits.memory would shorten the pause to a copy of the Go maps; see \"Memory\" in docs/capacity.md")
+		log = log.With("hint", "a higher limits.memory would shorten the pause to a copy of the Go maps; see \"Memory\" in docs/deploy.md")
 	}
 	log.Warn("a blocking snapshot paused apply for over a second")
 }

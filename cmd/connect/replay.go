@@ -24,6 +24,9 @@ func newReplay() *cobra.Command {
 resulting state, or the result of the read command READ, such as "holder 1A". The node must be stopped; the directory is not
 modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
 
+Compacted indexes are unavailable, and the replay stops at the first corruption. Maps on disk need space for a copy in $TMPDIR.
+So do those of a restored directory that no node has opened, unless you set CONNECT_STATE_STORAGE=memory.
+
 The hash covers a snapshot, so equal states can have different hashes if your own Snapshot method varies, as gob does for maps.
 
 Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage error.`}

@@ -40,7 +40,7 @@ func TestAuthorizationGuide(t *testing.T) {
 	proctest.Long(t)
 	c, run := guideCluster(t, "")
 	n := c.Nodes[0]
-	blocks := guidetest.Blocks(t, "../../docs/authorization.md", "sh", "127.0.0.1:7301", n.HTTP, "127.0.0.1:7201", n.Admin)
+	blocks := guidetest.Blocks(t, "../../docs/security.md#Authorization", "sh", "127.0.0.1:7301", n.HTTP, "127.0.0.1:7201", n.Admin)
 	run(blocks[0])
 	c.StartAll()
 	c.Ready()

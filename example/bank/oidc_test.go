@@ -45,7 +45,7 @@ func TestOIDCGuide(t *testing.T) {
 	if *providerModules == "" {
 		t.Skip("needs -bank.oidc; see scripts/prove.sh")
 	}
-	const page, issuer = "../../docs/oidc.md", "https://id.example.com"
+	const page, issuer = "../../docs/security.md#OpenID Connect", "https://id.example.com"
 	address, dir := porttest.Address(t), t.TempDir()
 	oldKey, newKey, users := filepath.Join(dir, "old"), filepath.Join(dir, "new"), filepath.Join(dir, "users.toml")
 	tables := guidetest.Blocks(t, page, "toml", issuer, "http://"+address, "audience", "refresh = '1s'\naudience")[0]

@@ -1,5 +1,17 @@
 // Package tracing sets up the OpenTelemetry SDK from the standard OTEL_* environment variables. No other package of Connect links
 // the SDK. It does not import package server, so clients can use it too.
+//
+// The Go client and the receiving node each record a span with the command's name. Its descendants are "forward" (the round trip to
+// the leader), "commit" (queueing, fsync and replication), "apply", and "effect NAME" for each attempt.
+//
+// Trace context never enters the log. The leader keeps 4,096 links per outbox, and loses them at an election. An effect without a link,
+// such as one added by a timer or an unsampled write, starts its own trace. A trace stops at a node that has tracing off. Nodes ignore
+// malformed headers, a tracestate above 512 bytes, and baggage.
+//
+// The SDK's resource, sampler, limit and batch variables apply; an invalid sampler records everything. OTEL_TRACES_EXPORTER may be otlp
+// or none, OTEL_PROPAGATORS tracecontext, baggage or none, and the only protocol is http/protobuf. ENDPOINT, HEADERS, TIMEOUT,
+// COMPRESSION, CERTIFICATE, CLIENT_CERTIFICATE and CLIENT_KEY take the prefix OTEL_EXPORTER_OTLP_ or OTEL_EXPORTER_OTLP_TRACES_.
+// The exporter retries temporary failures, and is tested against the OpenTelemetry Collector.
 package tracing
 
 import (

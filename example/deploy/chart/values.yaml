@@ -3,16 +3,21 @@
 image: ""
 imagePullSecrets: []
 
-# The number of members, from 1 to 32.
+# The number of members, from 1 to 32. A removed member that returns moves its old data to /data/removed.
 replicas: 3
 # The first pods bootstrap the cluster, and the others join it. Fixed at installation.
 initialMembers: 3
 # Rejects changes of the replica count that bypass the chart, such as kubectl scale, which stop members without removing them.
 # Needs cluster-wide permission to create ValidatingAdmissionPolicies.
+# Also rejects a lower count while no pod is ready. Restore the quorum first, if necessary by reverting the other values.
 scaleGuard: true
 # Rejects a lower replica count until the surplus members are removed. Without it, only the hook is safe, so set it for kubectl apply.
 # Also keeps a rolling update from stopping a ready pod while another is unready.
 # Needs scaleGuard, and permission to read pods in all namespaces. It can also make aggregated API servers list all pods.
+# With kubectl apply, a lower count is rejected until RELEASE-admin has removed the members; then apply again. Give helm template and
+# kubectl apply the same namespace. If an unready pod blocks an update that it needs, delete it.
+# The guard does not replace a check before an upgrade: it reads a cache, does not protect an unready pod that still votes, does not
+# apply to the upgrade that installs it, and needs the controller manager's --use-service-account-credentials.
 podGuard: false
 
 # Fixed at installation. A count of 0 disables sharding.

@@ -27,7 +27,7 @@ type MemberProgress struct {
 type Event struct {
 	Node uint64    `json:"node"`
 	Time time.Time `json:"time"`
-	// Kind is the kind of event; the list is in docs/command-line.md. Fields that a kind does not use are zero.
+	// Kind is the kind of event; connect events --help lists them. Fields that a kind does not use are zero.
 	Kind   string        `json:"kind"`
 	Group  uint64        `json:"group,omitempty"` // 0 = the node as a whole
 	Peer   uint64        `json:"peer,omitempty"`  // the other node, or the leader

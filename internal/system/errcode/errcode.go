@@ -10,22 +10,22 @@ import (
 // Code identifies the cause of an error. The values are part of the admin API and never change.
 type Code string
 
-// These codes are reported by nodes, and described in docs/admin-api.md.
+// These codes are reported by nodes.
 const (
 	Other              Code = "other"
-	StartupBlocked     Code = "startup_blocked"
-	WrongPassword      Code = "wrong_password"
-	UntrustedCA        Code = "untrusted_ca"
+	StartupBlocked     Code = "startup_blocked" // waiting for a port, an address or the data directory
+	WrongPassword      Code = "wrong_password"  // the token or password is not in the users file
+	UntrustedCA        Code = "untrusted_ca"    // this and the next three reject a client certificate
 	CertExpired        Code = "certificate_expired"
 	CertNotYetValid    Code = "certificate_not_yet_valid"
 	CAExpired          Code = "ca_expired"
-	LogCorrupted       Code = "log_corrupted"
+	LogCorrupted       Code = "log_corrupted" // this and the next wait for a peer to supply the data
 	SnapshotsLost      Code = "snapshots_lost"
-	SegmentsRenamed    Code = "segments_renamed"
-	RejectsPeers       Code = "rejects_peers"
-	AheadOfLeader      Code = "ahead_of_leader"
-	IncompatibleBinary Code = "incompatible_binary"
-	Replaying          Code = "replaying"
+	SegmentsRenamed    Code = "segments_renamed"    // the incomplete log has renamed or compressed segments
+	RejectsPeers       Code = "rejects_peers"       // no leader, and peers with changed data directories are rejected
+	AheadOfLeader      Code = "ahead_of_leader"     // the node has committed entries that its leader lacks
+	IncompatibleBinary Code = "incompatible_binary" // a stored command, snapshot or service version is not supported
+	Replaying          Code = "replaying"           // applying the WAL after a restart
 )
 
 // These codes are never sent. The client detects TLS mismatches itself.

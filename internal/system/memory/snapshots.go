@@ -12,7 +12,7 @@ const (
 	// cause a rejected write. A copy is admitted if the live heap with it stays within copyPercent. It keeps
 	// replaced strings alive, which cannot be told from growth, so it is dropped at resumePercent.
 	copyPercent = 60
-	// Without a limit, the heap with its garbage stays within the size that docs/capacity.md advises: twice the data, plus
+	// Without a limit, the heap with its garbage stays within the size that docs/deploy.md advises: twice the data, plus
 	// overheadBytes. Copies that add less than overheadBytes are always admitted, because a high GOGC exceeds that size even without them.
 	overheadBytes = 256 << 20
 	// A background snapshot's writer needs about 3 MiB, and leaves as much garbage as it writes. One runs per limitPerWriter.

@@ -40,7 +40,7 @@ func TestGuide(t *testing.T) {
 	}
 	// The long election timeout prevents unplanned elections, which would drop the link to the effect.
 	check(t, harness.WriteConfig(filepath.Join(dir, "cluster.toml"), "guide", members, "[raft]\ntick = \"500ms\"\n"))
-	blocks := guidetest.Blocks(t, "../../../docs/tracing.md", "sh", "localhost:4318", endpoint, "127.0.0.1:7301", members[0].HTTP,
+	blocks := guidetest.Blocks(t, "../../../docs/monitoring.md#Tracing", "sh", "localhost:4318", endpoint, "127.0.0.1:7301", members[0].HTTP,
 		"go run ./cmd/connect", "./connect", "--http example/bank/traced", "./traced")
 
 	command, log := exec.Command("bash", "-c", "exec "+blocks[0]), filepath.Join(dir, "log")

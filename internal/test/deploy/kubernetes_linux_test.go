@@ -22,8 +22,8 @@ import (
 var kubernetes = flag.Bool("kubernetes", false, "test the Helm chart; needs root, and the programs that scripts/prove.sh installs")
 
 const (
-	guide        = "../../../docs/kubernetes.md#Run a cluster"
-	restoreGuide = "../../../docs/kubernetes.md#Restore"
+	guide        = "../../../docs/deploy.md#Kubernetes"
+	restoreGuide = "../../../docs/deploy.md#Restore on Kubernetes"
 )
 
 func TestKubernetes(t *testing.T) {

@@ -45,7 +45,7 @@
 {{- $hasUsers := or .Values.users.secret (dig "access" "users" "" .Values.config) }}
 {{- $requiresCertificates := and (eq $tls.clients "mutual") (eq $tls.operators "mutual") }}
 {{- if not (or .Values.insecure (and $securesPeers (or $hasUsers $requiresCertificates))) }}
-  {{- fail (print "the pods would be open to their network: set tls.secret and users.secret, as in docs/kubernetes.md, and keep "
+  {{- fail (print "the pods would be open to their network: set tls.secret and users.secret, as in docs/deploy.md, and keep "
     "config.tls.peers mutual; if only trusted programs can reach the pods, set insecure=true instead") }}
 {{- end }}
 

@@ -1,5 +1,5 @@
 // Package metrics has what a server measures: the Prometheus metrics of its commands and of its node, the history of
-// the last minutes that the admin page shows, and the log of slow writes. docs/monitoring.md lists the metrics.
+// the last minutes that the admin page shows, and the log of slow writes. Each metric's help text documents it.
 package metrics
 
 import (
