@@ -28,11 +28,12 @@ func TestChangelogListsTheReleases(t *testing.T) {
 		t.Errorf("CHANGELOG.md lacks the table of scripts/releases.txt:\n%s", table)
 	}
 
-	latest := releases[len(releases)-1]
-	if !strings.Contains(changelog, "\n## "+latest.Version+"\n") {
+	// The changelog describes one release: the next, or else the latest.
+	latest, hasUnreleased := releases[len(releases)-1], strings.Contains(changelog, "\n## Unreleased\n")
+	if !hasUnreleased && !strings.Contains(changelog, "\n## "+latest.Version+"\n") {
 		t.Errorf("CHANGELOG.md has no section for %s", latest.Version)
 	}
-	if latest.Commit == releasetest.Worktree && strings.Contains(changelog, "\n## Unreleased\n") {
+	if latest.Commit == releasetest.Worktree && hasUnreleased {
 		t.Errorf("CHANGELOG.md has unreleased changes, so %s needs its hash in scripts/releases.txt", latest.Version)
 	}
 }
