@@ -29,7 +29,8 @@
 // A request that was certainly not applied is retried until its context is done, on another node if that helps.
 // [Group.Call] and [Group.Start] also retry a write after a broken connection or a leader failure. They use sessions,
 // so the write is still applied only once. [Group.Write] uses no session and returns ErrUnknown in those cases, because
-// only the caller knows whether a retry is safe.
+// only the caller knows whether a retry is safe. Retries have no particular order, so during an overload some calls can
+// time out while later ones succeed.
 //
 // Opening a session costs a round trip, on the first write and after an idle minute. A busy client opens up to eight.
 // Reads, watches and writes in a session move to another node when the leader is replaced, or when their follower has been

@@ -71,7 +71,7 @@
 //   - Pointers and Go maps stay shared. A restore gives separate copies to slices that share elements, to one Map in two places,
 //     to a Go map type that is a marshaler, and to references inside a marshaler. To share a marshaler, share a pointer to it.
 //   - Snapshots fail for a cycle, and for a pointer into a slice or struct of the state. If the target of such a pointer never
-//     changes, tag the pointer's field snapshot:"unchecked" to accept a copy.
+//     changes, tag the pointer's field snapshot:"unchecked" to accept a copy. The tag does not change the stored type.
 //   - A marshaler must preserve everything that commands depend on; a 4-byte net.IP argument arrives with 16 bytes. Its unmarshal
 //     method must replace the value, not merge into it. In the state, these marshalers are restored exactly: booleans, numbers,
 //     strings, bytes, big.Float (except Acc), and structs whose fields are all exported booleans, numbers, strings or times. Any
