@@ -72,7 +72,8 @@ func (b *browser) visit(l located, resume []string, depth int) error {
 		return b.split(target, nil, "", depth)
 	default:
 		var encoded []byte
-		if l.subtractSize(l.v, valueBytesMax, false) >= 0 {
+		// A composite has just been measured.
+		if isComposite || l.subtractSize(l.v, valueBytesMax, false) >= 0 {
 			encoded = l.AppendJSON(b.scratch[:0], l.v)
 			b.scratch = encoded
 		}

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -17,7 +18,12 @@ import (
 type Writer struct{ Raw io.Writer }
 
 func (w Writer) Write(text []byte) (int, error) {
-	if _, err := w.Raw.Write(appendEscaped(make([]byte, 0, len(text)), text)); err != nil {
+	escaped := text
+	if slices.ContainsFunc(text, func(c byte) bool { return !isPrintableASCII(c) }) {
+		escaped = appendEscaped(make([]byte, 0, len(text)), text)
+	}
+
+	if _, err := w.Raw.Write(escaped); err != nil {
 		return 0, err
 	}
 	return len(text), nil
@@ -31,9 +37,11 @@ func Raw(w io.Writer) io.Writer {
 	return w
 }
 
+func isPrintableASCII(c byte) bool { return ' ' <= c && c <= '~' }
+
 func appendEscaped(dst, text []byte) []byte {
 	for len(text) > 0 {
-		if c := text[0]; ' ' <= c && c <= '~' { // the usual case needs no tables
+		if c := text[0]; isPrintableASCII(c) { // the usual case needs no tables
 			dst, text = append(dst, c), text[1:]
 			continue
 		}
