@@ -98,7 +98,6 @@ func TestCertWarnsOfASecondCA(t *testing.T) {
 	const warning = "has no CA, so this creates a new one"
 	h := newCertHome(t)
 	h.expectText(h.run("cert --dir other"), warning)
-	h.expectText(h.run("cert --dir third --renew"), warning)
 	if stderr := h.run("cert --renew"); strings.Contains(stderr, "warning") {
 		t.Errorf("an ordinary renewal warns:\n%s", stderr)
 	}
@@ -107,6 +106,20 @@ func TestCertWarnsOfASecondCA(t *testing.T) {
 	stderr := h.run("cert")
 	h.expectText(stderr, warning)
 	h.expectText(stderr, "node-1.crt was not replaced, but the certificate was issued by another CA")
+}
+
+func TestCertRejectsRenewalOfNothing(t *testing.T) {
+	h := newCertHome(t)
+	h.must(os.Rename("certs", "pki"))
+	h.must(os.Mkdir("empty", 0o755))
+
+	for _, command := range []string{"cert --renew", "cert --renew --dir empty"} {
+		code, _, stderr := runIn(t, h.dir, strings.Fields(command)...)
+		if code != cli.ExitFailed || cli.Exists("certs") || len(read(t, "empty")) > 0 {
+			t.Errorf("%s: exit code %d, want 1 and no new files", command, code)
+		}
+		h.expectText(stderr, "has no certificates to renew")
+	}
 }
 
 func TestCertRenewsInTheDirectoryOfTheVariable(t *testing.T) {
