@@ -329,3 +329,45 @@ func TestNewMapChangedAfterItWasStored(t *testing.T) {
 		}
 	}
 }
+
+// A write shares every Map of the element that it obtains, which must not allocate for each of them.
+func TestElementWithManyMaps(t *testing.T) {
+	type (
+		hotel struct {
+			Wings  [2]lounge
+			Floors []lounge
+			ByName map[int]*lounge
+			Owner  *hotel
+		}
+		hotels struct{ ByID statemachine.Map[int, *hotel] }
+	)
+	const count = 1000
+	m, h := newScripted[hotels](t, typed.NewestFormat, false), &hotel{ByName: map[int]*lounge{}}
+	m.write(func(s *hotels) {
+		h.Floors, h.Owner = make([]lounge, count), h
+		h.Wings[1].Guests.Set(0, true)
+		for i := range count {
+			h.ByName[i] = new(lounge)
+			h.ByName[i].Guests.Set(0, true)
+			h.Floors[i].Guests.Set(0, true)
+		}
+		s.ByID.Set(1, h)
+	})
+
+	allocations := testing.AllocsPerRun(1, func() {
+		m.write(func(s *hotels) {
+			h := s.ByID.At(1)
+			for _, copied := range []lounge{h.Wings[1], h.Floors[count-1], *h.ByName[count-1]} {
+				copied.Guests.Set(1, true)
+			}
+		})
+	})
+	if allocations > count/10 {
+		t.Errorf("a write makes %.0f allocations, want at most %d", allocations, count/10)
+	}
+	for i, l := range []*lounge{&h.Wings[1], &h.Floors[count-1], h.ByName[count-1]} {
+		if l.Guests.Len() != 2 {
+			t.Errorf("lounge %d has %d guests, want 2", i, l.Guests.Len())
+		}
+	}
+}

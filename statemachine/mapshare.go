@@ -15,8 +15,14 @@ import (
 // that. Inside one, the root holds the length and keeps its address, so all copies agree.
 type nestedMaps struct {
 	mu sync.Mutex // a command may read a Map from several goroutines
-	// scopes has a Scope for each type of elements that the nested Maps have.
-	scopes map[*value.Type]*tree.Scope
+	// scopes has an entry for each type of the nested Maps.
+	scopes map[*value.Type]*nestedScope
+}
+
+// nestedScope is the Scope of one type, with the offset of the tree in a variable of that type.
+type nestedScope struct {
+	tree.Scope
+	offset uintptr
 }
 
 // sharer returns the function that shares the Maps inside an element of type t, or nil if it has none.
@@ -31,15 +37,20 @@ func (n *nestedMaps) sharer(t *value.Type) func(elem unsafe.Pointer) {
 	}
 }
 
-func (n *nestedMaps) add(m value.Sorted, elem *value.Type) {
+// add runs for every Map in an element at each access, so it allocates only for the first of a type.
+func (n *nestedMaps) add(of *value.Type, at unsafe.Pointer) {
 	if n.scopes == nil {
-		n.scopes = map[*value.Type]*tree.Scope{}
+		n.scopes = map[*value.Type]*nestedScope{}
 	}
-	if n.scopes[elem] == nil {
-		n.scopes[elem] = &tree.Scope{ShareInner: n.sharer(elem)}
+
+	s := n.scopes[of]
+	if s == nil {
+		m, elem := of.SortedAt(at)
+		_, header := viewsOf(m.(anyMap))
+		s = &nestedScope{offset: uintptr(unsafe.Pointer(header)) - uintptr(at)}
+		s.ShareInner, n.scopes[of] = n.sharer(elem), s
 	}
-	_, header := viewsOf(m.(anyMap))
-	n.scopes[elem].Add(header)
+	s.Add((*tree.Header)(unsafe.Add(at, s.offset)))
 }
 
 func (n *nestedMaps) afterCommand() {
