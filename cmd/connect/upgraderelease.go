@@ -47,6 +47,10 @@ func (c *cluster) checkPreviousRelease(program *stored.Binary, member *admin.Sta
 		addRejection(check, "the cluster file has listen.insecure",
 			"release 0.13 does not start with listen.insecure: remove it, and "+setVariable)
 	}
+	if isOldMember && isOldProgram {
+		check.Notes = append(check.Notes, "the program is built with Connect 0.13 or earlier: "+
+			"to check an upgrade of Connect, select the new release first")
+	}
 	if !isOldMember || isOldProgram {
 		return nil
 	}
@@ -100,10 +104,9 @@ func predictFromStatus(program *stored.Binary, member *admin.Status, check *admi
 	}
 
 	// Release 0.13 does not report the limit of its cgroup.
-	const livePercent = 60 // leaves a margin below the share at which a node rejects writes
 	if live := member.Memory.LiveBytes; live > 0 {
 		check.Notes = append(check.Notes, fmt.Sprintf("the limit of a container or cgroup now caps limits.memory: "+
-			"member %d needs at least %s", member.Self.ID, overview.Bytes(live*100/livePercent)))
+			"member %d has a live heap of %s, and is full at 70 %% of the lower limit", member.Self.ID, overview.Bytes(live)))
 	}
 }
 

@@ -124,8 +124,12 @@ func TestUpgradeCheckPredictsNothingWithinOneRelease(t *testing.T) {
 			Warnings: []string{"the node started on a WAL that the restore did not write"}}
 		var check admin.UpgradeCheckResponse
 		err := clusterWithFile(t, "127.0.0.1", "").checkPreviousRelease(&stored.Binary{FormatLevel: program}, status, &check)
-		if err != nil || len(check.Rejections)+len(check.Notes) > 0 {
-			t.Errorf("format level %v: got %+v, %v, want no findings", program, check, err)
+		hasWantedNotes := len(check.Notes) == 1 && strings.Contains(check.Notes[0], "built with Connect 0.13")
+		if release != "" {
+			hasWantedNotes = len(check.Notes) == 0
+		}
+		if err != nil || len(check.Rejections) > 0 || !hasWantedNotes {
+			t.Errorf("format level %v: got %+v, %v, want only a note if the program is old", program, check, err)
 		}
 	}
 }
@@ -143,7 +147,7 @@ func TestUpgradeCheckPredictsFromStatusAndClusterFile(t *testing.T) {
 		"one state, shards":       {status: admin.Status{Sharding: new(admin.Sharding)}, program: shared, rejection: "same state"},
 		"one state, one group":    {status: admin.Status{Summary: admin.Summary{Groups: 1}}, program: shared},
 		"two states, two groups":  {status: twoGroups},
-		"the limit of the cgroup": {status: admin.Status{Memory: admin.Memory{LiveBytes: 300 << 20}}, note: "at least 500"},
+		"the limit of the cgroup": {status: admin.Status{Memory: admin.Memory{LiveBytes: 300 << 20}}, note: "live heap of 300"},
 		"the old timeout":         {file: "[limits]\nrequest_timeout = '10s'\n", note: "request_timeout"},
 		"the old threshold":       {file: "[snapshot]\nentries = 10000\n", note: "snapshot.entries"},
 		"other values":            {file: "[snapshot]\nentries = 500\n[limits]\nrequest_timeout = '9s'\n"},
