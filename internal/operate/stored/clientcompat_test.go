@@ -1,6 +1,7 @@
 package stored
 
 import (
+	"encoding/json"
 	"reflect"
 	"strings"
 	"testing"
@@ -23,7 +24,11 @@ func TestChangesThatAffectClients(t *testing.T) {
 		two      struct{ Paid, Balance int }
 		inserted struct{ Paid, Fee, Balance int }
 		tree     struct{ Children []tree }
-		upper    struct {
+		raw      struct{ Body json.RawMessage }
+		plain    struct {
+			Body json.RawMessage `connect:"plain"`
+		}
+		upper struct {
 			Amount int `json:"PAID,string,omitempty"`
 		}
 	)
@@ -37,6 +42,7 @@ func TestChangesThatAffectClients(t *testing.T) {
 		{returns[two](), returns[inserted](), `in the response to "get", Balance was field 2 and is now field 3`, ""},
 		{returns[[]*one](), returns[[]*upper](), `the JSON name of Paid was "paid" and is now "PAID"`, "may now be omitted"},
 		{returns[int64](), returns[time.Duration](), "different JSON encoding", ""},
+		{returns[plain](), returns[raw](), "Body now has a different JSON encoding", ""},
 		{returns[int32](), returns[int64](), "", "may not fit"},
 		{returns[two](), returns[one](), "", "Balance is missing"},
 		{takes[one](), takes[struct{ Sum int }](), `in the arguments of "get", the JSON name of Paid`, ""},
