@@ -106,7 +106,7 @@ func predictFromStatus(program *stored.Binary, member *admin.Status, check *admi
 	// Release 0.13 does not report the limit of its cgroup.
 	if live := member.Memory.LiveBytes; live > 0 {
 		check.Notes = append(check.Notes, fmt.Sprintf("the limit of a container or cgroup now caps limits.memory: "+
-			"member %d has a live heap of %s, and is full at 70 %% of the lower limit", member.Self.ID, overview.Bytes(live)))
+			"member %d has a live heap of %s, which must stay below 70 %% of both limits", member.Self.ID, overview.Bytes(live)))
 	}
 }
 
