@@ -16,7 +16,7 @@ type store func(id uint64, status int) error
 
 // newConnect includes the encoding and decoding of each command, which go-memdb does not need.
 func newConnect() (store, error) {
-	machine, err := statemachine.NewMachine(newState, append(threeIndexes, put, statemachine.Atomic[*state]())...)
+	machine, err := statemachine.NewMachine(newState, append(threeIndexes(), put, statemachine.Atomic[*state]())...)
 	return func(id uint64, status int) error {
 		request, err := put.With(rowRange{id, 1, status})
 		if err != nil {

@@ -39,12 +39,17 @@ type rowRange struct {
 	Status       int
 }
 
-var (
-	threeIndexes = []statemachine.On[*state]{
+// threeIndexes is a function because the nodes do not use these indexes, and a node does not start
+// if its program has declared a unique index that the service lacks.
+func threeIndexes() []statemachine.On[*state] {
+	return []statemachine.On[*state]{
 		statemachine.Index("name", rows, func(r row) statemachine.Key { return statemachine.NewKey(r.Name) }).Unique(),
 		statemachine.Index("owner", rows, func(r row) statemachine.Key { return statemachine.NewKey(r.Owner) }),
 		statemachine.Index("status", rows, func(r row) statemachine.Key { return statemachine.NewKey(r.Status) }),
 	}
+}
+
+var (
 	byPool = statemachine.Index("pool", rows, func(r row) statemachine.Key { return statemachine.NewKey(r.Pool) }).Since(2)
 
 	set = statemachine.Write("set", func(s *state, _ statemachine.Meta, a setArgs) (struct{}, error) {
