@@ -3,69 +3,92 @@ package client
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
 )
 
-// halfBroken is a socket whose writes fail while a read still blocks, so the connection ends some time after the failed write.
+// halfBroken is a socket that the node has closed: writes and deadlines fail, as on a net.Pipe, while
+// a read still waits for what the node sent before.
 type halfBroken struct {
 	net.Conn
-	failed chan struct{} // closed after a write has failed
-	ended  chan struct{}
-	end    func()
+	incoming *io.PipeReader
 }
 
-func newHalfBroken() *halfBroken {
-	c := &halfBroken{failed: make(chan struct{}), ended: make(chan struct{})}
-	c.end = sync.OnceFunc(func() { close(c.ended) })
-	return c
-}
+var errBrokenPipe = errors.New("broken pipe")
 
-func (c *halfBroken) Write([]byte) (int, error)        { return 0, errors.New("broken pipe") }
-func (c *halfBroken) SetWriteDeadline(time.Time) error { return nil }
-func (c *halfBroken) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (c halfBroken) Read(b []byte) (int, error)       { return c.incoming.Read(b) }
+func (c halfBroken) Write([]byte) (int, error)        { return 0, errBrokenPipe }
+func (c halfBroken) SetWriteDeadline(time.Time) error { return errBrokenPipe }
+func (c halfBroken) SetReadDeadline(time.Time) error  { return errBrokenPipe }
+func (c halfBroken) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (c halfBroken) Close() error                     { return c.incoming.Close() }
 
-func (c *halfBroken) Read([]byte) (int, error) {
-	<-c.ended
-	return 0, os.ErrDeadlineExceeded
-}
+// failWrite returns a request whose write has failed, and the source of its connection's reads.
+// It must run in a synctest bubble.
+func failWrite(t *testing.T) (flight, io.Writer) {
+	incoming, node := io.Pipe()
+	o := Options{Timeout: time.Minute, ReplyBytes: 1 << 20, cluster: new(atomic.Pointer[wire.Lineage])}
+	c := newConnection(halfBroken{incoming: incoming}, o, 0, func(*leaderMonitor) {})
+	t.Cleanup(c.close)
 
-func (c *halfBroken) SetReadDeadline(time.Time) error {
-	close(c.failed)
-	return nil
-}
+	f, err := c.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
 
-func (c *halfBroken) Close() error {
-	c.end()
-	return nil
+	return f, node
 }
 
 // TestNothingIsSentAfterAFailedWrite makes a request after a write on the connection has failed. The client must report the new
 // request as not sent.
 func TestNothingIsSentAfterAFailedWrite(t *testing.T) {
-	socket := newHalfBroken()
-	o := Options{Timeout: time.Minute, ReplyBytes: 1 << 20, cluster: new(atomic.Pointer[wire.Lineage])}
-	c := newConnection(socket, o, 0, func(*leaderMonitor) {})
-	defer c.close()
-	if _, err := c.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil); err != nil {
-		t.Fatal(err)
-	}
-	<-socket.failed
-	f, err := c.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil)
-	if err == nil {
-		socket.end()
-		_, err = f.wait(t.Context(), nil)
-	}
-	if !errors.Is(err, errNotSent) {
-		t.Errorf("got %v, want errNotSent", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		first, _ := failWrite(t)
+
+		f, err := first.conn.send(t.Context(), wire.Frame{Kind: wire.Write}, nil, nil)
+		if err == nil {
+			_, err = f.wait(t.Context(), nil)
+		}
+		if !errors.Is(err, errNotSent) {
+			t.Errorf("got %v, want errNotSent", err)
+		}
+	})
+}
+
+// A node that turns a client away closes the connection, so the writer can fail before the reader
+// has seen the reason.
+func TestFailedWriteDoesNotHideTheNodesReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, node := failWrite(t)
+
+		_, _ = io.WriteString(node, "-ERR max number of clients reached\r\n")
+		_, err := f.wait(t.Context(), nil)
+		if !errors.Is(err, errNotSent) || !errors.Is(err, turnedAway("ERR max number of clients reached")) {
+			t.Errorf("got %v, want errNotSent with the node's reason", err)
+		}
+	})
+}
+
+// If the reader receives nothing, the request soon ends with the write's error and an unknown outcome.
+func TestFailedWriteEndsTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := failWrite(t)
+
+		start := time.Now()
+		_, err := f.wait(t.Context(), nil)
+		if !errors.Is(err, errBrokenPipe) || errors.Is(err, errNotSent) || time.Since(start) > silenceStep {
+			t.Errorf("got %v after %v, want the write's error within %v", err, time.Since(start), silenceStep)
+		}
+	})
 }
 
 // The client discovers so many nodes that it evicts those without a connection. It must not evict a stopping node that is still
