@@ -38,7 +38,9 @@ func TestSuspectBackupNamesTheLastCleanOne(t *testing.T) {
 		}
 	}
 
-	file := filepath.Join(t.TempDir(), "nightly.backup")
+	parent, err := filepath.EvalSymlinks(t.TempDir()) // earlier backups are kept next to a link's target
+	must(err)
+	file := filepath.Join(parent, "nightly.backup")
 	must(os.WriteFile(file, content, 0o600))
 	expect(t, 0, "backup", "--output", file, "--admin", f.address(1))
 	check(file, file+".clean", expect(t, 0, "backup", "--output", file, "--admin", f.address(1)))
