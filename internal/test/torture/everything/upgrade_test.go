@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/releasetest"
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
@@ -21,8 +20,7 @@ type released struct {
 	writer   string // uses the release's Go client
 	operator *proctest.Operator
 
-	format rollout.Format // the newest level that the release supports
-	writes int            // how often writer has run
+	writes int // how often writer has run
 }
 
 // buildRelease builds the programs against the sources of the previous release.
@@ -41,15 +39,7 @@ func buildRelease(t *testing.T) released {
 }
 
 // upgrade moves all members from the previous release to the working tree.
-func (r *run) upgrade() {
-	r.await("a member reports its format level", func() bool {
-		if formats := r.members[0].Report().Formats; formats != nil {
-			r.released.format = rollout.Format(formats.Supported)
-		}
-		return r.released.format != 0
-	})
-	r.rollOut(r.upgraded)
-}
+func (r *run) upgrade() { r.rollOut(r.upgraded) }
 
 // downgrade returns all members to the previous release, which upgrade.hold must keep possible.
 // They start from snapshots that the working tree has written.
@@ -113,13 +103,8 @@ func (r *run) startPublishing() {
 }
 
 // requireDowngrade checks that connect status allows a downgrade to the previous release.
-func (r *run) requireDowngrade() {
-	if r.released.format == rollout.NewestFormat { // that release has activated it at bootstrap
-		r.requireStatus(fmt.Sprint("downgrade: not possible below Connect ", r.released.format))
-	} else {
-		r.requireStatus("downgrade: possible")
-	}
-}
+// The hold is set from the bootstrap on, so not even that release has activated its newest level.
+func (r *run) requireDowngrade() { r.requireStatus("downgrade: possible") }
 
 func (r *run) activate() {
 	r.requireDowngrade()
