@@ -18,6 +18,8 @@ type heap struct {
 	cycles int64
 	// gcPercent is the current value of GOGC, or -1 if it is off.
 	gcPercent int64
+	// softLimit is the current value of GOMEMLIMIT. The heap exceeds it if the collector falls behind.
+	softLimit int64
 }
 
 func readHeap() heap {
@@ -31,11 +33,12 @@ func readHeap() heap {
 		{Name: "/gc/heap/allocs:bytes"},
 		{Name: "/gc/gogc:percent"},
 		{Name: "/gc/cycles/total:gc-cycles"},
+		{Name: "/gc/gomemlimit:bytes"},
 	}
 	metrics.Read(samples)
 
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	stacks, unused := value(0), value(4)+value(5)
 	return heap{live: value(1) + stacks, total: value(2) + stacks, footprint: value(3) - unused,
-		allocated: value(6), gcPercent: value(7), cycles: value(8)}
+		allocated: value(6), gcPercent: value(7), cycles: value(8), softLimit: value(9)}
 }

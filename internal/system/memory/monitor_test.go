@@ -15,6 +15,7 @@ const percent = 100 << 20 // of the limit in these tests
 // fakeHeap is a heap whose sizes are in percent of the limit. A forced collection frees its garbage.
 type fakeHeap struct {
 	live, garbage, gaps int64
+	softLimit           int64
 	// meanwhile is the garbage that is allocated during each collection.
 	meanwhile, allocated int64
 	collections          uint32
@@ -32,11 +33,13 @@ func (f *fakeHeap) read() heap {
 	}
 	total := f.live + f.garbage
 	return heap{live: (f.live + f.meanwhile) * percent, total: total * percent, footprint: (total + f.gaps) * percent,
-		allocated: f.allocated * percent, gcPercent: 100, cycles: int64(f.collections)}
+		allocated: f.allocated * percent, gcPercent: 100, cycles: int64(f.collections),
+		softLimit: f.softLimit * percent}
 }
 
 func newMonitor() (*Monitor, *fakeHeap) {
-	m, f := NewMonitor(100*percent, slog.New(slog.DiscardHandler)), &fakeHeap{collections: forcedCollections()}
+	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
+	f := &fakeHeap{softLimit: 90, collections: forcedCollections()}
 	m.read = f.read
 	return m, f
 }
@@ -204,6 +207,32 @@ func TestSample(t *testing.T) {
 		m.Pace()
 		if got := forcedCollections() - before; got > 1 || (got == 1) != test.waits {
 			t.Errorf("%s: two entries waited for %d collections", name, got)
+		}
+	}
+}
+
+// A lower GOMEMLIMIT leaves space for the binary under a small limit, but the runtime does not enforce it.
+func TestApplyWaitsAboveTheRuntimesLimit(t *testing.T) {
+	for _, test := range []struct {
+		softLimit, footprint int64
+		waits                bool
+	}{
+		{78, 77, false},
+		{78, 79, true},
+		{100, 87, false},
+		{100, 89, true},
+		{20, 69, false},
+		{20, 71, true},
+	} {
+		m, f := newMonitor()
+		f.softLimit, f.live = test.softLimit, 50
+		m.measure()
+
+		f.garbage = test.footprint - f.live
+		m.sampled = time.Time{}
+		m.Pace()
+		if hasWaited := f.garbage == 0; hasWaited != test.waits {
+			t.Errorf("%+v: Pace waited for a collection: %t", test, hasWaited)
 		}
 	}
 }
