@@ -88,7 +88,7 @@ func (m *Monitor) hasSpaceFor(copies int64) bool {
 	if limit == 0 {
 		return peak <= 2*live+overheadBytes || heapGoal(copies) <= overheadBytes
 	}
-	return live+copies <= share(limit, copyPercent) && peak <= share(limit, waitPercent)
+	return live+copies <= share(limit, copyPercent) && peak <= h.waitThreshold(limit)
 }
 
 // MustDropCopies reports whether the heap has grown so much since ReserveCopy that a copy could soon cause a rejected write.

@@ -34,7 +34,8 @@ func TestReserveCopy(t *testing.T) {
 		debug.SetMemoryLimit(cmp.Or(test.ofRuntime*percent, math.MaxInt64))
 		m := NewMonitor(test.limit*percent, slog.New(slog.DiscardHandler))
 		m.read = func() heap {
-			return heap{live: test.live * percent, footprint: test.footprint * percent, gcPercent: cmp.Or(test.gcPercent, 100)}
+			return heap{live: test.live * percent, footprint: test.footprint * percent, gcPercent: cmp.Or(test.gcPercent, 100),
+				softLimit: 90 * percent}
 		}
 		m.snapshots.copies.Store(test.inUse * percent)
 
@@ -103,5 +104,18 @@ func TestGarbageOfAMeasurementDoesNotPreventACopy(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(m.limit))
 	if m.ReserveCopy(2*percent) == nil {
 		t.Error("a copy of 2 % was refused for a state of 56 %")
+	}
+}
+
+// A copy is optional, so it must not raise the footprint to where apply waits.
+func TestCopyStaysWithinTheRuntimesLimit(t *testing.T) {
+	m, f := newMonitor()
+	f.softLimit, f.live, f.gaps = 78, 30, 35
+
+	if m.ReserveCopy(14*percent) != nil {
+		t.Error("a copy was admitted above GOMEMLIMIT")
+	}
+	if m.ReserveCopy(12*percent) == nil {
+		t.Error("a copy was rejected below GOMEMLIMIT")
 	}
 }
