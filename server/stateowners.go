@@ -41,13 +41,6 @@ func (s *Server) checkGroup(id uint64) error {
 	return err
 }
 
-// sharesState reports whether the constructor of a valid typed service returns its first state again.
-func (s Service) sharesState() bool {
-	machine, _ := s.NewMachine()
-	address := stateAddress(machine)
-	return address != nil && weak.Make(address) == s.firstState
-}
-
 // stateAddress returns the address of the user's state in a machine. It returns nil for a state
 // that has none, or has size zero and may therefore share its address.
 func stateAddress(machine statemachine.Machine) *byte {

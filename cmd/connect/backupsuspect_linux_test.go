@@ -10,13 +10,16 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 func TestSuspectBackupNamesTheLastCleanOne(t *testing.T) {
 	t.Parallel()
 	content, f := restorableContent(t), newFake(t, 1, 1)
 	f.set(func() { f.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
-	f.nodes[1].editStatus(t, func(s *admin.Status) { s.Warnings = []string{rejectedSnapshot} })
+	f.nodes[1].editStatus(t, func(s *admin.Status) {
+		s.WarningDetails = []warnings.Warning{warnings.RejectedSnapshot.New(rejectedSnapshot)}
+	})
 	config := filepath.Join(t.TempDir(), "cluster.toml")
 	must(os.WriteFile(config, []byte("[cluster]\nid = 'test'\n[[member]]\nid = 1\n"+
 		"peer = '127.0.0.1:7101'\nclient = '127.0.0.1:7001'\nadmin = '127.0.0.1:7201'\n"), 0o600))

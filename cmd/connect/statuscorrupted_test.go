@@ -23,7 +23,7 @@ func TestStatusThroughCorruptedNode(t *testing.T) {
 		"peer admin addresses unknown":    {[]admin.Member{{ID: 1}, {ID: 2}}, "[new-disk]"},
 	} {
 		corrupted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_ = json.NewEncoder(w).Encode(admin.Status{Cluster: f.cluster, Formats: new(admin.Formats),
+			_ = json.NewEncoder(w).Encode(admin.Status{Cluster: f.cluster, Release: "0.14",
 				Self:  admin.Member{ID: 3, Admin: r.Host},
 				State: admin.StateNotReady, NotReady: reason, NewDisk: true, Configured: test.configured,
 				Peers:  []admin.Peer{{ID: 1}, {ID: 2}},

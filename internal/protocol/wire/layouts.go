@@ -7,7 +7,6 @@ import (
 
 const (
 	layoutsPrefix = "types"
-	probePrefix   = "layout"
 	// LayoutsBytesMax is the largest body of a LayoutsFrame. It bounds the work of a comparison.
 	LayoutsBytesMax = 64 << 10
 )
@@ -34,13 +33,6 @@ func (f *Frame) ParseLayouts() (command, layouts string) {
 	command, layouts, _ = strings.Cut(string(f.Payload[len(layoutsPrefix):]), " ")
 	return command, layouts
 }
-
-// IsLayoutProbe reports whether f requests the typed.Signature of a command, as clients of
-// release 0.13 do.
-func (f *Frame) IsLayoutProbe() bool { return f.isProbe(probePrefix) }
-
-// ProbedCommand returns the name of the command in a layout probe.
-func (f *Frame) ProbedCommand() string { return string(f.Payload[len(probePrefix):]) }
 
 func (f *Frame) isProbe(prefix string) bool {
 	return f.Group == ProbeGroup && f.Kind == Read && bytes.HasPrefix(f.Payload, []byte(prefix))

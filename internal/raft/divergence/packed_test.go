@@ -11,8 +11,8 @@ var someResponses = []responseSum{{First: 7, Last: 7, Nth: 1, Sum: 1<<32 - 1, Re
 	{First: 1 << 40, Last: 1<<40 + 1016, Sum: 5}}
 
 func TestChecksumsSurviveTransit(t *testing.T) {
-	plain := &Checksums{Responses: someResponses} // the first request of release 0.13
-	for _, sent := range []*Checksums{plain, plain.packed()} {
+	plain := &Checksums{Responses: someResponses}
+	for _, sent := range []*Checksums{plain.packed()} {
 		text, err := json.Marshal(sent)
 		if err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/warnings"
 )
 
 // A member whose log was deleted leads no group, which would otherwise make it the preferred source.
@@ -25,7 +26,7 @@ func TestSourceIsNeverChosenByTheMajority(t *testing.T) {
 		warning        string
 		partialRestore string
 	}
-	const replayed = "a replay has changed the result of an acknowledged write"
+	const replayed = "changed-replay"
 	for name, test := range map[string]struct {
 		differing []uint64
 		members   [3]member
@@ -43,7 +44,7 @@ func TestSourceIsNeverChosenByTheMajority(t *testing.T) {
 	} {
 		var responses []overview.Response
 		for i, m := range test.members {
-			s := &admin.Status{State: admin.StateServing, UptimeSeconds: m.uptime, Warnings: []string{m.warning},
+			s := &admin.Status{State: admin.StateServing, UptimeSeconds: m.uptime, WarningDetails: []warnings.Warning{{Kind: m.warning}},
 				PartialRestore: m.partialRestore, Differing: test.differing, Groups: []admin.Group{{Group: 1}}}
 			s.Self.ID = uint64(i + 1)
 			responses = append(responses, overview.Response{Member: s.Self, Status: s})

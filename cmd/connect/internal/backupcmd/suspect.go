@@ -20,7 +20,7 @@ func (t *backupClient) checkState(responses []overview.Response, source uint64) 
 		isFromSource := w.Scope == warnings.Source && slices.Contains(w.Members, source)
 		if w.Scope == warnings.AnyMember || isFromSource {
 			t.Logf("warning: %s", w.Text)
-			suspect = cmp.Or(suspect, w.Kind, "warning") // release 0.13 sends no kinds
+			suspect = cmp.Or(suspect, w.Kind)
 		}
 	}
 
