@@ -6,27 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/test/nettest"
-	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
 )
 
 type (
-	methodArgs struct{ Price cents }
-	plainArgs  struct {
-		Price cents `connect:"plain"`
-	}
-	hiddenArgs struct {
-		Price cents `json:"-"`
-	}
 	sameNameArgs struct {
 		Name  string `json:"title"`
 		Title string
@@ -63,32 +52,6 @@ func (d directory) rejectsHTTP(service server.Service, want string) {
 	}
 }
 
-func TestChangedJSONFormsNeedConsent(t *testing.T) {
-	const change = "server_test.methodArgs.Price (server_test.cents)"
-	nettest.Virtual(t, func(t *testing.T) {
-		d := directory{t, anyPort(t)}
-		d.runs(racks[rack, methodArgs](), touched) // a new directory has no old clients
-		d.runs(racks[rack, methodArgs]())
-
-		d.runsOn013()
-		d.rejectsHTTP(racks[rack, methodArgs](), change)
-		d.runs(racks[rack, plainArgs]())
-		d.runsOn013()
-		d.runs(racks[rack, hiddenArgs]())
-
-		d.runsOn013()
-		t.Setenv(stored.AcceptJSONVariable, "true")
-		d.runs(racks[rack, methodArgs]())
-		t.Setenv(stored.AcceptJSONVariable, "")
-		d.runs(racks[rack, methodArgs]())
-
-		d.must(os.Remove(d.record())) // as in release 0.2
-		d.rejectsHTTP(racks[rack, methodArgs](), change)
-		d.cfg.Members[0].HTTP = ""
-		d.runs(racks[rack, methodArgs]())
-	})
-}
-
 func TestOnlyAnHTTPPortNeedsSafeJSON(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
@@ -96,23 +59,5 @@ func TestOnlyAnHTTPPortNeedsSafeJSON(t *testing.T) {
 		d.rejectsHTTP(racks[rack, sameNameArgs](), `two fields have the JSON name "title"`)
 		d.cfg.Members[0].HTTP = ""
 		d.runs(racks[rack, sameNameArgs](), touched)
-	})
-}
-
-func TestABackupOfThisReleaseNeedsNoConsent(t *testing.T) {
-	t.Parallel()
-	nettest.Virtual(t, func(t *testing.T) {
-		withHTTP := func(c *config.Config) { c.Members[0].HTTP = nettest.Address(t) }
-		c := servertest.Start(t, racks[rack, methodArgs](), 1, withHTTP)
-		touched(t, c.Servers[0])
-		file := filepath.Join(t.TempDir(), "backup")
-		backup := callAdmin(t, c, http.MethodPost, "/v1/backup", strings.NewReader("{}"))
-		if err := os.WriteFile(file, backup, 0o600); err != nil {
-			t.Fatal(err)
-		}
-
-		restoreOnlyMember(t, c, file)
-		c.Restart(0)
-		touched(t, c.Servers[0])
 	})
 }

@@ -94,17 +94,6 @@
 // Tags and JSON methods change nothing that is stored, so they need no new service version. If they change the JSON for
 // existing clients, "connect upgrade check" requires --allow-breaking.
 //
-// # Data of release 0.13
-//
-// Releases up to 0.13 ignore JSON methods without connect:"json". Their clients send 1200 for a Cents of 12 euros, which
-// UnmarshalJSON could read as 1,200 euros. So if methods change the form of a field, a node with an HTTP port exits when
-// such a release last ran on its data, wrote the restored backup, or runs the cluster that it joins. Do one of these:
-//
-//   - Tag the fields connect:"plain", so that clients see no change.
-//   - Convert the clients, and set CONNECT_ACCEPT_JSON=true for "connect upgrade check" and for the first start of each
-//     node. Stop those clients during the rollout, because members serve different forms. First check that stored
-//     json.RawMessage values are JSON, because a feed's events cannot be rewritten.
-//
 // # OpenAPI
 //
 // With users, /openapi.json requires the role read. The Go type Hold is Hold in responses and HoldInput in requests, or
