@@ -15,14 +15,14 @@ type schedule struct {
 	// fields is in the order of the state's fields, so the order of the declarations does not affect replay.
 	fields []timerField
 	// graces has an element for each field. Snapshots store it in their header.
-	graces []grace `digest:"-"`
+	graces []grace
 	// index is the last log entry for which timers were fired. Snapshots are taken between entries, so they need not store it.
 	index uint64
 	// isSuspended is set from a typed.SuspendingTick until the next ordinary tick. It is replicated, because every log entry would
 	// fire timers, including the deletes and effect results that a cluster at its memory limit needs.
 	isSuspended bool
 	// pausesIndexes is set from a typed.IndexPausingTick until the next ordinary or suspending tick.
-	pausesIndexes bool `digest:"-"`
+	pausesIndexes bool
 }
 
 // timerField is a Timers field with its handler.

@@ -11,11 +11,11 @@ import (
 // A Table with indexes must be a field of the state or of a nested struct, and the state needs one [Indexes] field. Call Put after
 // changing a row in place, or its index entries are outdated; package smtest finds that mistake.
 type Table[K cmp.Ordered, V any] struct {
-	pager[K, V] `digest:"-"`
+	pager[K, V]
 	// rows must be the first field with a size; see pager.
 	rows Map[K, V]
 	// indexes is nil outside a state machine, and if the table has no index.
-	indexes *tableIndexes `digest:"-"`
+	indexes *tableIndexes
 }
 
 // Put stores a row under a key, and updates the indexes. If a unique index has another row with the same index key, it returns

@@ -58,11 +58,11 @@ type Tracker struct {
 	count   atomic.Int64         // len(mu.fresh); commands skip the lock while it is 0
 
 	// references has a span for each read that has obtained an element with references.
-	references Index `digest:"-"`
+	references Index
 	// obtained has the copies of what the running command has obtained, and isUncertain is set if
 	// one is missing. mu guards both.
-	obtained    undo.Memory `digest:"-"`
-	isUncertain bool        `digest:"-"`
+	obtained    undo.Memory
+	isUncertain bool
 
 	// mu is needed because other goroutines call Read.Drop. It also guards every Index.
 	mu struct {
