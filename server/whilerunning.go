@@ -12,17 +12,18 @@ import (
 //
 // ctx is canceled when the node shuts down. The server stays open until run returns, for up to five seconds, so that run can
 // finish its requests. If run returns an error earlier, the node stops with that error.
-func (s Service) WhileRunning(run func(ctx context.Context, s *Server) error) Service {
+func (s Service) WhileRunning[F ~func(ctx context.Context, s *Server) error](run F) Service {
+	// The method is generic so that the compiler loads Server, and compiles the generic types inside it, only where it is called.
 	if run == nil || s.whileRunning != nil {
 		s.err = errors.Join(s.err, errors.New("server: WhileRunning must be called at most once, with a non-nil function"))
 	}
-	s.whileRunning = run
+	s.whileRunning = (func(context.Context, *Server) error)(run)
 	return s
 }
 
 // startWhileRunning starts the function passed to WhileRunning, if any. failed receives its error. stop cancels it and waits.
 func (s *Server) startWhileRunning(ctx context.Context) (failed <-chan error, stop func() error) {
-	run := s.service.whileRunning
+	run, _ := s.service.whileRunning.(func(context.Context, *Server) error)
 	if run == nil {
 		return nil, func() error { return nil }
 	}
