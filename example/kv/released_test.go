@@ -14,6 +14,7 @@ func TestDataOfEveryRelease(t *testing.T) {
 	const root = "../.."
 	for _, release := range releasetest.List(t, root) {
 		t.Run(release.Version, func(t *testing.T) {
+			releasetest.OnlyIfFull(t, release, releasetest.List(t, root))
 			archive := releasetest.Archive(root, "kv", release.Version)
 			recording := releasetest.Unpack[[]releasetest.RedisRead](t, archive)
 

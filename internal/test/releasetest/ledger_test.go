@@ -78,6 +78,7 @@ func TestLedgerOfEveryRelease(t *testing.T) {
 	connect, users := proctest.Build(t, root+"/cmd/connect"), writeUsers(t)
 	for _, release := range ledgerReleases(t) {
 		t.Run(release.Version, func(t *testing.T) {
+			releasetest.OnlyIfFull(t, release, ledgerReleases(t))
 			archive := releasetest.Archive(root, "ledger", release.Version)
 			recording := releasetest.Unpack[ledgerResponses](t, archive)
 			t.Run("directories", func(t *testing.T) { checkLedger(t, recording, users, false) })
