@@ -1,20 +1,30 @@
-package rollout
+package rollout_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/connectraft/connect/internal/raft/rollout"
+)
 
 func TestGate(t *testing.T) {
-	for members, want := range map[Support]Format{
-		{}:                                     0,
-		{IsHeld: true}:                         0,
-		{Common: PreviousFormat}:               PreviousFormat,
-		{Common: PreviousFormat, IsHeld: true}: PreviousFormat,
-		{Common: NewestFormat}:                 NewestFormat,
-		{Common: NewestFormat, IsHeld: true}:   PreviousFormat,
+	const previous, newest = rollout.PreviousFormat, rollout.NewestFormat
+	for members, want := range map[rollout.Support]struct{ existing, new rollout.Format }{
+		{}:                               {0, 0},
+		{IsHeld: true}:                   {0, 0},
+		{Common: previous}:               {previous, previous},
+		{Common: previous, IsHeld: true}: {0, previous},
+		{Common: newest}:                 {newest, newest},
+		{Common: newest, IsHeld: true}:   {0, previous},
 	} {
-		var g Gate
+		var g rollout.Gate
 		g.SetSupport(members)
-		if got := g.Allowed(); got != want {
-			t.Errorf("%+v: got %d, want %d", members, got, want)
+		if got := g.Allowed(); got != want.existing {
+			t.Errorf("%+v: got %d, want %d", members, got, want.existing)
+		}
+
+		g.MarkNewCluster()
+		if got := g.Allowed(); got != want.new {
+			t.Errorf("%+v in a new cluster: got %d, want %d", members, got, want.new)
 		}
 	}
 }
