@@ -24,9 +24,8 @@ func TestManual(t *testing.T) {
 	want.Cluster, want.Node, want.Members, want.Access = c.Cluster, c.Node, c.Members, c.Access
 	want.TLS.Cert, want.TLS.Key, want.TLS.CA = c.TLS.Cert, c.TLS.Key, c.TLS.CA // there is no TLS unless they are set
 
-	want.Shards.Count = c.Shards.Count  // it has no default
-	want.HTTP.UntaggedCursors = "guess" // equivalent to the empty default
-	want.State.Storage = "memory"       // equivalent to the empty default
+	want.Shards.Count = c.Shards.Count // it has no default
+	want.State.Storage = "memory"      // equivalent to the empty default
 	if len(c.Members) != 3 || !reflect.DeepEqual(c, want) {
 		t.Errorf("the manual shows other defaults:\n%s", c)
 	}

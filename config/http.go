@@ -12,12 +12,6 @@ type HTTP struct {
 	// Origins lists the origins whose web pages may call the API (CORS), such as "https://app.example.com". Requests from all
 	// other pages are rejected.
 	Origins []string
-	// UntaggedCursors selects how a []byte paging cursor in a URL is read if its field has no connect tag. "raw" never
-	// decodes it, and "base64" decodes it if it is valid base64. With the empty string or "guess", a value that could be either is rejected.
-	UntaggedCursors string
-	// OmitCursorEvent makes a feed's stream send its starting position as a bare ID, as in release 0.5, instead of as an empty event
-	// named cursor. Set it for consumers that decode every event. Clients that ignore a bare ID may skip events when they reconnect.
-	OmitCursorEvent bool
 }
 
 // origins is a list of web origins.

@@ -76,25 +76,6 @@ func (r webResponse) expectArticle(offset int, text string) (id string) {
 	return id
 }
 
-func TestFeedCanOmitTheCursorEvent(t *testing.T) {
-	t.Parallel()
-	nettest.Virtual(t, func(t *testing.T) {
-		cfg := anyPort(t)
-		cfg.HTTP.OmitCursorEvent = true
-		s := openWith(t, cfg, newsService(), server.Options{})
-		web := newWebUser(t, s, nil)
-		mustPost(t, s, article{Text: "one"})
-		want := "id: " + web.news("", acceptEvents).expectArticle(1, "one")
-
-		stream := web.news("after=end", acceptEvents)
-		if got := stream.event(); got != want {
-			t.Errorf("the stream starts with %q, want %q", got, want)
-		}
-		mustPost(t, s, article{Text: "two"})
-		stream.expectArticle(2, "two")
-	})
-}
-
 func TestFeedOverHTTP(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

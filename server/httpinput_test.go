@@ -51,15 +51,11 @@ func TestAnAmbiguousCursorIsRejected(t *testing.T) {
 	t.Parallel()
 	type span struct{ From []byte }
 	scan := statemachine.Read("scan", func(_ *rack, s span) ([]byte, error) { return s.From, nil })
-	for _, setting := range []string{"", "guess"} {
-		nettest.Virtual(t, func(t *testing.T) {
-			cfg := anyPort(t)
-			cfg.HTTP.UntaggedCursors = setting
-			web := newWebUser(t, openWith(t, cfg, racks[rack, bool](scan), server.Options{}), nil)
+	nettest.Virtual(t, func(t *testing.T) {
+		web := newWebUser(t, openWith(t, anyPort(t), racks[rack, bool](scan), server.Options{}), nil)
 
-			web.start("GET", "/scan?from=userName", "")().expect(http.StatusBadRequest, `connect:\"base64\"`)
-			web.start("GET", "/scan?from=two", "")().expect(http.StatusOK, `"dHdv"`)
-			web.start("GET", "/scan?from:base64=next", "")().expect(http.StatusOK, `"next"`)
-		})
-	}
+		web.start("GET", "/scan?from=userName", "")().expect(http.StatusBadRequest, `connect:\"base64\"`)
+		web.start("GET", "/scan?from=two", "")().expect(http.StatusOK, `"dHdv"`)
+		web.start("GET", "/scan?from:base64=next", "")().expect(http.StatusOK, `"next"`)
+	})
 }

@@ -41,10 +41,10 @@ func (d *Declaration) EncodeJSON(src []byte, caller Identity) ([]byte, error) {
 	})
 }
 
-// EncodeQuery encodes a command from URL query parameters. See value.Type.ParseFields for cursorTag.
-func (d *Declaration) EncodeQuery(fields map[string][]string, cursorTag string, caller Identity) ([]byte, error) {
+// EncodeQuery encodes a command from URL query parameters.
+func (d *Declaration) EncodeQuery(fields map[string][]string, caller Identity) ([]byte, error) {
 	return d.encodeFrom(caller, func(args reflect.Value) error {
 		form, _ := d.httpArgs()
-		return form.ParseFields(fields, d.response, cursorTag, args)
+		return form.ParseFields(fields, d.response, args)
 	})
 }

@@ -31,17 +31,12 @@ func isCursor(name string, response *Type) bool {
 }
 
 // decodeCursor returns the bytes of a cursor whose field has no tag.
-func decodeCursor(key, text, cursorTag string) ([]byte, error) {
-	decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
-	switch {
-	case err != nil, text == "", cursorTag == RawTag:
+func decodeCursor(key, text string) ([]byte, error) {
+	if _, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text)); err != nil || text == "" {
 		return []byte(text), nil
-	case cursorTag == Base64Tag:
-		return decoded, nil
 	}
 	return nil, fmt.Errorf(`%s = %q could be raw text or base64: send base64 as %[1]s:base64, or tag `+
-		`the field connect:"base64" or connect:"raw", or set http.untagged_cursors`,
-		sanitize(key), excerpt(text))
+		`the field connect:"base64" or connect:"raw"`, sanitize(key), excerpt(text))
 }
 
 // argType returns the type that parseRest decodes from each argument.
@@ -56,7 +51,7 @@ func (t *Type) argType() *Type {
 }
 
 // queryArg converts one value of the query parameter key to the form that parseArg reads.
-func (f *field) queryArg(key, text string, response *Type, cursorTag string) ([]byte, error) {
+func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
 	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
 	case t.kind != kindBytes && hasSuffix:
@@ -68,7 +63,7 @@ func (f *field) queryArg(key, text string, response *Type, cursorTag string) ([]
 		}
 		return decoded, nil
 	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
-		return decodeCursor(key, text, cursorTag)
+		return decodeCursor(key, text)
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
 		return AppendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}

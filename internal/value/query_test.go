@@ -1,7 +1,6 @@
 package value_test
 
 import (
-	"bytes"
 	"net/url"
 	"reflect"
 	"strings"
@@ -54,7 +53,7 @@ func TestBytesInAQueryString(t *testing.T) {
 	} {
 		fields, _ := url.ParseQuery(c.query)
 		var got args
-		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), "", reflect.ValueOf(&got).Elem())
+		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), reflect.ValueOf(&got).Elem())
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("%s: got error %v, want %q", c.query, err, c.wantErr)
@@ -65,33 +64,24 @@ func TestBytesInAQueryString(t *testing.T) {
 	}
 }
 
-func TestCursorRules(t *testing.T) {
-	type args struct {
-		From  [][]byte
+func TestTagsSelectTheFormOfACursor(t *testing.T) {
+	var got struct {
 		Key   []byte
 		Start []byte `connect:"raw"`
 		Next  []byte `connect:"base64"`
 	}
-	fields, _ := url.ParseQuery("from=user&from=dHdv&from=one&from=&key=dHdv&start=dHdv&next=dHdv")
-	for rule, want := range map[string]struct{ from, parameter string }{
-		"raw":    {"user,dHdv,one,", "from:base64"},
-		"base64": {"\xba\xc7\xab,two,one,", "from"},
-	} {
-		var got args
-		of := typeOf(t, got)
-		if err := of.ParseFields(fields, of, rule, reflect.ValueOf(&got).Elem()); err != nil {
-			t.Fatal(err)
-		}
-		if from := string(bytes.Join(got.From, []byte(","))); from != want.from {
-			t.Errorf("%s: got %q, want %q", rule, from, want.from)
-		}
-		if string(got.Key) != "dHdv" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
-			t.Errorf("%s: the rule affects other fields: %q", rule, got)
-		}
-		for i, name := range []string{want.parameter, "key:base64", "start:base64", "next"} {
-			if got := value.NewSchemas().Parameters(of, of, rule)[i]["name"]; got != name {
-				t.Errorf("%s: got the OpenAPI parameter %q, want %q", rule, got, name)
-			}
+	of := typeOf(t, got)
+	fields, _ := url.ParseQuery("key=dHdv&start=dHdv&next=dHdv")
+	if err := of.ParseFields(fields, of, reflect.ValueOf(&got).Elem()); err != nil {
+		t.Fatal(err)
+	}
+	if string(got.Key) != "dHdv" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
+		t.Errorf("got %q, want only the last field decoded", got)
+	}
+
+	for i, name := range []string{"key:base64", "start:base64", "next"} {
+		if got := value.NewSchemas().Parameters(of)[i]["name"]; got != name {
+			t.Errorf("got the OpenAPI parameter %q, want %q", got, name)
 		}
 	}
 }

@@ -26,9 +26,6 @@ func RealClock(t testing.TB) { configure(t, func(o *options) { o.hasRealClock = 
 // the test does something that must not happen twice.
 func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess = true }) }
 
-// Strict has no effect, because its checks are the default.
-func Strict(testing.TB) {}
-
 // Thorough makes [Check] fail, instead of warn, if a write panics or violates an [Invariant] after unusual commands that any client can
 // send: repeated ones, and those with zero, negative, nil or unknown values anywhere in their arguments. It applies to this test and
 // its subtests.

@@ -36,7 +36,6 @@ func (s *throttle) Restore(r io.Reader) error  { return json.NewDecoder(r).Decod
 func TestRestartNamesTheFieldThatASnapshotLoses(t *testing.T) {
 	fulltest.Only(t)
 	t.Setenv("CONNECT_SEED", "2") // only the restart in a new process takes its snapshot during a pause
-	smtest.Strict(t)
 	newThrottle := func() *throttle { return new(throttle) }
 	apply, _ := statemachine.Methods(newThrottle)
 

@@ -23,7 +23,7 @@
 //
 // In a URL, an untagged []byte counts as a cursor if the response contains a []byte, and its name contains cursor, page,
 // next, from, start, after or before. A value that is valid base64 is then ambiguous, and gets 400. Tag the field
-// connect:"base64" or connect:"raw", or set http.untagged_cursors to the same value on all nodes.
+// connect:"base64" or connect:"raw".
 //
 // # Idempotency keys
 //

@@ -124,8 +124,7 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
-		cursorTag := a.backend.Config.HTTP.UntaggedCursors
-		parameters = append(parameters, schemas.Parameters(args, d.Response(), cursorTag)...)
+		parameters = append(parameters, schemas.Parameters(args)...)
 	} else {
 		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(args))
 		operation["requestBody"].(object)["required"] = d.NeedsBody()
