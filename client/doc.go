@@ -41,7 +41,7 @@
 // Fields are sent by position, so import the service's types instead of copying them. If a field of the arguments or the
 // response has another position in the service's type, the call fails with [ErrRefused] before the command runs. Fields are
 // matched by name, in any case, so renamed and appended fields keep working. The check misses a copy whose fields all have
-// other names, types whose description exceeds 64 KiB, and calls to or from release 0.13.
+// other names, and types whose description exceeds 64 KiB.
 //
 // # Read consistency
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// insecureVariable overrides listen.insecure. Unlike the key, it does not stop release 0.13.
+// insecureVariable overrides listen.insecure.
 const insecureVariable = "CONNECT_LISTEN_INSECURE"
 
 // IsInsecure reports whether the operator allows unauthenticated ports beyond loopback. It also

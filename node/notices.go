@@ -9,7 +9,7 @@ import (
 
 // notices exchanges one opaque value per node for package server. Unlike the log, it needs no
 // quorum. A node sends its notice when a peer connects and when the notice changes, and never
-// relays those of others. Release 0.13 ignores the notification.
+// relays those of others.
 type notices struct {
 	node     *Node
 	received chan struct{} // capacity 1

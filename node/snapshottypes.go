@@ -9,7 +9,7 @@ import (
 )
 
 // typesField is the number of an additional field of raftpb.Snapshot, which holds the sender's
-// serverOptions.SnapshotTypes. Like all unknown fields, release 0.13 ignores it.
+// serverOptions.SnapshotTypes.
 const typesField = 1000
 
 // withTypes returns a copy of a MsgSnap that describes the types in the snapshot.

@@ -24,7 +24,7 @@ import (
 // ID, and removes it as soon as it finds a mismatch in data that a restart could load. A mismatch
 // with the marker of another binary is then caused by the new key function.
 //
-// Without a marker, as in restored data or that of release 0.13, the status only reports a mismatch.
+// Without a marker, as in restored data or data from before release 0.14, the status only reports a mismatch.
 type indexCheck struct {
 	server  *Server
 	group   uint64

@@ -122,7 +122,7 @@ func copyKey(r *request) (any, error) {
 		switch {
 		case strings.EqualFold(r.Arg(i), "replace"):
 			mayReplace = true
-		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // otherwise fail as older releases do
+		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // otherwise fail, as old logs require
 			i++
 			number, err := r.parseDatabase(r.Arg(i), errNotInteger)
 			if err != nil {

@@ -50,7 +50,7 @@ func (t *Types) Digest() string {
 }
 
 // RemoveJSONNames modifies the layouts in place, and returns t. Without the names, every rename
-// passes the check, and the digest equals that of release 0.13.
+// passes the check, and members that differ only in those names have equal digests.
 func (t *Types) RemoveJSONNames() *Types {
 	for _, l := range append(slices.Collect(maps.Values(t.Writes)), t.State) {
 		for i := range l {

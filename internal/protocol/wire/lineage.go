@@ -16,7 +16,7 @@ type Lineage struct {
 	// UUID is the reply's payload: the cluster UUID, or NoCluster.
 	UUID string
 	// Hashes is the reply's index. Its upper half is the hash of the root UUID, or 0 if that is
-	// unknown, and its lower half is the hash of the cluster's name. Release 0.13 sends 0.
+	// unknown, and its lower half is the hash of the cluster's name.
 	Hashes uint64
 }
 
@@ -32,7 +32,7 @@ func (l Lineage) root() uint32 { return uint32(l.Hashes >> 32) }
 func (l Lineage) name() uint32 { return uint32(l.Hashes) }
 
 // Expect returns the frame that makes a node read no further requests unless it passes l.Check.
-// It has no reply, except that release 0.13 sends NoGroup, and continues.
+// It has no reply.
 func (l Lineage) Expect(id uint64) Frame {
 	f := Probe(id)
 	f.Payload, f.Bound = []byte(expectPrefix+l.UUID), l.Hashes
@@ -55,7 +55,7 @@ func (l Lineage) Check(node Lineage) error {
 	isRelated := l.root() == node.root()
 	if l.root() == 0 || node.root() == 0 {
 		isRestored := node.root() != hash(node.UUID)
-		isRelated = isRestored && (l.name() == 0 || l.name() == node.name())
+		isRelated = isRestored && l.name() == node.name()
 	}
 	if isRelated || node.UUID == l.UUID {
 		return nil

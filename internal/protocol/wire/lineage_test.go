@@ -9,11 +9,10 @@ import (
 
 func TestLineageCheck(t *testing.T) {
 	var (
-		first      = wire.NewLineage("a", "a", "shop")
-		restored   = wire.NewLineage("b", "a", "shop")
-		renamed    = wire.NewLineage("c", "a", "green")
-		noRoot     = wire.NewLineage("d", "", "shop")
-		release013 = wire.Lineage{UUID: "a"}
+		first    = wire.NewLineage("a", "a", "shop")
+		restored = wire.NewLineage("b", "a", "shop")
+		renamed  = wire.NewLineage("c", "a", "green")
+		noRoot   = wire.NewLineage("d", "", "shop")
 
 		again         = wire.NewLineage("x", "x", "shop")
 		againRestored = wire.NewLineage("y", "x", "shop")
@@ -37,9 +36,6 @@ func TestLineageCheck(t *testing.T) {
 		"the client has no root":                   {noRoot, restored, true},
 		"the client has no root, second bootstrap": {noRoot, again, false},
 		"the client has no root, another name":     {noRoot, renamed, false},
-		"an upgrade":                               {release013, first, true},
-		"a restore after an upgrade":               {release013, renamed, true},
-		"a second bootstrap after an upgrade":      {release013, again, false},
 	} {
 		sent := wire.AppendFrame(nil, test.client.Expect(7))
 		f, err := wire.ReadFrame(bytes.NewReader(sent), 1<<10)

@@ -33,7 +33,7 @@ func (c ID) IsDerived() bool { return c == Derive(c.Name, c.Generation) }
 
 // Root returns the UUID of the bootstrap that the cluster descends from, through any number of
 // restores and recoveries. recorded is the root that a log, a backup or a peer has, if any. The
-// result is empty if the root is unknown, as after an import, or a restore by release 0.13.
+// result is empty if the root is unknown, as after an import, or in data that was restored before release 0.14.
 func (c ID) Root(recorded string) string {
 	isDescendant := c.Generation != "" && c.IsDerived()
 	if recorded != "" || isDescendant {

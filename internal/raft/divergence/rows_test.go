@@ -40,20 +40,6 @@ func TestRowsAreComparedOnlyForTheSameState(t *testing.T) {
 	}
 }
 
-// Releases up to 0.11 respond to a request for rows with their ordinary checksums.
-func TestRowsAreRequestedOnceFromAnEarlierRelease(t *testing.T) {
-	own, other := sumsOf(1, 1, 7), sumsOf(2, 1, 8)
-	other.Program = 2
-	var c comparison
-	if c.update(own, other, time.Now()); !c.needsRows {
-		t.Fatal("different programs do not compare rows")
-	}
-	c.update(rowsOf(5, oneRow(5, 1)), other, time.Now())
-	if c.update(own, other, time.Now()); c.needsRows || !c.covers(5) || c.diverged() {
-		t.Errorf("the comparison is %+v, want nothing left to do", c)
-	}
-}
-
 // Releases up to 0.12 send no enum checksums.
 func TestEnumsOfAnEarlierReleaseAreComparedOnlyWithinOneBinary(t *testing.T) {
 	for build, want := range map[uint64]bool{1: true, 2: false} {

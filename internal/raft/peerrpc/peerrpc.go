@@ -19,8 +19,8 @@ type Exchange struct {
 	// Broadcast is set by node.Open. It returns the responses of the other members of a group, in no order, and adds nothing to the log.
 	// The caller first catches up with the leader, so that the node knows all members.
 	//
-	// It leaves out a member that has been silent for an election timeout, or runs a release without peer RPC. It waits for any other
-	// member, and fails if ctx ends first.
+	// It leaves out a member that has been silent for an election timeout. It waits for any other member,
+	// and fails if ctx ends first.
 	Broadcast func(ctx context.Context, group uint64, request []byte) ([][]byte, error)
 
 	// HandleWatchFrame is set by the server, and receives a frame of a proxied watch. It must not block, and reports false if the

@@ -31,7 +31,7 @@ type Read struct {
 	spans     []anySpan // the footprint; guarded by the tracker's lock
 }
 
-// anySpan is a span. Replacing this interface or recorder would change the value.Form of every Map.
+// anySpan is a span. It keeps the type of the keys out of Read.
 type anySpan interface{ remove() }
 
 // Map is implemented by the value.Sorted of a statemachine.Map.

@@ -26,7 +26,7 @@ type frame struct {
 const (
 	frameToSource = iota
 	frameToProxy
-	frameToWaitersSource // replaces frameToSource for waiters; release 0.13 rejects it
+	frameToWaitersSource // replaces frameToSource for waiters
 )
 
 // item is a request or a response for the watch identified by tag.
