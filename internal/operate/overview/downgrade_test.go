@@ -10,10 +10,10 @@ import (
 )
 
 func TestDowngrade(t *testing.T) {
-	level := func(used int) *admin.Formats { return &admin.Formats{Used: used, Supported: 14} }
-	held := &admin.Formats{Used: 6, Supported: 14, Hold: true}
-	previous := &admin.Formats{Used: 7, Supported: 6} // a Store on release 0.13
-	const possible = "downgrade: possible to Connect 0.13, "
+	level := func(used int) *admin.Formats { return &admin.Formats{Used: used, Supported: 15} }
+	held := &admin.Formats{Used: 14, Supported: 15, Hold: true}
+	previous := &admin.Formats{Used: 14, Supported: 14}
+	const possible = "downgrade: possible to Connect 0.14, "
 
 	for _, test := range []struct {
 		first, second *admin.Formats
@@ -21,15 +21,16 @@ func TestDowngrade(t *testing.T) {
 	}{
 		{nil, level(0), ""},
 		{previous, previous, ""},
-		{previous, level(6), possible + "until all members are upgraded (see upgrade.hold)"},
-		{level(6), level(0), possible + "unless a member without a report (2) has newer data"},
+		{previous, level(14), possible + "until all members are upgraded (see upgrade.hold)"},
+		{level(14), level(0), possible + "unless a member without a report (2) has newer data"},
 		{level(6), held, possible + "until connect upgrade finalize"},
-		{nil, level(14), "downgrade: not possible below Connect 0.14, which the data needs"},
+		{level(14), held, possible + "until connect upgrade finalize"},
+		{nil, level(15), "downgrade: not possible below Connect 0.15, which the data needs"},
 	} {
 		rows := []Row{
 			{ID: 1, member: true, Formats: test.first},
 			{ID: 2, member: true, Formats: test.second},
-			{ID: 3, Formats: level(14)},
+			{ID: 3, Formats: level(15)},
 		}
 		if got := Downgrade(rows); got != test.want {
 			t.Errorf("got %q, want %q", got, test.want)
@@ -57,9 +58,9 @@ func TestOutdatedMembersAreNoOutage(t *testing.T) {
 
 func TestMemberThatLacksTheFormatIsToldToUpgrade(t *testing.T) {
 	responses := shardedResponses(3)
-	responses[0].Status.Formats = &admin.Formats{Used: 14, Supported: 14}
-	responses[2].Status.Formats = &admin.Formats{Used: 6, Supported: 6}
-	responses[2].Status.Stop = &admin.Stop{Group: 1, Reason: "format level 14"}
+	responses[0].Status.Formats = &admin.Formats{Used: 15, Supported: 15}
+	responses[2].Status.Formats = &admin.Formats{Used: 14, Supported: 14}
+	responses[2].Status.Stop = &admin.Stop{Group: 1, Reason: "format level 15"}
 
 	advice := fmt.Sprint(Next(responses, Rows(responses, 1), 1))
 	if !strings.Contains(advice, "start it with the release of the other members") {

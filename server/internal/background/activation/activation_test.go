@@ -89,7 +89,7 @@ func TestActivationWaitsForEveryMemberAndTheHold(t *testing.T) {
 		post(t, c.Servers[0], 3, "spam", "[spam v1 g3]")
 
 		for _, s := range c.Servers {
-			wantText(t, finalize(t, s), `{"service_version":3,"format":14}`)
+			wantText(t, finalize(t, s), `{"service_version":3,"format":15}`)
 		}
 		settle()
 		post(t, c.Servers[1], 2, "ham", "[spam v1 g2](2)(3)[ham v3 g2]")

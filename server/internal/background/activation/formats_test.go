@@ -45,31 +45,31 @@ func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
 			must(t, c.Servers[0].Node().CreateGroup(t.Context(), 2))
 			deploy(c, 0, service, noHold)
 			deploy(c, 1, service, noHold)
-			wantFormat(t, c, 6)
+			wantFormat(t, c, 14)
 
 			c.Kill(2)
 			settle()
-			if got := formatsAt(t, c.Members[0].Admin); !got.Hold || got.Used != 6 {
+			if got := formatsAt(t, c.Members[0].Admin); !got.Hold || got.Used != 14 {
 				t.Errorf("the hold of a member that is down no longer applies: %+v", got)
 			}
 			deploy(c, 2, service, hold)
-			wantFormat(t, c, 6)
-
-			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":14}`)
 			wantFormat(t, c, 14)
+
+			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":15}`)
+			wantFormat(t, c, 15)
 			for i, s := range c.Servers {
 				_, err := s.Node().Group(1).Snapshot(t.Context())
 				must(t, err)
 				deploy(c, i, service, hold)
 			}
-			wantFormat(t, c, 14)
+			wantFormat(t, c, 15)
 		})
 	}
 }
 
 func noHold(c *config.Config) { c.Upgrade.Hold = false }
 
-func TestNewClusterHasTheNewestFormat(t *testing.T) {
+func TestNewClusterHasTheNewestFormatThatItsHoldAllows(t *testing.T) {
 	type state struct{ Last string }
 	set := statemachine.Write("set", func(s *state, _ statemachine.Meta, key string) (bool, error) {
 		s.Last = key
@@ -80,6 +80,12 @@ func TestNewClusterHasTheNewestFormat(t *testing.T) {
 	for _, shards := range []int{0, 4} {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := servertest.Start(t, service, 3, func(c *config.Config) { c.Shards.Count = shards })
+			wantFormat(t, c, 15)
+		})
+		nettest.Virtual(t, func(t *testing.T) {
+			c := servertest.Start(t, service, 3, func(c *config.Config) {
+				c.Shards.Count, c.Upgrade.Hold = shards, true
+			})
 			wantFormat(t, c, 14)
 		})
 	}
