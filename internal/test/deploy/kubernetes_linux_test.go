@@ -114,39 +114,28 @@ func (c *cluster) testNestedConfig(t *testing.T) {
 
 // testReusedValues replaces the chart's defaults with those of a release, as helm upgrade --reuse-values does.
 func (c *cluster) testReusedValues(t *testing.T) {
-	type upgrade struct {
-		release, values string
-		policies        int
+	const template = "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set insecure=true,image=x"
+	reuse := func(release releasetest.Release) {
+		c.run(t, `git -C "$ROOT" show `+release.Commit+`:example/deploy/chart/values.yaml >reused/values.yaml`)
 	}
-	tests := []upgrade{
-		{"0.5", "image=x", 1},
-		{"0.5", "image=x,podGuard=true", 3},
-		{"0.6", "image=x", 3},
-		{"0.6", "image=x,podGuard=false", 1},
-		{"0.6", "image=x,scaleGuard=false", 0},
-	}
-	commits := make(map[string]string)
-	for _, release := range releasetest.List(t, "../../..") {
-		if _, isAfter06 := commits["0.6"]; isAfter06 {
-			tests = append(tests, upgrade{release.Version, "image=x", 1})
-		}
-		commits[release.Version] = release.Commit
-	}
-
 	c.run(t, `cp -r "$CHART" reused`)
-	for _, test := range tests {
-		printValues := `cat "$CHART/values.yaml"`
-		if commit := commits[test.release]; commit != releasetest.Worktree {
-			printValues = `git -C "$ROOT" show ` + commit + `:example/deploy/chart/values.yaml`
-		}
-		c.run(t, printValues+" >reused/values.yaml")
-		objects := c.run(t, "helm template reused ./reused --is-upgrade --kube-version 1.34.0 --set insecure=true,"+test.values)
 
-		if got := strings.Count(objects, "kind: ValidatingAdmissionPolicy\n"); got != test.policies {
-			t.Errorf("%+v: got %d policies", test, got)
-		}
-		if want := fmt.Sprintf(`scaleGuard: "%t"`, test.policies == 3); !strings.Contains(objects, want) {
-			t.Errorf("%+v: the hook's ConfigMap lacks %s", test, want)
+	for _, release := range releasetest.List(t, "../../..") {
+		switch release.Version {
+		case "0.5", "0.6": // their values are incomplete
+			reuse(release)
+			c.run(t, "("+template+",podGuard=true 2>&1 || true) | grep -e --reset-then-reuse-values")
+		case "0.7", "0.14":
+			reuse(release)
+			for podGuard, policies := range map[bool]int{false: 1, true: 3} {
+				objects := c.run(t, fmt.Sprint(template, ",podGuard=", podGuard))
+				if got := strings.Count(objects, "kind: ValidatingAdmissionPolicy\n"); got != policies {
+					t.Errorf("%s with podGuard=%t: got %d policies", release.Version, podGuard, got)
+				}
+				if want := fmt.Sprintf(`scaleGuard: "%t"`, podGuard); !strings.Contains(objects, want) {
+					t.Errorf("%s: the hook's ConfigMap lacks %s", release.Version, want)
+				}
+			}
 		}
 	}
 }

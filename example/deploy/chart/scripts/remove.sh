@@ -3,7 +3,7 @@
 previous=/etc/connect/config
 [ -f $previous/replicas ] || exit 0 # the first sync of Argo CD
 previous_replicas=$(cat $previous/replicas)
-previous_revision=$(cat $previous/revision 2>/dev/null || echo 0)
+previous_revision=$(cat $previous/revision)
 
 # The previous cluster file may be the reason for a rollback.
 export CONNECT_CONFIG="$(mktemp)"
@@ -11,7 +11,7 @@ trap 'rm "$CONNECT_CONFIG"' EXIT
 printf '%s\n' "$CLUSTER_FILE" >"$CONNECT_CONFIG"
 
 if [ "$REPLICAS" -gt "$previous_replicas" ]; then
-  # Exit code 2 means an invalid configuration, which the hook of chart 0.1 could not roll back.
+  # Exit code 2 means an invalid configuration, with which no new member could start.
   connect member list || [ $? -ne 2 ]
 fi
 

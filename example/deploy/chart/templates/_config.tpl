@@ -13,15 +13,6 @@
 {{ if and .Release.IsInstall (not (lookup "v1" "Service" .Release.Namespace "")) }}true{{ end }}
 {{- end }}
 
-{{/*
-Not empty if the policies that check pods are enabled. Reused values of charts 0.1 and 0.2 lack podGuard.
-Only chart 0.2 has shutdownDelaySeconds, and its scaleGuard includes these policies.
-*/}}
-{{- define "connect.podGuard" -}}
-{{- $inherited := and .Values.scaleGuard (hasKey .Values "shutdownDelaySeconds") -}}
-{{ if hasKey .Values "podGuard" | ternary .Values.podGuard $inherited }}true{{ end }}
-{{- end }}
-
 {{/* The values that cannot change after installation. */}}
 {{- define "connect.fixed" -}}
 {{ pick .Values "initialMembers" "shards" "storage" | toJson }}

@@ -1,4 +1,4 @@
-{{/* helm upgrade --reuse-values omits the defaults of new values, so templates must work without those added after chart 0.1. */}}
+{{/* helm upgrade --reuse-values omits the defaults of new values, so templates must work without those added after chart 0.3. */}}
 
 {{/* The labels of a component. Takes (list $ COMPONENT). */}}
 {{- define "connect.labels" -}}

@@ -1,4 +1,4 @@
-{{- $maxAge := dig "maxAgeSeconds" 300 .Values.backup | int }}
+{{- $maxAge := int .Values.backup.maxAgeSeconds }}
 {{- if and .Values.metrics.enabled .Values.backup.enabled $maxAge }}
 {{- /* The rules for nodes select the jobs that start with connect. */}}
 {{- $job := printf "backup-connect-%s-%s" .Release.Name .Release.Namespace -}}

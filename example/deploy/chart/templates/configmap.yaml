@@ -5,7 +5,7 @@ metadata:
 data:
   replicas: {{ quote .Values.replicas }}
   revision: {{ quote .Release.Revision }}
-  # A rollback to chart 0.2 runs its hook, for which this key means that a policy checks the pods.
-  scaleGuard: {{ include "connect.podGuard" . | default false | quote }}
+  # For the hook, this key means that a policy checks the pods.
+  scaleGuard: {{ quote .Values.podGuard }}
   cluster.toml: |
     {{- include "connect.clusterFile" . | nindent 4 }}

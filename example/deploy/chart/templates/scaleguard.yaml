@@ -44,7 +44,7 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
-{{- if include "connect.podGuard" . }}
+{{- if .Values.podGuard }}
 ---
 # Evaluated for each member's pod. A removed member is unready, but so is a voter that waits for its first startup probe.
 apiVersion: admissionregistration.k8s.io/v1
@@ -56,8 +56,6 @@ spec:
   {{- include "connect.guardScope" . | nindent 2 }}
   matchConditions:
     - {name: lowered, expression: "object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)"}
-    # Exempts a rollback to chart 0.1, whose hook does not wait for the probes.
-    - {name: current-chart, expression: "object.metadata.?annotations['connect/revision'].hasValue()"}
     - {name: annotated, expression: "object.metadata.?annotations['connect/replicas'].orValue('') == string(object.spec.?replicas.orValue(0))"}
   variables:
     - name: isRetained

@@ -1,6 +1,6 @@
 {{- $labels := include "connect.labels" (list . "node") }}
 {{- $startupDelay := include "connect.startupDelay" . }}
-{{- $shutdownDelay := hasKey .Values "shutdownDelaySeconds" | ternary .Values.shutdownDelaySeconds 5 | int }}
+{{- $shutdownDelay := int .Values.shutdownDelaySeconds }}
 {{- $scheme := include "connect.adminScheme" . | upper -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -44,7 +44,7 @@ spec:
         - name: node
           {{- include "connect.nodeContainer" . | nindent 10 }}
             {{- if .Values.insecure }}
-            - {name: CONNECT_LISTEN_INSECURE, value: "true"} # release 0.13 rejects listen.insecure
+            - {name: CONNECT_LISTEN_INSECURE, value: "true"}
             {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           resources: {{ toJson .Values.resources }}

@@ -1,4 +1,4 @@
-{{- if include "connect.podGuard" . }}
+{{- if .Values.podGuard }}
 {{- $name := printf "updates.%s.%s.connect" .Release.Name .Release.Namespace }}
 {{- $labels := include "connect.labels" (list . "node") -}}
 # A rolling update ignores the disruption budget, and checks only the pods that it has already replaced. This policy is evaluated for

@@ -15,6 +15,10 @@
   {{- fail (printf "replicas and initialMembers must be at least shards.replicas, which is %v" .Values.shards.replicas) }}
 {{- end }}
 
+{{- if not (and (hasKey .Values "podGuard") (hasKey .Values "shutdownDelaySeconds") (hasKey .Values.backup "maxAgeSeconds")) }}
+  {{- fail "the reused values are incomplete; upgrade once with --reset-then-reuse-values, and add --set podGuard=true if the release has a policy named pods.*" }}
+{{- end }}
+
 {{- if and .Values.podGuard (not .Values.scaleGuard) }}
   {{- fail "podGuard requires scaleGuard=true" }}
 {{- end }}
