@@ -84,7 +84,7 @@ func (s *schedule) encodeGraces() (dst []byte) {
 		if g.period == 0 {
 			continue
 		}
-		dst = codec.AppendString(dst, s.fields[i].Declaration().Name)
+		dst = codec.AppendString(dst, s.fields[i].name)
 		numbers := []int64{g.period, g.lastEntry, int64(len(g.outages))}
 		for _, o := range g.outages {
 			numbers = append(numbers, o.start, o.graceEnd)
@@ -100,7 +100,7 @@ func (s *schedule) encodeGraces() (dst []byte) {
 func (s *schedule) parseGraces(src []byte) error {
 	for r := codec.NewReader(src); !r.Done(); {
 		name := r.String()
-		i := slices.IndexFunc(s.fields, func(f timerField) bool { return f.Declaration().Name == name })
+		i := slices.IndexFunc(s.fields, func(f timerField) bool { return f.name == name })
 		g := grace{period: int64(r.Uvarint()), lastEntry: int64(r.Uvarint())}
 		for range min(r.Uvarint(), outagesMax) {
 			g.outages = append(g.outages, outage{int64(r.Uvarint()), int64(r.Uvarint())})
@@ -116,7 +116,7 @@ func (s *schedule) parseGraces(src []byte) error {
 // observeEntry records a log entry for each timer that has or had a grace period.
 func (m *machine) observeEntry(now int64) {
 	for i, f := range m.schedule.fields {
-		g, period := &m.schedule.graces[i], m.gracePeriod(f.Declaration().Name)
+		g, period := &m.schedule.graces[i], m.gracePeriod(f.name)
 		if period == 0 && g.period == 0 {
 			continue
 		}

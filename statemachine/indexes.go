@@ -130,7 +130,7 @@ func (x *boundIndex) isActive() bool { return x.declaration.AppliesIn(x.set.comm
 
 // storedKey returns the index key that a row has in the index, or "".
 func (x *boundIndex) storedKey(primary primaryKey) string {
-	return x.set.entries.At(x.reverse + primary.part)
+	return entriesOf(x.set).At(x.reverse + primary.part)
 }
 
 // move changes the index key of a row. An empty key means that the row has no entry.
@@ -142,7 +142,7 @@ func (x *boundIndex) move(primary primaryKey, from, to string) {
 		loop.beforeMove(primary.text, from+" "+primary.part)
 	}
 
-	entries := x.set.entries
+	entries := entriesOf(x.set)
 	if from != "" {
 		entries.Delete(x.forward + from + " " + primary.part)
 		x.recordDuplicates(from)
@@ -163,9 +163,9 @@ func (x *boundIndex) recordDuplicates(key string) {
 		return
 	}
 	if rows := x.firstRows(key); len(rows) == 2 {
-		x.set.entries.Set(x.pending+key, "rows "+rows[0]+" and "+rows[1])
+		entriesOf(x.set).Set(x.pending+key, "rows "+rows[0]+" and "+rows[1])
 	} else {
-		x.set.entries.Delete(x.pending + key)
+		entriesOf(x.set).Delete(x.pending + key)
 	}
 	x.set.isChanged = true
 }
@@ -204,7 +204,7 @@ func (x *boundIndex) scan(r indexRange, key any, visit func(position string) boo
 		defer x.setRunning(loop, false)
 	}
 
-	walk(x.set.entries, keys, func(entry, text string) bool {
+	walk(entriesOf(x.set), keys, func(entry, text string) bool {
 		position := entry[len(x.forward):]
 		parsePrimary(text, variable)
 		return !loop.advance(text, position) || visit(position)

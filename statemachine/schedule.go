@@ -3,8 +3,6 @@ package statemachine
 import (
 	"slices"
 	"time"
-
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // timersPerEntry limits how many timers fire in one log entry. It must not change, or existing logs would replay differently.
@@ -26,8 +24,15 @@ type schedule struct {
 }
 
 // timerField is a Timers field with its handler.
-type timerField interface {
-	Declaration() *typed.Declaration
+type timerField struct {
+	anyTimers
+	name string
+	// due returns the first timersPerEntry timers that are due, in firing order.
+	due func(now int64) []dueTimer
+}
+
+// anyTimers is a Timers with any key type.
+type anyTimers interface {
 	attach(*schedule)
 	count() int
 	identify(visit func(id string))
@@ -35,8 +40,6 @@ type timerField interface {
 	nextOrder(unixNano int64) uint64
 	// ascend calls yield for the timers at or after from, in firing order, until it returns false.
 	ascend(from deadline, yield func(key string, d deadline) bool)
-	// due returns the first timersPerEntry timers that are due, in firing order.
-	due(now int64) []dueTimer
 }
 
 type dueTimer struct {
@@ -130,7 +133,7 @@ func (m *machine) NextWake() time.Time {
 func (m *machine) PendingTimers() map[string]bool {
 	pending := map[string]bool{}
 	for _, f := range m.schedule.fields {
-		_, pending[f.Declaration().Name] = f.first()
+		_, pending[f.name] = f.first()
 	}
 	return pending
 }

@@ -103,7 +103,7 @@ func shardCountIn(err error) (count int, ok bool) {
 // for shard.Ledger.
 func (m *machine) PendingWork(visit func(kind, id string)) error {
 	for _, f := range m.schedule.fields {
-		kind := fmt.Sprintf("%q timers", f.Declaration().Name)
+		kind := fmt.Sprintf("%q timers", f.name)
 		f.identify(func(id string) { visit(kind, id) })
 	}
 	for _, e := range m.effects {

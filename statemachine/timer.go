@@ -68,42 +68,35 @@ func (t *timerDeclaration[S, K]) query(any, []byte) ([]byte, error) {
 func (t *timerDeclaration[S, K]) address(state any) any { return t.field(state.(S)) }
 
 func (t *timerDeclaration[S, K]) locate(state any) timerField {
-	return &boundTimers[S, K]{t.field(state.(S)), t, state.(S)}
+	timers, name := t.field(state.(S)), t.declaration.Name
+	fire := func(meta Meta, key K) { t.fire(state.(S), meta, key) }
+	due := func(now int64) []dueTimer { return dueTimers(timers, name, now, fire) }
+	return timerField{timers, name, due}
 }
 
-// boundTimers implements timerField.
-type boundTimers[S any, K cmp.Ordered] struct {
-	*Timers[K]
-	*timerDeclaration[S, K]
-	state S
-}
-
-func (b *boundTimers[S, K]) attach(s *schedule) { b.schedule = s }
-
-func (b *boundTimers[S, K]) due(now int64) []dueTimer {
-	first, ok := b.first()
+// dueTimers implements timerField.due.
+func dueTimers[K cmp.Ordered](t *Timers[K], field string, now int64, fire func(Meta, K)) []dueTimer {
+	first, ok := t.first()
 	if !ok || first.UnixNano > now {
 		return nil
 	}
-	b.firing = map[K]bool{}
+
+	t.firing = map[K]bool{}
 	var timers []dueTimer // escapes, so it is declared after the early return
-	name := []byte(b.declaration.Name)
-	b.queue.ascend(first, func(packed packedKey, d deadline) bool {
+	name := []byte(field)
+	t.queue.ascend(first, func(packed packedKey, d deadline) bool {
 		if d.UnixNano > now {
 			return false
 		}
 		key := *keyIn[K](&packed)
-		b.firing[key] = true
-		timers = append(timers, dueTimer{d, name, func(meta Meta) { b.fireIfUnchanged(meta, key) }})
+		t.firing[key] = true
+		timers = append(timers, dueTimer{d, name, func(meta Meta) {
+			if t.firing[key] { // unless an earlier handler has deleted the timer or set it again
+				t.Delete(key)
+				fire(meta, key)
+			}
+		}})
 		return len(timers) < timersPerEntry
 	})
 	return timers
-}
-
-// fireIfUnchanged fires a due timer, unless an earlier handler has deleted it or set it again.
-func (b *boundTimers[S, K]) fireIfUnchanged(meta Meta, key K) {
-	if b.firing[key] {
-		b.Delete(key)
-		b.fire(b.state, meta, key)
-	}
 }

@@ -62,7 +62,8 @@ func (b *bitmap) intersects(other *bitmap) bool {
 	return false
 }
 
-// list is a sequence that grows in blocks, so that a long one is never copied.
+// list is a sequence that grows in blocks, so that a long one is never copied. It has functions
+// instead of methods, which every package that can reach a Type would compile.
 type list[T any] struct {
 	blocks [][]T
 	count  int
@@ -70,7 +71,7 @@ type list[T any] struct {
 
 const blockItems = 1024
 
-func (l *list[T]) add(item T) {
+func addItem[T any](l *list[T], item T) {
 	if l.count%blockItems == 0 {
 		l.blocks = append(l.blocks, make([]T, 0, min(l.count, blockItems)))
 	}
@@ -79,5 +80,5 @@ func (l *list[T]) add(item T) {
 	l.count++
 }
 
-// at returns an item. The result is valid until the next call of add.
-func (l *list[T]) at(i int) *T { return &l.blocks[i/blockItems][i%blockItems] }
+// itemAt returns an item. The result is valid until the next call of addItem.
+func itemAt[T any](l *list[T], i int) *T { return &l.blocks[i/blockItems][i%blockItems] }

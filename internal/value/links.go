@@ -37,9 +37,9 @@ func (t *Type) isLinked(d *decoder) bool {
 func (t *Type) decodeTarget(d *decoder, at unsafe.Pointer) {
 	targets := &d.links.targets[t.class.index]
 	i := targets.count
-	targets.add(target{offset: d.discarded + d.at})
+	addItem(targets, target{offset: d.discarded + d.at})
 	t.decodeReferent(d, at)
-	targets.at(i).at = *(*unsafe.Pointer)(at)
+	itemAt(targets, i).at = *(*unsafe.Pointer)(at)
 }
 
 // decodeShared decodes the value that follows the note of a shared reference.
@@ -51,9 +51,9 @@ func (t *Type) decodeShared(d *decoder, at unsafe.Pointer, note int) {
 
 	key, targets := link{t.class, note}, &d.links.targets[t.class.index]
 	known := d.links.others[key]
-	i := sort.Search(targets.count, func(i int) bool { return targets.at(i).offset >= note })
-	if i < targets.count && targets.at(i).offset == note {
-		known = targets.at(i).at
+	i := sort.Search(targets.count, func(i int) bool { return itemAt(targets, i).offset >= note })
+	if i < targets.count && itemAt(targets, i).offset == note {
+		known = itemAt(targets, i).at
 	}
 
 	if known == nil {

@@ -195,7 +195,7 @@ func (s *sharing) add(m mark, offset int) (note int, isShared bool) {
 		note, isShared = t.find(m.target)
 	}
 	if !isShared {
-		t.recent.add(occurrence{m.target, offset})
+		addItem(&t.recent, occurrence{m.target, offset})
 	} else if s.labels != nil {
 		s.labels[m.target] = cmp.Or(s.labels[m.target], -1-len(s.labels))
 	}
@@ -211,7 +211,7 @@ func (s *sharing) addInterior(m mark) {
 		end := m.target + uintptr(m.length)*m.of.elem.size
 		t, first, last := &s.classes[c.index], m.target>>c.shift, (end-c.size)>>c.shift
 		if last-first > 8*rangeBytes {
-			t.long.add(extent{first, last + 1})
+			addItem(&t.long, extent{first, last + 1})
 		} else {
 			t.interior.addRange(first, last)
 		}
@@ -223,7 +223,7 @@ func (s *sharing) addInterior(m mark) {
 func (t *tracker) find(target uintptr) (offset int, isFound bool) {
 	if t.scanned > scanFactor*t.recent.count {
 		for i := range t.recent.count {
-			t.offsets[t.recent.at(i).target] = t.recent.at(i).offset
+			t.offsets[itemAt(&t.recent, i).target] = itemAt(&t.recent, i).offset
 		}
 		t.recent, t.scanned = list[occurrence]{}, 0
 	}
@@ -233,7 +233,7 @@ func (t *tracker) find(target uintptr) (offset int, isFound bool) {
 
 	for distance := 1; distance <= t.recent.count; distance++ {
 		t.scanned++
-		if first := t.recent.at(t.recent.count - distance); first.target == target {
+		if first := itemAt(&t.recent, t.recent.count-distance); first.target == target {
 			if distance > scanFactor {
 				t.offsets[target] = first.offset
 			}
@@ -254,7 +254,7 @@ func (s *sharing) check() error {
 	var fields []string
 	for _, t := range s.classes {
 		for i := range t.long.count {
-			t.interior.addRangeNear(t.long.at(i).start, t.long.at(i).end-1, t.seen)
+			t.interior.addRangeNear(itemAt(&t.long, i).start, itemAt(&t.long, i).end-1, t.seen)
 		}
 		for f, targets := range t.pointers {
 			if targets.intersects(t.interior) {
