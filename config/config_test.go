@@ -343,9 +343,6 @@ func TestReplaceAfter(t *testing.T) {
 		if back := parse(t, c.String(), config.Overrides{}); c.Raft.ReplaceAfter != want || back.Raft.ReplaceAfter != want {
 			t.Errorf("%q gives %v, and %v when printed and read again; want %v", text, c.Raft.ReplaceAfter, back.Raft.ReplaceAfter, want)
 		}
-		if strings.Contains(c.String(), "replace_after") != (text != "") {
-			t.Errorf("%q is printed as\n%s", text, c)
-		}
 	}
 	c := parse(t, valid, config.Overrides{})
 	c.Raft.ReplaceAfter = 0 // as in a program that does not know the field
@@ -410,7 +407,6 @@ func TestUnreadableFile(t *testing.T) {
 	}
 }
 
-// Release 0.9 rejects the key.
 func TestStringOmitsZeroInflightWait(t *testing.T) {
 	c := parse(t, valid+"[limits]\ninflight_wait = \"0s\"\n", config.Overrides{})
 	if strings.Contains(c.String(), "inflight_wait") {

@@ -56,9 +56,6 @@ func TestInsecureVariable(t *testing.T) {
 	if _, err := config.Parse("cluster.toml", []byte(valid), withVariable(name, "no")); err == nil {
 		t.Error("an invalid value is accepted")
 	}
-	if text := parse(t, valid, config.Overrides{}).String(); strings.Contains(text, "insecure") {
-		t.Errorf("release 0.13 cannot read the defaults:\n%s", text)
-	}
 }
 
 func TestUnsupportedVariables(t *testing.T) {

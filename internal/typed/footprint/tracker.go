@@ -28,11 +28,8 @@ type Read struct {
 
 	tracker   atomic.Pointer[Tracker] // set by Run
 	isDropped atomic.Bool
-	spans     []anySpan // the footprint; guarded by the tracker's lock
+	spans     []*span // the footprint; guarded by the tracker's lock
 }
-
-// anySpan is a span. It keeps the type of the keys out of Read.
-type anySpan interface{ remove() }
 
 // Map is implemented by the value.Sorted of a statemachine.Map.
 type Map interface {
@@ -68,12 +65,9 @@ type Tracker struct {
 	mu struct {
 		sync.Mutex
 		fresh    map[*Read]struct{} // the reads that are not stale
-		accessed []recorder         // the indexes that the running read has added to
+		accessed []*Index           // the indexes that the running read has added to
 	}
 }
-
-// recorder is an Index.
-type recorder interface{ commit(*Read) }
 
 // plainBytesMax bounds the plain fields that are compared after each command.
 const plainBytesMax = 4 << 10
