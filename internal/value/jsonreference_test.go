@@ -1,5 +1,5 @@
 // The tag keeps this file out of go test ./..., which would otherwise compile package statemachine
-// and its dependencies again. .ci/run sets it.
+// and its dependencies again. scripts/prove.sh sets it.
 //go:build jsonreference
 
 package value
