@@ -70,7 +70,7 @@
 //
 // These run in the repository's root, and have no published figures:
 //
-//	go test ./internal/test/stock -run XXX -bench Once                      # exactly-once writes against AtMostOnce
+//	go test ./internal/test/processes -run XXX -bench Once                  # exactly-once writes against AtMostOnce
 //	go test ./internal/raft/apply -run XXX -bench SessionTable              # memory per session
 //	go test ./node -run XXX -bench IdleGroups                               # CPU time and memory of idle groups
 //	go test ./server -run XXX -bench Feed -benchtime 5x                     # catch-up, and writes with 1,000 consumers
@@ -84,7 +84,7 @@
 //
 //	go test ./example/kv -run XXX -bench Snapshot -benchtime 1x -kv.state=1024
 //	go test ./example/kv -run XXX -bench PeakMemory -benchtime 1x -kv.state=120 -kv.limit=256
-//	go test ./internal/test/stock -run 'TestLargeState$' -v -stock.gigabytes=10
+//	go test ./internal/test/processes -run 'TestLargeState$' -v -stock.gigabytes=10
 //
 // This one runs each Redis command with ten times the data and arguments. It fails if the cost grows over four times faster than Redis's
 // complexity allows:

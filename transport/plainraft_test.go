@@ -1,6 +1,7 @@
-// Package plainraft_test drives plain etcd-raft with the packages wal, snap and transport. It
-// follows the steps in their package comments, as a program without package node would.
-package plainraft_test
+// This file drives plain etcd-raft with the packages wal, snap and transport. It follows the steps
+// in their package comments, as a program without package node would.
+
+package transport_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package codec_test
+package system_test
 
 import (
 	"testing"

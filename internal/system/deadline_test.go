@@ -1,4 +1,4 @@
-package deadline_test
+package system_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package escape_test
+package system_test
 
 import (
 	"encoding/json"

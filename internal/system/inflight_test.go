@@ -1,4 +1,4 @@
-package inflight_test
+package system_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package logqueue_test
+package system_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package rawio_test
+package system_test
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package sequences_test
+package system_test
 
 import (
 	"errors"

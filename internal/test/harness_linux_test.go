@@ -1,4 +1,4 @@
-package harness_test
+package test_test
 
 import (
 	"os"

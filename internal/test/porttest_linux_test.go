@@ -1,4 +1,4 @@
-package porttest_test
+package test_test
 
 import (
 	"errors"

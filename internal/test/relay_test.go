@@ -1,4 +1,4 @@
-package relay_test
+package test_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package activation_test
+package internal_test
 
 import (
 	"encoding/json"
@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+	"github.com/connectraft/connect/server/internal/testdata/board"
 	"github.com/connectraft/connect/statemachine"
 )
 

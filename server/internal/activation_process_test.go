@@ -1,4 +1,4 @@
-package activation_test
+package internal_test
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/test/proctest"
-	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+	"github.com/connectraft/connect/server/internal/testdata/board"
 )
 
 func TestServiceUpgradeUnderLoad(t *testing.T) {
@@ -30,7 +30,7 @@ func TestServiceUpgradeUnderLoad(t *testing.T) {
 		}
 		return path
 	}
-	old, next, connect := build("1"), build("2"), proctest.Build(t, "../../../../cmd/connect")
+	old, next, connect := build("1"), build("2"), proctest.Build(t, "../../cmd/connect")
 	for _, kind := range []string{"memory", "disk"} {
 		t.Setenv("BOARD", kind)
 		t.Run(kind+"/member down", func(t *testing.T) {

@@ -1,4 +1,4 @@
-package activation_test
+package internal_test
 
 import (
 	"context"
@@ -9,25 +9,12 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+	"github.com/connectraft/connect/server/internal/testdata/board"
 )
-
-func TestMain(m *testing.M) {
-	disktest.PreferMemory()
-	m.Run()
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantText(t *testing.T, got, want string) {
 	t.Helper()

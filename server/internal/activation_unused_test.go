@@ -1,4 +1,4 @@
-package activation_test
+package internal_test
 
 import (
 	"context"

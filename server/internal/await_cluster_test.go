@@ -1,4 +1,4 @@
-package awaittest_test
+package internal_test
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 
 // The tests use a virtual clock, on which a sleep returns once the cluster has done all that is due.
 
-// settle is long enough for a waiter to reach the leader, and shorter than a turn.
-const settle = 200 * time.Millisecond
+// waiterDelay is long enough for a waiter to reach the leader, and shorter than a turn.
+const waiterDelay = 200 * time.Millisecond
 
 // The commands of a queue for each name, which also work on shards.
 var (
@@ -150,14 +150,14 @@ func (c *cluster) redis(ctx context.Context, i int, lines ...string) (reply stri
 func background(wait func() string) <-chan string {
 	result := make(chan string, 1)
 	go func() { result <- wait() }()
-	time.Sleep(settle)
+	time.Sleep(waiterDelay)
 	return result
 }
 
 // expect checks that a wait has ended with a result that contains want, or that it continues if want is "".
 func expect(t *testing.T, result <-chan string, want string) {
 	t.Helper()
-	time.Sleep(settle)
+	time.Sleep(waiterDelay)
 	select {
 	case got := <-result:
 		if want == "" || !strings.Contains(got, want) {

@@ -1,5 +1,7 @@
-// Package awaittest_test tests writes that wait, on every interface. This file is the service of docs/watches.md.
-package awaittest_test
+// The files await_*_test.go test writes that wait, on every interface. This one is the service of
+// docs/watches.md.
+
+package internal_test
 
 import (
 	"context"

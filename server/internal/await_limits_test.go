@@ -1,4 +1,4 @@
-package awaittest_test
+package internal_test
 
 import (
 	"context"
@@ -111,7 +111,7 @@ func TestWaiterAtMemoryLimit(t *testing.T) {
 			cfg.Limits.Memory = 1 << 10 // less than any process uses
 		})
 		for !c.Servers[0].Node().MemoryFull() {
-			time.Sleep(settle)
+			time.Sleep(waiterDelay)
 		}
 
 		var results []<-chan string

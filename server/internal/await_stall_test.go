@@ -1,4 +1,4 @@
-package awaittest_test
+package internal_test
 
 import (
 	"sync"

@@ -1,4 +1,4 @@
-package awaittest_test
+package internal_test
 
 import (
 	"context"
@@ -91,7 +91,7 @@ func TestWorkersRarelyMissAndIdleWithoutWrites(t *testing.T) {
 			}
 			pushes.Wait()
 			claims += burst
-			if time.Sleep(settle); len(jobs) != claims {
+			if time.Sleep(waiterDelay); len(jobs) != claims {
 				t.Fatalf("the workers have %d of %d jobs", len(jobs), claims)
 			}
 		}

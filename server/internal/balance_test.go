@@ -1,4 +1,4 @@
-package balance_test
+package internal_test
 
 import (
 	"fmt"
@@ -11,8 +11,8 @@ import (
 
 func up(uint64) bool { return true }
 
-// cluster returns groups of three voters, of which member i+1 leads led[i].
-func cluster(led ...int) (groups []balance.Group) {
+// groupsLedBy returns groups of three voters, of which member i+1 leads led[i].
+func groupsLedBy(led ...int) (groups []balance.Group) {
 	for i, n := range led {
 		for range n {
 			groups = append(groups, balance.Group{ID: uint64(len(groups) + 1), Leader: uint64(i + 1), Voters: []uint64{3, 1, 2}})
@@ -61,7 +61,7 @@ func TestPlan(t *testing.T) {
 			if test.up == nil {
 				test.up = up
 			}
-			groups, members := cluster(test.led...), balance.Members{Rank: test.ranks, Up: test.up}
+			groups, members := groupsLedBy(test.led...), balance.Members{Rank: test.ranks, Up: test.up}
 			moves := balance.Plan(groups, members)
 			if got := applyMoves(t, groups, moves); got != test.want || len(moves) != test.moves {
 				t.Errorf("%d moves to %v, want %d to %v: %v", len(moves), got, test.moves, test.want, moves)

@@ -1,4 +1,4 @@
-package binaryapi_test
+package internal_test
 
 import (
 	"context"
@@ -21,13 +21,6 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // movingName is a dialer that leads every address to one node, like a DNS name that changes.
 type movingName struct {

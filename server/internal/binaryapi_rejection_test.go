@@ -1,4 +1,4 @@
-package binaryapi_test
+package internal_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package profiles_test
+package internal_test
 
 import (
 	"fmt"

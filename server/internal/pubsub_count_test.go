@@ -1,4 +1,4 @@
-package pubsub_test
+package internal_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package servertest_test
+package internal_test
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package watch_test
+package internal_test
 
 import (
 	"bufio"
@@ -22,16 +22,10 @@ import (
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
-	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
 var killRounds = flag.Int("follow.rounds", 1, "how often TestWatchersSurviveKills kills each kind of node")
-
-func TestMain(m *testing.M) {
-	proctest.RunMainIfChild(func() { server.Main(server.Typed(func() *tally { return new(tally) }, addMark, lastMark)) })
-	m.Run()
-}
 
 // tally is the state of the nodes that the test kills.
 type tally struct{ statemachine.Map[string, mark] }

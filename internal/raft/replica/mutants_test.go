@@ -58,12 +58,12 @@ var mutants = []struct {
 	{"a moved write counts as not sent", "../../../client/TestMovedWriteIsAppliedOnce",
 		[]mutanttest.Edit{{"../../../client/call.go", "return a.failed(err, mayBeApplied(reply, err))",
 			"_, wasMoved := errors.AsType[movedTo](err)\nreturn a.failed(err, !wasMoved && mayBeApplied(reply, err))"}}},
-	{"a write's term is checked only at admission", "../../../server/TestClientHistories", []mutanttest.Edit{
+	{"a write's term is checked only at admission", "../../test/shards/TestClientHistories", []mutanttest.Edit{
 		{"../drive/call.go", "Check(c *Call, command bool) error {", "Check(c *Call, command bool) error {\n" +
 			"if c.Term != 0 && (c.hasStaleTerm() || !g.IsLeader()) { return &NotLeaderError{} }"},
 		{"../drive/call.go", " || c.Term != 0 ||", " ||"},
 		{"../drive/call.go", "if c.hasStaleTerm() {", "if false {"}}},
-	{"a follower retries throttled writes out of order", "../../../server/TestClientHistories",
+	{"a follower retries throttled writes out of order", "../../test/shards/TestClientHistories",
 		[]mutanttest.Edit{{"../drive/forward.go", "case c.Retry && retryable:",
 			"case c.Retry && retryable, repliedError(reply) == ErrOverloaded:"}}},
 }

@@ -1,4 +1,4 @@
-package deploy_test
+package manual_test
 
 import (
 	"bytes"
@@ -73,7 +73,7 @@ func startCluster(t *testing.T, dir string) *cluster {
 			statefulset,deployment,replicaset,job,endpoint,disruption,serviceaccount,garbagecollector,pvc-protection \
 			&>logs/kube-controller-manager &
 		kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
-		kubectl apply -f "$ROOT/internal/test/deploy/testdata/podmonitor.yaml"`)
+		kubectl apply -f "$ROOT/internal/test/manual/testdata/kubernetes/podmonitor.yaml"`)
 	c.startKubelet(t)
 	return c
 }

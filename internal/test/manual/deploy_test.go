@@ -1,6 +1,4 @@
-// Package deploy_test tests the systemd unit, the Dockerfiles and the Helm chart of
-// example/deploy.
-package deploy_test
+package manual_test
 
 import (
 	"os"

@@ -1,4 +1,4 @@
-package deploy_test
+package manual_test
 
 import (
 	"encoding/json"
@@ -61,7 +61,7 @@ func runIsolated(t *testing.T) {
 	t.Setenv("CONNECT_TEST_ISOLATED_DIR", dir)
 	t.Setenv("ROOT", root)
 	t.Setenv("CHART", root+"/example/deploy/chart")
-	t.Setenv("PATH", dir+":"+root+"/internal/test/deploy/testdata:"+os.Getenv("PATH"))
+	t.Setenv("PATH", dir+":"+root+"/internal/test/manual/testdata/kubernetes:"+os.Getenv("PATH"))
 	(&cluster{dir: dir}).build(t, `
 		type busybox curl etcd helm ip kube-apiserver kube-controller-manager kubectl openssl weed
 		CGO_ENABLED=0 go build -C "$ROOT" -trimpath -o "$PWD" ./cmd/connect
@@ -258,7 +258,7 @@ func (c *cluster) testShards(t *testing.T) {
 	c.build(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
 	c.run(t, guidetest.Blocks(t, guide, "sh", "queue", "bank")[1])
 	c.startObjectStore(t)
-	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/internal/test/deploy/testdata/bank.yaml"`)
+	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/internal/test/manual/testdata/kubernetes/bank.yaml"`)
 	c.checkGuards(t)
 	c.checkMetrics(t)
 	c.exec(t, "bank-1", "touch /cache/file; [ $(id -u) = 1234 ]")

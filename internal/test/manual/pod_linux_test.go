@@ -1,4 +1,4 @@
-package deploy_test
+package manual_test
 
 import (
 	"context"
@@ -20,7 +20,7 @@ type pod struct {
 	}
 	Spec struct {
 		InitContainers, Containers    []container
-		Volumes                       []volume
+		Volumes                       []podVolume
 		RestartPolicy                 string
 		TerminationGracePeriodSeconds int
 		SecurityContext               struct{ RunAsUser, RunAsGroup, FSGroup int }
@@ -57,7 +57,7 @@ type probe struct {
 	}
 }
 
-type volume struct {
+type podVolume struct {
 	Name                  string
 	PersistentVolumeClaim *struct{ ClaimName string }
 	ConfigMap             *struct{ Name string }
@@ -79,7 +79,7 @@ func (p *pod) createVolumes() error {
 	return err
 }
 
-func (p *pod) createVolume(v volume) (err error) {
+func (p *pod) createVolume(v podVolume) (err error) {
 	dir := p.volumeDir(v.Name)
 	if v.PersistentVolumeClaim != nil {
 		var claim struct{ Metadata struct{ UID string } }

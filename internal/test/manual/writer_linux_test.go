@@ -1,4 +1,4 @@
-package deploy_test
+package manual_test
 
 import (
 	"context"

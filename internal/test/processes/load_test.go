@@ -1,4 +1,4 @@
-package counter_test
+package processes_test
 
 import (
 	"strings"

@@ -1,21 +1,12 @@
-// Package counter_test runs the service of example/counter as real processes. The tests kill them,
-// corrupt their disks, change their membership, and upgrade them from the previous release.
-package counter_test
+package processes_test
 
 import (
 	"encoding/binary"
 	"io"
-	"testing"
 
-	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
-
-func TestMain(m *testing.M) {
-	proctest.RunMainIfChild(func() { server.Main(newService()) })
-	proctest.Main(m)
-}
 
 // newService returns a service with the commands and the snapshot format of example/counter, so
 // that both can be members of one cluster.

@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"maps"
@@ -16,7 +16,7 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
 	o := proctest.NewOperator(t, "../../../cmd/connect")
-	c := proctest.New(t, proctest.Self(t), 3, "")
+	c := proctest.New(t, stockBinary(t), 3, "")
 	c.StartAll()
 	c.Ready()
 	b := startBuyers(t, 4, c.Nodes)

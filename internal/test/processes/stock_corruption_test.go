@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"bytes"
@@ -17,8 +17,8 @@ import (
 // smallBudget is a configuration that makes nodes truncate their logs early.
 const smallBudget = "[snapshot]\nentries = 50\n[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n"
 
-// fill writes until every running node has truncated more than 100 log entries, and returns the item counts.
-func fill(t *testing.T, c *proctest.Cluster) map[string]int64 {
+// fillStock writes until every running node has truncated more than 100 log entries, and returns the item counts.
+func fillStock(t *testing.T, c *proctest.Cluster) map[string]int64 {
 	t.Helper()
 	var running []*proctest.Node
 	for _, n := range c.Nodes {
@@ -73,11 +73,11 @@ func stateFaults(older string) map[string]func(*proctest.Node) error {
 func TestUnusableStateIsRestoredFromPeer(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
-	c := proctest.New(t, proctest.Self(t), 3, smallBudget)
+	c := proctest.New(t, stockBinary(t), 3, smallBudget)
 	c.StartAll()
 	c.Ready()
 	victim, older := c.Nodes[1], t.TempDir()
-	fill(t, c)
+	fillStock(t, c)
 	c.Kill(victim)
 	if err := os.CopyFS(older, os.DirFS(statePath(victim))); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestUnusableStateIsRestoredFromPeer(t *testing.T) {
 	c.Start(victim)
 	c.Ready()
 	for name, inject := range stateFaults(older) {
-		counted := fill(t, c)
+		counted := fillStock(t, c)
 		c.Kill(victim)
 		if err := inject(victim); err != nil {
 			t.Fatal(err)
@@ -121,18 +121,18 @@ func snapshots(t *testing.T, c *proctest.Cluster) (count int) {
 // A single node has no peer to repair it. It must report the problem instead of starting with missing data.
 func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 	t.Parallel()
-	c := proctest.New(t, proctest.Self(t), 1, smallBudget)
+	c := proctest.New(t, stockBinary(t), 1, smallBudget)
 	n, older := c.Nodes[0], t.TempDir()
 	c.StartAll()
 	c.Ready()
-	fill(t, c)
+	fillStock(t, c)
 	c.Kill(n)
 	if err := os.CopyFS(older, os.DirFS(statePath(n))); err != nil {
 		t.Fatal(err)
 	}
 	c.Start(n)
 	c.Ready()
-	counted := fill(t, c)
+	counted := fillStock(t, c)
 	c.Kill(n)
 	intact := t.TempDir()
 	if err := os.CopyFS(intact, os.DirFS(statePath(n))); err != nil {
@@ -164,13 +164,13 @@ func TestSingleNodeDoesNotStartWithoutItsState(t *testing.T) {
 // A new member receives the state as a snapshot, and the snapshot files are deleted afterwards.
 func TestNewMember(t *testing.T) {
 	t.Parallel()
-	o, program := proctest.NewOperator(t, "../../../cmd/connect"), proctest.Self(t)
+	o, program := proctest.NewOperator(t, "../../../cmd/connect"), stockBinary(t)
 	// An unused snapshot is deleted after several election timeouts, so a short tick shortens the test.
 	tick := fmt.Sprintf("[raft]\ntick = %q\n", disktest.Tick(40*time.Millisecond))
 	c := proctest.New(t, program, 1, smallBudget+tick)
 	c.StartAll()
 	c.Ready()
-	counted := fill(t, c)
+	counted := fillStock(t, c)
 	joined := c.Add(1)[0]
 	c.Start(joined)
 	o.Run("member add", joined.Admin, "--admin", c.Nodes[0].Admin)

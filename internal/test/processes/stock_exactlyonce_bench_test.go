@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ import (
 // BenchmarkOnce measures the overhead of exactly-once typed writes on three processes: with one caller, with 64 that share a client,
 // and for a client's first write. B/op and allocs/op cover only the client.
 func BenchmarkOnce(b *testing.B) {
-	c := proctest.New(b, proctest.Self(b), 3, "")
+	c := proctest.New(b, stockBinary(b), 3, "")
 	c.StartSteady()
 	for _, load := range []struct {
 		name    string
@@ -41,11 +41,11 @@ func openAndWrite(b *testing.B, o client.Options) *client.Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	increment(b, c)
+	incrementStock(b, c)
 	return c
 }
 
-func increment(b *testing.B, c *client.Client) {
+func incrementStock(b *testing.B, c *client.Client) {
 	if _, err := stock.Move.Call(b.Context(), c, stock.Change{Item: "counter", Count: 1}); err != nil {
 		b.Error(err)
 	}
@@ -62,7 +62,7 @@ func measureCallers(b *testing.B, o client.Options, callers int) {
 		calling.Go(func() {
 			for i := next.Add(1); i <= int64(b.N); i = next.Add(1) {
 				start := time.Now()
-				increment(b, c)
+				incrementStock(b, c)
 				took[i-1] = time.Since(start)
 			}
 		})

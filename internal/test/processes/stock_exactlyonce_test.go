@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"context"
@@ -62,7 +62,7 @@ func (c countedConn) Close() error {
 // incrementDuringLeaderKills has clients increment one counter with plain typed calls, while the leader is killed several times. No call
 // may fail, and the counter must equal the number of calls.
 func incrementDuringLeaderKills(t *testing.T, clients, kills int) {
-	c := proctest.New(t, proctest.Self(t), 3, "[limits]\nconnections = 100000\n")
+	c := proctest.New(t, stockBinary(t), 3, "[limits]\nconnections = 100000\n")
 	c.StartAll()
 	c.Ready()
 	addresses := []string{c.AwaitLeader().Client}

@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"bytes"
@@ -108,7 +108,7 @@ func check(t *testing.T, n *proctest.Node, counted map[string]int64) {
 func TestKills(t *testing.T) {
 	t.Parallel()
 	proctest.Long(t)
-	c := proctest.New(t, proctest.Self(t), 1, fmt.Sprintf("[raft]\ntick = \"%v\"\n"+
+	c := proctest.New(t, stockBinary(t), 1, fmt.Sprintf("[raft]\ntick = \"%v\"\n"+
 		"[snapshot]\nentries = 100000000\nbytes = \"100GiB\"\n", disktest.Tick(20*time.Millisecond)))
 	n := c.Nodes[0]
 	c.StartAll()

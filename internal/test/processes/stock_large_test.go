@@ -1,4 +1,4 @@
-package stock_test
+package processes_test
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ func newLargeNode(t *testing.T, configuration string) (c *proctest.Cluster, n *p
 	if *gigabytes == 0 {
 		t.Skip("writes gigabytes for minutes: run it with -stock.gigabytes=4")
 	}
-	c = proctest.New(t, proctest.Self(t), 1, configuration)
+	c = proctest.New(t, stockBinary(t), 1, configuration)
 	n = c.Nodes[0]
 	c.StartAll()
 	c.Ready()

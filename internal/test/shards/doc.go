@@ -1,2 +1,3 @@
-// Package shards tests sharded clusters of in-process servers, in virtual time. It contains only tests.
+// Package shards tests sharded clusters of in-process servers, in virtual time. It also runs the
+// client histories of package historytest, with and without shards. It contains only tests.
 package shards

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+	"github.com/connectraft/connect/server/internal/testdata/board"
 )
 
 // version is set by the linker, so that each version is a different binary.
