@@ -2,6 +2,7 @@ package vet
 
 import (
 	"go/ast"
+	"slices"
 	"strings"
 )
 
@@ -36,6 +37,11 @@ var boltRules = []boltRule{
 		"Use only the given transaction and leave it open. Check first, then write. To react to a change, watch a read."},
 	{write | read | volatile, false, "Tx.Check Tx.Copy Tx.CopyFile Tx.WriteTo", "reads the node's file, which lacks the changes since the last bbolt commit",
 		"Use connect backup."},
+}
+
+// HasBoltRule reports whether a rule restricts a method of bbolt, given as Type.Method.
+func HasBoltRule(method string) bool {
+	return slices.ContainsFunc(boltRules, func(r boltRule) bool { return matches(method, r.methods) })
 }
 
 // boltName returns Type.Method if e names a method of bbolt, and else "".

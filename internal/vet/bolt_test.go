@@ -1,4 +1,4 @@
-package vet
+package vet_test
 
 import (
 	"fmt"
@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/test/fulltest"
+	"github.com/connectraft/connect/internal/vet"
 )
 
 // TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the list in the comment of package bolt does not
@@ -46,7 +46,7 @@ func TestEveryBoltMethodIsClassified(t *testing.T) {
 			if _, isPromoted := embedded.MethodByName(member); isPromoted && typ.Name() == "Bucket" {
 				declared = "InBucket." + member
 			}
-			hasRule := slices.ContainsFunc(boltRules, func(r boltRule) bool { return matches(declared, r.methods) })
+			hasRule := vet.HasBoltRule(declared)
 			if want, ok := isUnsafe[name]; !ok {
 				t.Errorf("%s is not classified: read its source, and add it to statemachine/bolt/doc.go", name)
 			} else if hasRule != want {
@@ -68,7 +68,7 @@ func TestBoltFindingsMatchWantComments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	findings, err := Check(t.Context(), "testdata/jobs", ".")
+	findings, err := vet.Check(t.Context(), "testdata/jobs", ".")
 	if err != nil {
 		t.Fatal(err)
 	}
