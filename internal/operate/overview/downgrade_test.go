@@ -1,4 +1,4 @@
-package overview
+package overview_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
@@ -26,12 +27,14 @@ func TestDowngrade(t *testing.T) {
 		{level(6), held, possible + "until connect upgrade finalize"},
 		{nil, level(14), "downgrade: not possible below Connect 0.14, which the data needs"},
 	} {
-		rows := []Row{
-			{ID: 1, member: true, Formats: test.first},
-			{ID: 2, member: true, Formats: test.second},
+		members := overview.Rows(shardedResponses(3), 1)
+		members[0].Formats, members[1].Formats = test.first, test.second
+		rows := []overview.Row{
+			members[0],
+			members[1],
 			{ID: 3, Formats: level(14)},
 		}
-		if got := Downgrade(rows); got != test.want {
+		if got := overview.Downgrade(rows); got != test.want {
 			t.Errorf("got %q, want %q", got, test.want)
 		}
 	}
@@ -44,12 +47,12 @@ func TestOutdatedMembersAreNoOutage(t *testing.T) {
 			responses[i].Status, responses[i].Err = nil, fmt.Errorf("it %w", rollout.ErrOutdated)
 		}
 
-		rows := Rows(responses, 1)
-		advice := Next(responses, rows, 1)
+		rows := overview.Rows(responses, 1)
+		advice := overview.Next(responses, rows, 1)
 		if len(advice) != 1 || !strings.Contains(advice[0].Text, "Upgrade an older cluster") {
 			t.Errorf("members %v: got the advice %v", outdated, advice)
 		}
-		if err := Verdict(rows); err == nil || !strings.Contains(err.Error(), "too old") {
+		if err := overview.Verdict(rows); err == nil || !strings.Contains(err.Error(), "too old") {
 			t.Errorf("members %v: got the verdict %v", outdated, err)
 		}
 	}
@@ -61,7 +64,7 @@ func TestMemberThatLacksTheFormatIsToldToUpgrade(t *testing.T) {
 	responses[2].Status.Formats = &admin.Formats{Used: 6, Supported: 6}
 	responses[2].Status.Stop = &admin.Stop{Group: 1, Reason: "format level 14"}
 
-	advice := fmt.Sprint(Next(responses, Rows(responses, 1), 1))
+	advice := fmt.Sprint(overview.Next(responses, overview.Rows(responses, 1), 1))
 	if !strings.Contains(advice, "start it with the release of the other members") {
 		t.Errorf("got %s", advice)
 	}

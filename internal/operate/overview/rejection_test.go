@@ -1,4 +1,4 @@
-package overview
+package overview_test
 
 import (
 	"fmt"
@@ -6,10 +6,18 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+)
+
+// The levels at which a cluster rejects writes.
+const (
+	rejectsNone = iota
+	rejectsLarge
+	rejectsAll
 )
 
 // unshardedResponses returns the responses of a healthy cluster whose last member leads.
-func unshardedResponses(size uint64) []Response {
+func unshardedResponses(size uint64) []overview.Response {
 	responses := shardedResponses(size)
 	for _, a := range responses {
 		a.Status.Sharding = nil
@@ -18,35 +26,35 @@ func unshardedResponses(size uint64) []Response {
 }
 
 // describeStatus returns the three parts of the status that mention rejected writes.
-func describeStatus(responses []Response, group uint64) (health, verdict, advice string) {
-	rows := Rows(responses, group)
+func describeStatus(responses []overview.Response, group uint64) (health, verdict, advice string) {
+	rows := overview.Rows(responses, group)
 	for _, r := range rows {
 		health += r.Error + "\n"
 	}
-	for _, a := range Next(responses, rows, group) {
+	for _, a := range overview.Next(responses, rows, group) {
 		advice += a.Text + "\n"
 	}
-	return health, fmt.Sprint(Verdict(rows)), advice
+	return health, fmt.Sprint(overview.Verdict(rows)), advice
 }
 
 func TestStatusReportsTheWritesThatFullDisksReject(t *testing.T) {
 	const small, none = admin.ShortageOnlySmall, admin.ShortageNoCommands
-	asLearner := func(responses []Response) {
+	asLearner := func(responses []overview.Response) {
 		for _, a := range responses {
 			m := &a.Group(1).Membership
 			m.Learners, m.Voters = m.Voters[:1], m.Voters[1:]
 		}
 	}
-	stopSecond := func(responses []Response) { stopMember(&responses[1]) }
-	hideSecond := func(responses []Response) {
+	stopSecond := func(responses []overview.Response) { stopMember(&responses[1]) }
+	hideSecond := func(responses []overview.Response) {
 		stopMember(&responses[1])
 		responses[2].Status.Peers = []admin.Peer{{ID: 2, Connected: true}}
 	}
 
 	for name, test := range map[string]struct {
-		cluster   func(size uint64) []Response
+		cluster   func(size uint64) []overview.Response
 		shortages []string // by member; the last one leads group 1, and the shard is on members 1 to 3
-		edit      func([]Response)
+		edit      func([]overview.Response)
 		want      int
 	}{
 		"one follower":                     {unshardedResponses, []string{none, "", ""}, nil, rejectsNone},
@@ -59,14 +67,14 @@ func TestStatusReportsTheWritesThatFullDisksReject(t *testing.T) {
 		"a learner and a follower":         {unshardedResponses, []string{none, none, "", ""}, asLearner, rejectsNone},
 		"the other follower is down":       {unshardedResponses, []string{small, "", ""}, stopSecond, rejectsLarge},
 		"the other has no admin port":      {unshardedResponses, []string{small, "", ""}, hideSecond, rejectsNone},
-		"the other is cut off": {unshardedResponses, []string{small, "", ""}, func(responses []Response) {
+		"the other is cut off": {unshardedResponses, []string{small, "", ""}, func(responses []overview.Response) {
 			g := responses[1].Group(1)
 			g.Leader, g.LastIndex, g.NotReady = 0, 9, "no leader"
 		}, rejectsLarge},
 		"one replica of a shard":  {shardedResponses, []string{"", "", none, none, ""}, nil, rejectsNone},
 		"two replicas of a shard": {shardedResponses, []string{"", none, none, "", ""}, nil, rejectsAll},
 		"a shard has lost the other replica": {shardedResponses, []string{"", "", small, "", ""},
-			func(responses []Response) { loseReplicas(responses, 2) }, rejectsLarge},
+			func(responses []overview.Response) { loseReplicas(responses, 2) }, rejectsLarge},
 	} {
 		responses := test.cluster(uint64(len(test.shortages)))
 		for i, shortage := range test.shortages {

@@ -1,4 +1,4 @@
-package overview
+package overview_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // Member 1 leads the only shard, which is on members 1 to 3. The last member leads group 1.
@@ -29,11 +30,11 @@ func TestToleranceWithAStalledLink(t *testing.T) {
 		leader := responses[test.from-1].Status
 		leader.Summary.Leading, leader.Peers = 1, []admin.Peer{{ID: test.to, Stalled: true}}
 
-		needed := slices.DeleteFunc([]uint64{1, 2, 3}, func(id uint64) bool { return !IsNeededForQuorum(responses, id) })
-		if got := fmt.Sprintf("spare %d, needed %v", Of(responses, nil, "").FailureTolerance, needed); got != test.want {
+		needed := slices.DeleteFunc([]uint64{1, 2, 3}, func(id uint64) bool { return !overview.IsNeededForQuorum(responses, id) })
+		if got := fmt.Sprintf("spare %d, needed %v", overview.Of(responses, nil, "").FailureTolerance, needed); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
 		}
-		if err := Verdict(IgnoreDegraded(Rows(responses, firstGroup))); err != nil {
+		if err := overview.Verdict(overview.IgnoreDegraded(overview.Rows(responses, 1))); err != nil {
 			t.Errorf("%s: the verdict of --wait is %v, want nil", test.name, err)
 		}
 	}
@@ -43,8 +44,8 @@ func TestStepDownFailsOnlyPlainStatus(t *testing.T) {
 	responses := shardedResponses(3)
 	responses[1].Status.SteppedDown = true
 
-	rows := Rows(responses, firstGroup)
-	if plain, wait := Verdict(rows), Verdict(IgnoreDegraded(rows)); plain == nil || wait != nil {
+	rows := overview.Rows(responses, 1)
+	if plain, wait := overview.Verdict(rows), overview.Verdict(overview.IgnoreDegraded(rows)); plain == nil || wait != nil {
 		t.Errorf("the verdict is %v, and %v with --wait; want an error and nil", plain, wait)
 	}
 }
@@ -55,8 +56,8 @@ func TestStalledLinkToTheLeaderFailsOnlyPlainStatus(t *testing.T) {
 	follower := responses[1].Status
 	follower.Summary.Leading, follower.Peers = 0, []admin.Peer{{ID: 1, Stalled: true}}
 
-	rows := Rows(responses, firstGroup)
-	if plain, wait := Verdict(rows), Verdict(IgnoreDegraded(rows)); plain == nil || wait != nil {
+	rows := overview.Rows(responses, 1)
+	if plain, wait := overview.Verdict(rows), overview.Verdict(overview.IgnoreDegraded(rows)); plain == nil || wait != nil {
 		t.Errorf("the verdict is %v, and %v with --wait; want an error and nil", plain, wait)
 	}
 }

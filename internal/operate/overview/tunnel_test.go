@@ -1,4 +1,4 @@
-package overview
+package overview_test
 
 import (
 	"errors"
@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // Only member 4 responds. It follows member 5, and does not store the shard.
 func TestUnreachableMembersAreNoOutage(t *testing.T) {
 	outage := regexp.MustCompile(`(?i)no quorum|no leader|recover|unavailable|kill`)
-	for _, err := range []error{errors.New("connection refused"), ErrTimeout, &WrongNodeError{text: "another cluster"}} {
+	for _, err := range []error{errors.New("connection refused"), overview.ErrTimeout, &overview.WrongNodeError{text: "another cluster"}} {
 		for _, isLearner := range []bool{false, true} {
 			responses := shardedResponses(5)
 			reached := &responses[3]
@@ -27,8 +28,8 @@ func TestUnreachableMembersAreNoOutage(t *testing.T) {
 				reached.Group(1).NotReady = "catching up"
 			}
 			report := func() string {
-				rows := Rows(responses, 1)
-				return fmt.Sprint(Verdict(rows), Next(responses, rows, 1))
+				rows := overview.Rows(responses, 1)
+				return fmt.Sprint(overview.Verdict(rows), overview.Next(responses, rows, 1))
 			}
 
 			if text := report(); outage.MatchString(text) || !strings.Contains(text, "unreachable from here at 127.0.0.1:7205") {
@@ -54,10 +55,10 @@ func TestConnectedMembersAreNotDown(t *testing.T) {
 	m.Voters, m.Learners = append(m.Voters[:3], m.Voters[4]), []admin.Member{responses[3].Member}
 	reached.Sharding.Stored[0].Ready = false
 
-	if state := PlacementOf(responses).Shards[0].State; state != ShardUnknown {
+	if state := overview.PlacementOf(responses).Shards[0].State; state != overview.ShardUnknown {
 		t.Errorf("the shard's state is %q, want unknown", state)
 	}
-	if advice := fmt.Sprint(Next(responses, Rows(responses, 1), 1)); strings.Contains(advice, "member remove") {
+	if advice := fmt.Sprint(overview.Next(responses, overview.Rows(responses, 1), 1)); strings.Contains(advice, "member remove") {
 		t.Errorf("got the advice %s", advice)
 	}
 }
