@@ -21,7 +21,8 @@ func shardedResponses(size uint64) (responses []overview.Response) {
 		if member.ID <= 3 {
 			view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
 		}
-		responses = append(responses, overview.Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
+		responses = append(responses, overview.Response{Member: member, Status: &admin.Status{
+			Self: member, State: admin.StateServing, Sharding: view,
 			Groups: []admin.Group{{Group: 1, Role: "follower", Leader: size, Term: 2, Membership: m}}}})
 	}
 	responses[size-1].Group(1).Role = "leader"
@@ -39,12 +40,14 @@ func TestShardStates(t *testing.T) {
 	}{
 		{"healthy", func(*overview.Response) {}, overview.ShardOK, "<nil>", true},
 		{"rebalance pending", func(a *overview.Response) { a.Status.Sharding.Balanced = false }, overview.ShardOK, "<nil>", false},
-		{"stray replicas", func(a *overview.Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, overview.ShardOK, "<nil>", false},
+		{"stray replicas", func(a *overview.Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} },
+			overview.ShardOK, "<nil>", false},
 		{"diverged", func(a *overview.Response) { a.Status.Differing = []uint64{2} },
 			overview.ShardDiverged, "the cluster is available, but members 1 2 3 4 5 have diverged", true},
 		{"lost replica", func(a *overview.Response) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
 			overview.ShardDegraded, "the cluster is available, but 1 of 5 members are not healthy", false},
-		{"no leader", func(a *overview.Response) { a.Status.Sharding.Stored = nil }, overview.ShardNoLeader, "1 of 1 shards are unavailable", false},
+		{"no leader", func(a *overview.Response) { a.Status.Sharding.Stored = nil },
+			overview.ShardNoLeader, "1 of 1 shards are unavailable", false},
 		{"voters deny access", func(a *overview.Response) {
 			if a.Member.ID <= 3 {
 				a.Status, a.Err = nil, denied

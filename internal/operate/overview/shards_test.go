@@ -100,7 +100,8 @@ func TestFaultToleranceOfShards(t *testing.T) {
 	}{
 		{"healthy", func(*overview.Response) {}, "ok, spare 1, needed []"},
 		{"down", stopMember, "degraded, spare 0, needed [1 3]"},
-		{"failed replica", func(a *overview.Response) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
+		{"failed replica", func(a *overview.Response) { a.Status.Sharding.Stored[0].Ready = false },
+			"degraded, spare 0, needed [1 3]"},
 	} {
 		responses := shardedResponses(7)
 		test.edit(&responses[1])

@@ -14,7 +14,8 @@ import (
 // Only member 4 responds. It follows member 5, and does not store the shard.
 func TestUnreachableMembersAreNoOutage(t *testing.T) {
 	outage := regexp.MustCompile(`(?i)no quorum|no leader|recover|unavailable|kill`)
-	for _, err := range []error{errors.New("connection refused"), overview.ErrTimeout, &overview.WrongNodeError{text: "another cluster"}} {
+	wrongNode := overview.Check(&admin.Status{Self: admin.Member{ID: 1}, Cluster: "other"}, 1, "own")
+	for _, err := range []error{errors.New("connection refused"), overview.ErrTimeout, wrongNode} {
 		for _, isLearner := range []bool{false, true} {
 			responses := shardedResponses(5)
 			reached := &responses[3]
