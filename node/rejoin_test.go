@@ -84,6 +84,7 @@ func withGroups(o *node.Options) {
 
 // Two of five members lose their directories under load. They rejoin every group, after which two other members can fail.
 func TestWipedMembersRejoinAllGroups(t *testing.T) {
+	fulltest.Only(t)
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 5, func(o *node.Options) { withGroups(o); o.SnapshotEntries = 200 })
 		c.ready()

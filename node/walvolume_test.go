@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/storage/datadir"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 )
 
@@ -65,6 +66,7 @@ func (c *testCluster) wantWALWarning(after time.Duration, want bool) {
 }
 
 func TestSmallWALVolumeIsCompactedEarly(t *testing.T) {
+	fulltest.Only(t)
 	for name, start := range map[string]func(*testCluster, uint64){
 		"in memory": (*testCluster).start,
 		"on disk":   (*testCluster).startOnDisk,

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -13,6 +14,7 @@ import (
 // Clients send incomplete large commands until the input budget is exhausted. The next large command is rejected, and its connection
 // stays usable.
 func TestLargeCommandIsRejectedWhenBudgetIsExhausted(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		const size = 900 << 10

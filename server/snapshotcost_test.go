@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -86,6 +87,7 @@ func (w *wideRows) Apply(_ statemachine.Meta, row int) (int, error) {
 
 // The test is not parallel, because it uses nextMarshalDelay.
 func TestGoMapIsCopiedIfMemoryAllows(t *testing.T) {
+	fulltest.Only(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		service := server.New(func() *wideRows { return new(wideRows) })
 		c := servertest.Start(t, service, 1)

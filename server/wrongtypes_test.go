@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -137,6 +138,7 @@ func laggingMember(t *testing.T, configure func(*config.Config), group uint64) *
 }
 
 func TestMemberChecksTheTypesOfASnapshot(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for _, test := range []struct {
 		storage string

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/heaptest"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
@@ -70,6 +71,7 @@ func (s *mailingList) accessFirst(times int) {
 }
 
 func TestRefusedPutRestoresOutdatedRows(t *testing.T) {
+	fulltest.Only(t)
 	const unchanged = "1:a 2:b 3:c"
 	for name, test := range map[string]struct {
 		write func(*mailingList) error

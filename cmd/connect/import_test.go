@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/node/backup"
@@ -81,6 +82,7 @@ func (s *site) checkUnlisted(ids string) {
 
 // This follows the comment of backup.Import on several groups.
 func TestGroupCreateKeepsImportedGroups(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	for storage, size := range map[string]uint64{"memory": 2, "disk": 1} {
 		t.Run(storage, func(t *testing.T) {

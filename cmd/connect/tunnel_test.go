@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -85,6 +86,7 @@ func TestCommandsFindTheLaterGeneration(t *testing.T) {
 
 // The commands depend on the reason that a real node gives for not being ready.
 func TestNodeLeftBehindLeadsToTheRecoveredCluster(t *testing.T) {
+	fulltest.Only(t)
 	t.Parallel()
 	c := proctest.New(t, proctest.Build(t, "../../example/counter"), 3, "")
 	c.StartAll()
