@@ -69,6 +69,14 @@ func isPeerConnected(id uint64, responses []Response) bool {
 	})
 }
 
+// isPeerDisconnected reports whether some members dial a peer, and none is connected to it.
+func isPeerDisconnected(id uint64, responses []Response) bool {
+	isDialed := slices.ContainsFunc(responses, func(a Response) bool {
+		return a.Status != nil && slices.ContainsFunc(a.Status.Peers, func(p admin.Peer) bool { return p.ID == id })
+	})
+	return isDialed && !isPeerConnected(id, responses)
+}
+
 // adminMovedAdvice covers a member that is connected to its peers but unreachable at its admin address. Only the operator knows
 // the new address, so the command is part of the text.
 func (r *Row) adminMovedAdvice(adminArg string) *Advice {

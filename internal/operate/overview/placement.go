@@ -124,7 +124,7 @@ func replicaIn(view *admin.Sharding, group uint64) admin.ShardReplica {
 }
 
 // placeShard derives the state of a shard. A shard is available if any voter is ready, because a replica stays ready during a
-// normal leader change, but not without a quorum.
+// normal leader change, but only briefly without a quorum.
 func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses []Response) PlacedShard {
 	leader := replicaIn(views[shard.Leader], shard.Group)
 	s := PlacedShard{Shard: shard, Effects: leader.Effects, Move: describeMove(shard, leader.Transfers)}
@@ -149,7 +149,8 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses [
 		s.Bytes = max(s.Bytes, r.Bytes)
 	}
 	isLeaderHidden := s.Leader != 0 && views[s.Leader] == nil && !slices.Contains(s.Missing, s.Leader)
-	switch isAvailable := len(s.ready) > 0; {
+	isAvailable := len(s.ready) > 0 && !isQuorumDisconnected(s.Voters, responses)
+	switch {
 	case isAvailable && len(s.Missing) == 0 && len(s.ready)+mayBeRunning == len(s.Voters):
 		s.State = ShardOK
 		if slices.ContainsFunc(responses, func(a Response) bool { return a.Status != nil && slices.Contains(a.Status.Differing, s.Group) }) {

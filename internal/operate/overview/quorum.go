@@ -19,11 +19,13 @@ func (e *QuorumError) Error() string { return e.text }
 
 // CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. If a voter or a
 // learner reports a leader, a quorum exists: the other voters may merely be unreachable from here, or have moved.
+// That does not hold if they have lost their peer connections too.
 func CheckQuorum(m *admin.Membership, responses []Response) error {
 	if slices.ContainsFunc(responses, func(a Response) bool { return m.Has(a.Member.ID) && a.followsHiddenLeader(m.Group, responses) }) {
 		return nil
 	}
 
+	isDisconnected := isQuorumDisconnected(idsOf(m.Voters), responses)
 	responses = voterResponses(m, responses)
 	var running, stopped []uint64
 	var missing []string
@@ -37,7 +39,7 @@ func CheckQuorum(m *admin.Membership, responses []Response) error {
 			err = errors.New("has no replica of the group")
 		case err == nil && g.Failed != "":
 			err, stopped = errors.New(Line(g.Failed)), append(stopped, a.Member.ID)
-		case err == nil && g.Leader != 0:
+		case err == nil && g.Leader != 0 && !isDisconnected:
 			return nil
 		}
 		if err == nil || a.isStarting() {
@@ -59,6 +61,19 @@ func CheckQuorum(m *admin.Membership, responses []Response) error {
 	}
 	return &QuorumError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; required: %d\n  %s\n%s",
 		IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), restoreQuorumText)}
+}
+
+// isQuorumDisconnected reports whether the voters have no quorum without those that neither respond
+// nor are connected to a member. The others still report a leader until an election timeout passes.
+func isQuorumDisconnected(voters []uint64, responses []Response) bool {
+	down := 0
+	for _, a := range responses {
+		isSilentVoter := a.Err != nil && causeOf(&a) == causeSilent && slices.Contains(voters, a.Member.ID)
+		if isSilentVoter && isPeerDisconnected(a.Member.ID, responses) {
+			down++
+		}
+	}
+	return 2*down >= len(voters)
 }
 
 const restoreQuorumText = "start the missing members with their data directories, except any that a recovery or restore has " +

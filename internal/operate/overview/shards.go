@@ -107,9 +107,11 @@ func shardVerdict(rows []Row) error {
 	switch {
 	case p == nil, len(stoppedMembers(rows)) > 0:
 		return nil
+	case len(p.groupsIn(ShardNoQuorum)) > 0:
+		return fmt.Errorf("no quorum: %d of %d shards are unavailable", p.Unavailable, len(p.Shards))
 	case p.Unavailable > 0:
 		return fmt.Errorf("%d of %d shards are unavailable", p.Unavailable, len(p.Shards))
-	case !slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 }):
+	case !slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 && !r.isQuorumLost }):
 		return fmt.Errorf("group %d has no leader: running members still serve their shards, but replicas cannot move", firstGroup)
 	}
 	return nil
