@@ -35,7 +35,7 @@ type Stage struct {
 	P99  float64 `json:"p99"`
 }
 
-// RecentEvent is an event, with the number of similar events, in any group, that followed it closely.
+// RecentEvent is an event, with the number of similar events, in any group, that closely preceded it.
 type RecentEvent struct {
 	Event
 	More int `json:"more,omitempty"`

@@ -93,7 +93,7 @@ type Event struct {
 	Time  time.Time `json:"time"`
 	Nodes []uint64  `json:"nodes"`
 	Group uint64    `json:"group,omitempty"`
-	More  int       `json:"more,omitempty"` // similar events that followed closely
+	More  int       `json:"more,omitempty"` // similar events that closely preceded it
 	Kind  string    `json:"kind"`
 	Text  string    `json:"text"`
 	Bad   bool      `json:"bad,omitempty"`
@@ -250,7 +250,8 @@ func changesOf(s *admin.Status) (changes []Activity) {
 	return changes
 }
 
-// eventsOf returns the newest events. Identical events from several members are merged.
+// eventsOf returns the newest events. Identical events from several members are merged, unless
+// that would change the order of a member's events.
 func eventsOf(responses []Response) []Event {
 	var all []admin.RecentEvent
 	for i := range responses {
@@ -259,28 +260,34 @@ func eventsOf(responses []Response) []Event {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b admin.RecentEvent) int { return b.Time.Compare(a.Time) })
+
 	events := []Event{}
+	next := make(map[uint64]int) // by member: the first position that its older events may take
 	for i := range all {
 		e := &all[i]
 		text := EventText(&e.Event)
 		if e.Kind == "leader_changed" && e.Peer == 0 {
 			text = "no leader until the next election" // a planned transfer causes the same event as a failure
 		}
-		same := slices.IndexFunc(events, func(k Event) bool {
+
+		start := next[e.Node]
+		same := slices.IndexFunc(events[start:], func(k Event) bool {
 			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < eventMergeWindow
 		})
 		if same >= 0 {
-			if k := &events[same]; !slices.Contains(k.Nodes, e.Node) {
-				k.Nodes, k.More = append(k.Nodes, e.Node), max(k.More, e.More)
-				slices.Sort(k.Nodes)
-				continue
-			}
+			k := &events[start+same]
+			k.Nodes, k.More = append(k.Nodes, e.Node), max(k.More, e.More)
+			slices.Sort(k.Nodes)
+			next[e.Node] = start + same + 1
+			continue
 		}
+
 		if len(events) == eventsShown {
 			break
 		}
 		events = append(events, Event{Time: e.Time, Nodes: []uint64{e.Node}, Group: e.Group, More: e.More, Kind: e.Kind,
 			Text: text, Bad: isBad(&e.Event)})
+		next[e.Node] = len(events)
 	}
 	return events
 }

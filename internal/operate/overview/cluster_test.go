@@ -1,6 +1,7 @@
 package overview_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -135,6 +136,28 @@ func TestEventsOfSeveralNodes(t *testing.T) {
 	if e := events[3]; !slices.Equal(e.Nodes, []uint64{1, 2, 3}) || e.Text != "leader_changed peer 1 term 2" ||
 		e.More != 2 || e.Bad {
 		t.Errorf("oldest event = %+v, want leader_changed merged from nodes 1, 2 and 3", e)
+	}
+}
+
+// Member 1 reconnects to member 3 before member 2 reports the same loss.
+func TestMergingKeepsEachMembersOrder(t *testing.T) {
+	t.Parallel()
+	responses := three()
+	addRecent(responses, 1)
+	at := time.Now()
+	for _, e := range []admin.Event{{Node: 1, Kind: "peer_lost"}, {Node: 1, Kind: "peer_up"}, {Node: 2, Kind: "peer_lost"}} {
+		at = at.Add(100 * time.Millisecond)
+		e.Time, e.Peer = at, 3
+		recent := responses[e.Node-1].Status.Recent
+		recent.Events = append(recent.Events, admin.RecentEvent{Event: e})
+	}
+
+	var got []string
+	for _, e := range overview.Of(responses, nil, "").Events {
+		got = append(got, fmt.Sprint(e.Nodes, e.Kind))
+	}
+	if want := []string{"[2]peer_lost", "[1]peer_up", "[1]peer_lost"}; !slices.Equal(got, want) {
+		t.Errorf("events = %q, want %q", got, want)
 	}
 }
 

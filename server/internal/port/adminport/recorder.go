@@ -75,7 +75,8 @@ func (r *recorder) sample(now time.Time) {
 	}
 }
 
-// record keeps an event, or merges it with a similar recent one.
+// record appends an event, which replaces a similar recent one. The last event therefore always
+// describes the current state, such as the leader.
 func (r *recorder) record(e *node.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,21 +86,26 @@ func (r *recorder) record(e *node.Event) {
 	case node.PeerUp:
 		delete(r.mu.lost, e.Peer)
 	}
+
+	window := mergeWindow
+	if e.Kind == node.SlowStage {
+		window = slowMergeWindow
+	}
+
 	list, latest := r.mu.events, admin.RecentEvent{Event: *eventOf(r.backend.Config.Node.ID, e)}
 	for i := len(list) - 1; i >= max(0, len(list)-mergeDepth); i-- {
 		k := &list[i]
-		if k.Kind != latest.Kind || k.Peer != e.Peer || k.Detail != e.Detail {
+		isSimilar := k.Kind == latest.Kind && k.Peer == e.Peer && k.Detail == e.Detail
+		if !isSimilar || e.Time.Sub(k.Time) >= window {
 			continue
 		}
-		if e.Kind == node.SlowStage && e.Time.Sub(k.Time) < slowMergeWindow { // keep the latest time and the longest duration
-			latest.More, latest.Took = k.More+1, max(k.Took, e.Took)
-			list = slices.Delete(list, i, i+1)
-			break
+
+		latest.More = k.More + 1
+		if e.Kind == node.SlowStage {
+			latest.Took = max(k.Took, e.Took)
 		}
-		if e.Time.Sub(k.Time) < mergeWindow {
-			k.More++
-			return
-		}
+		list = slices.Delete(list, i, i+1)
+		break
 	}
 	list = append(list, latest)
 	r.mu.events = list[max(0, len(list)-eventsKept):]

@@ -27,10 +27,26 @@ func TestSimilarEventsAreCoalesced(t *testing.T) {
 	if len(events) != 4 {
 		t.Fatalf("got %d events, want 4: %+v", len(events), events)
 	}
-	if e := events[1]; e.Kind != "leader_changed" || e.Group != 1 || e.More != 999 {
-		t.Errorf("got %+v, want the first leader change and 999 more", e)
+	if e := events[1]; e.Kind != "leader_changed" || e.Group != 1000 || e.More != 999 {
+		t.Errorf("got %+v, want the last leader change and 999 more", e)
 	}
 	if e := events[2]; e.Took != time.Second || e.More != 999 || !e.Time.Equal(at.Add(999*20*time.Millisecond)) {
 		t.Errorf("got %+v, want the latest time and the longest duration", e)
+	}
+}
+
+// The new leader fails soon after its election. Zero means that there is no leader.
+func TestLastEventNamesNoDeadLeader(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(backend.New(config.Default(), nil, 0, nil))
+	at := time.Now()
+	for _, leader := range []uint64{1, 0, 2, 0, 1} {
+		at = at.Add(time.Second)
+		r.record(&node.Event{Time: at, Kind: node.LeaderChanged, Group: 1, Peer: leader})
+
+		events := r.report().Events
+		if last := events[len(events)-1]; last.Peer != leader || !last.Time.Equal(at) {
+			t.Errorf("last event = %+v, want the change to leader %d", last, leader)
+		}
 	}
 }
