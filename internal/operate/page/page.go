@@ -18,6 +18,10 @@ var (
 	script string
 )
 
+// RequestHeader marks the requests of the page's script. Their responses must not carry a Basic
+// challenge: a browser would show a login dialog, and hold back the response until it is answered.
+const RequestHeader = "Connect-Page"
+
 // Handler serves the status page. The style sheet and script are inlined, so the page cannot load partially, and the Content
 // Security Policy allows only their hashes.
 func Handler() http.Handler {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/runtime"
@@ -45,7 +46,8 @@ type tab struct {
 }
 
 // browse opens a browser window of the given width. It skips the test if no browser is installed.
-func browse(t *testing.T, url string, width int64) *tab {
+// The extra options override the defaults.
+func browse(t *testing.T, url string, width int64, extra ...chromedp.ExecAllocatorOption) *tab {
 	t.Helper()
 	path := findBrowser(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.DisableGPU,
@@ -54,7 +56,7 @@ func browse(t *testing.T, url string, width int64) *tab {
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium's sandbox does not work as root
 	}
-	ctx, end := chromedp.NewExecAllocator(t.Context(), options...)
+	ctx, end := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	t.Cleanup(end)
 	ctx, end = chromedp.NewContext(ctx)
 	t.Cleanup(end)
@@ -119,6 +121,14 @@ func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
+// call sends a command of the DevTools protocol.
+func call[P, R any](b *tab, command cdp.Command[P, R], params P) {
+	b.t.Helper()
+	if _, err := chromedp.Call(b.ctx, command, params); err != nil {
+		b.t.Fatalf("%s: %v", command.Method, err)
+	}
+}
+
 // resize changes the width of the window.
 func (b *tab) resize(width, height int64) {
 	b.t.Helper()
@@ -132,10 +142,7 @@ func (b *tab) dark(is bool) {
 	if is {
 		scheme.Value = "dark"
 	}
-	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia,
-		emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{&scheme}}); err != nil {
-		b.t.Fatal(err)
-	}
+	call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{&scheme}})
 }
 
 // eval evaluates a JavaScript expression in the page.
@@ -148,19 +155,23 @@ func eval[T any](b *tab, expression string) T {
 	return value
 }
 
-// awaitText waits until an element contains the text. It avoids chromedp.Poll, which can still use the JavaScript context of the
-// previous document after a navigation.
+// awaitText waits until an element contains the text.
 func (b *tab) awaitText(selector, text string) {
 	b.t.Helper()
-	expression := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
+	b.await(fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector), text)
+}
 
+// await waits until the value of a JavaScript expression contains the text. It avoids chromedp.Poll,
+// which can still use the JavaScript context of the previous document after a navigation.
+func (b *tab) await(expression, text string) {
+	b.t.Helper()
 	for deadline := time.Now().Add(waittest.Timeout); ; time.Sleep(50 * time.Millisecond) {
 		got := eval[string](b, expression)
 		if strings.Contains(got, text) {
 			return
 		}
 		if time.Now().After(deadline) {
-			b.t.Fatalf("text of %s = %q, want %q", selector, got, text)
+			b.t.Fatalf("%s = %q, want %q", expression, got, text)
 		}
 	}
 }

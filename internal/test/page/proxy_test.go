@@ -11,15 +11,12 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
 func TestRequestsAndLinksStayUnderThePathPrefix(t *testing.T) {
-	idle := []float64{0}
-	series := admin.TimeSeries{PeriodSeconds: 5, Writes: idle, Reads: idle, WriteP99: idle, ReadP99: idle}
-	node, err := url.Parse(fakeNode(t, twoMembers(series)))
+	node, err := url.Parse(fakeNode(t, twoMembers(idleSeries())))
 	if err != nil {
 		t.Fatal(err)
 	}
