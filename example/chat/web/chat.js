@@ -2,6 +2,8 @@ import nodes from "./nodes.js";
 
 const $ = (selector, parent = document) => parent.querySelector(selector);
 const retryMillis = 500;
+const watchWait = "4s"; // how long a node waits for a change before it responds
+const watchTimeoutMillis = 7000; // how long the page waits for that response
 
 let node = 0; // index of the node that serves the watch
 let view; // the room or author on display
@@ -49,33 +51,42 @@ function showLatest(page) {
   view.newest = messages.at(-1)?.id;
 }
 
-// watch subscribes to the latest page, and switches to the next node if the connection fails.
-function watch() {
-  view.events = new EventSource(`${nodes[node]}/${view.command}?${new URLSearchParams({ name: view.name })}`);
-  view.events.addEventListener("anew", () => (view.newest = undefined)); // the cluster was restored from a backup
-  view.events.onmessage = (event) => {
-    $("#status").textContent = `Connected to ${nodes[node]}`;
-    showLatest(JSON.parse(event.data));
-  };
-  view.events.onerror = () => {
-    $("#status").textContent = "Reconnecting…";
-    view.events.close();
-    node = (node + 1) % nodes.length;
-    view.retry = setTimeout(watch, retryMillis);
-  };
+// watch long-polls the latest page until the signal aborts, and switches to the next node after a
+// failure. An EventSource would not notice a frozen node, because it hides the keep-alive messages.
+async function watch(signal) {
+  const path = `${view.command}?${new URLSearchParams({ name: view.name })}`;
+  const headers = {};
+  while (!signal.aborted) {
+    try {
+      const deadline = AbortSignal.any([signal, AbortSignal.timeout(watchTimeoutMillis)]);
+      const response = await fetch(`${nodes[node]}/${path}`, { headers, signal: deadline, cache: "no-store" });
+      if (!response.ok) throw new Error(response.statusText);
+
+      if (response.headers.has("Connect-Anew")) view.newest = undefined; // restored from a backup
+      if (response.status !== 204) showLatest(await response.json());
+      $("#status").textContent = `Connected to ${nodes[node]}`;
+      headers["Connect-After"] = response.headers.get("Connect-Id");
+      headers["Connect-Wait"] = watchWait;
+    } catch {
+      if (signal.aborted) return;
+      $("#status").textContent = "Reconnecting…";
+      node = (node + 1) % nodes.length;
+      headers["Connect-Wait"] = "0s"; // the next node responds even if nothing has changed
+      await new Promise((resolve) => setTimeout(resolve, retryMillis));
+    }
+  }
 }
 
 // navigate shows the room or the author that the URL fragment names.
 function navigate() {
-  view?.events.close();
-  clearTimeout(view?.retry);
+  view?.controller.abort();
   const fragment = new URLSearchParams(location.hash.slice(1));
   const command = fragment.has("author") ? "author" : "room";
-  view = { command, name: fragment.get(command) || "general" };
+  view = { command, name: fragment.get(command) || "general", controller: new AbortController() };
   $("h1").textContent = (command === "room" ? "#" : "Messages by ") + view.name;
   $("form").hidden = command !== "room";
   showLatest({ next: 0 });
-  watch();
+  watch(view.controller.signal);
 }
 
 $("#older").onclick = async () => {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,11 +32,12 @@ func TestChat(t *testing.T) {
 	c := proctest.NewWith(t, proctest.Build(t, "./example/chat"), "chat", nodes, fmt.Sprintf("[http]\norigins = [%q]\n", site.URL))
 	c.StartAll()
 	c.Ready()
+	receiver := c.Nodes[1]
 	post := func(room, author, text string) {
 		t.Helper()
 		body := fmt.Sprintf(`{"room":%q,"author":%q,"text":%q}`, room, author, text)
 		c.Await("the post "+text, func() bool { // retries across leader changes
-			request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+nodes[1].HTTP+"/post", strings.NewReader(body))
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+receiver.HTTP+"/post", strings.NewReader(body))
 			request.Header.Set("Idempotency-Key", text)
 			response, err := site.Client().Do(request)
 			if err != nil {
@@ -69,7 +71,12 @@ func TestChat(t *testing.T) {
 
 	// The first response is lost, so the page repeats the post on another node. Markup must appear as text.
 	eval[bool](b, `const realFetch = fetch;
-		fetch = async (...args) => { fetch = realFetch; await fetch(...args); throw new Error("lost"); };
+		fetch = async (url, request) => {
+			if (request.method !== "POST") return realFetch(url, request);
+			fetch = realFetch;
+			await fetch(url, request);
+			throw new Error("lost");
+		};
 		author.value = "<b>eve</b>"; text.value = "<img src=x>"; true`)
 	click("#send")
 	b.awaitText("#send:enabled", "Send")
@@ -83,7 +90,34 @@ func TestChat(t *testing.T) {
 	expect(20, "elsewhere")
 	b.checkConsole()
 
-	c.Kill(c.Nodes[0]) // serves the watch
+	// watched returns the node that serves the watch, and directs the posts to another one.
+	watched := func() (n *proctest.Node) {
+		c.Await("a connected page", func() bool {
+			status := eval[string](b, `document.getElementById("status").textContent`)
+			i := slices.IndexFunc(c.Nodes, func(n *proctest.Node) bool { return status == "Connected to http://"+n.HTTP })
+			if i >= 0 {
+				n, receiver = c.Nodes[i], c.Nodes[(i+1)%len(c.Nodes)]
+			}
+			return i >= 0
+		})
+		return n
+	}
+
+	frozen := watched()
+	if err := frozen.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	c.Await("another leader", func() bool {
+		s, ok := receiver.Status()
+		return ok && s.Leader != 0 && s.Leader != frozen.ID
+	})
+	post("general", "ann", "not frozen")
+	expect(21, "not frozen")
+	if err := frozen.Resume(); err != nil {
+		t.Fatal(err)
+	}
+
+	c.Kill(watched())
 	post("general", "ann", "survived")
-	expect(21, "survived")
+	expect(22, "survived")
 }
