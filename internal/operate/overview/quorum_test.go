@@ -1,4 +1,4 @@
-package overview
+package overview_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 )
 
 // Two of three members have just become unreachable, so the survivor still reports member 3 as the
@@ -24,10 +25,10 @@ func TestLostQuorumBeforeTheElectionTimeout(t *testing.T) {
 		{name: "leader", survivor: 3, err: refused, isLost: true},
 		{name: "follower", survivor: 1, err: refused, isLost: true},
 		{name: "leader with shards", survivor: 3, isSharded: true, err: refused, isLost: true},
-		{name: "follower with shards", survivor: 1, isSharded: true, err: ErrTimeout, isLost: true},
+		{name: "follower with shards", survivor: 1, isSharded: true, err: overview.ErrTimeout, isLost: true},
 		{name: "tunnel to the leader", survivor: 3, err: refused, isConnected: true},
-		{name: "tunnel to a follower", survivor: 1, err: ErrTimeout, isConnected: true},
-		{name: "tunnel with shards", survivor: 3, isSharded: true, err: ErrTimeout, isConnected: true},
+		{name: "tunnel to a follower", survivor: 1, err: overview.ErrTimeout, isConnected: true},
+		{name: "tunnel with shards", survivor: 3, isSharded: true, err: overview.ErrTimeout, isConnected: true},
 		{name: "rejected login", survivor: 3, err: denied},
 	} {
 		responses := shardedResponses(3)
@@ -42,7 +43,7 @@ func TestLostQuorumBeforeTheElectionTimeout(t *testing.T) {
 			}
 		}
 
-		c := Of(responses, nil, "")
+		c := overview.Of(responses, nil, "")
 		isReported := strings.HasPrefix(c.Verdict, "no quorum") && !c.Serving
 		isAdvised := strings.Contains(fmt.Sprint(c.Advice), "To restore quorum")
 		if isReported != test.isLost || isAdvised != test.isLost {
