@@ -22,7 +22,8 @@ func (g *Group) allowedFormat() rollout.Format {
 		}
 	}
 	if g.ID == apply.FirstGroup || !g.CreatedAtRuntime {
-		return n.Formats.Allowed()
+		_, isNew := g.Applier.ServiceVersion() // during a replay it may be wrong: see checkProposal
+		return n.Formats.Allowed(isNew)
 	}
 
 	// Group 1 lists the members of shards and created groups. Its level has already ruled out a
@@ -34,7 +35,7 @@ func (g *Group) allowedFormat() rollout.Format {
 	if isUpToDate := first.CaughtUp.Load() && !first.Stopped(); !isUpToDate {
 		return first.Format()
 	}
-	return max(first.Format(), n.Formats.Allowed())
+	return max(first.Format(), n.Formats.Allowed(false))
 }
 
 // formatToActivate returns the level that the group lacks and may activate now, or 0.

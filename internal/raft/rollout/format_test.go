@@ -18,13 +18,11 @@ func TestGate(t *testing.T) {
 	} {
 		var g rollout.Gate
 		g.SetSupport(members)
-		if got := g.Allowed(); got != want.existing {
+		if got := g.Allowed(false); got != want.existing {
 			t.Errorf("%+v: got %d, want %d", members, got, want.existing)
 		}
-
-		g.MarkNewCluster()
-		if got := g.Allowed(); got != want.new {
-			t.Errorf("%+v in a new cluster: got %d, want %d", members, got, want.new)
+		if got := g.Allowed(true); got != want.new {
+			t.Errorf("%+v in a new group: got %d, want %d", members, got, want.new)
 		}
 	}
 }
