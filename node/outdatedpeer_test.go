@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -9,16 +10,6 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )
-
-// awaitUpgradeAdvice waits until the readiness check names the outdated peer and the remedy.
-func awaitUpgradeAdvice(t *testing.T, g *node.Group) {
-	t.Helper()
-	const want = "node 2 runs a release of Connect before 0.14: stop all members"
-	eventually(t, "the advice", func() bool {
-		err := g.Ready()
-		return err != nil && strings.Contains(err.Error(), want)
-	})
-}
 
 func TestPeerWithoutHandshakeStatusIsRejected(t *testing.T) {
 	virtual(t, func(t *testing.T) {
@@ -49,7 +40,10 @@ func TestPeerWithoutHandshakeStatusIsRejected(t *testing.T) {
 		old.SetPeer(1, p.options.Members[0].Address)
 		old.Start()
 
-		awaitUpgradeAdvice(t, g)
+		eventually(t, "the peer receives the remedy", func() bool {
+			const want = "node 2 runs a release of Connect before 0.14: stop all members"
+			return strings.Contains(fmt.Sprint(old.Stats()[0].LastError), want)
+		})
 		if n.Peers()[0].Connected {
 			t.Error("the node is connected to an outdated peer")
 		}
