@@ -2,9 +2,11 @@ package server_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -27,6 +29,23 @@ func TestRelease09DataOpensWithoutWarnings(t *testing.T) {
 		c.Restart(0)
 		wantVotes(t, c.Servers[0], 4)
 		wantWarnings(t, c)
+	})
+}
+
+// A downgrade could not undo a higher level, which changes what some commands do.
+func TestHoldKeepsTheLevelOfExistingData(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(newPoll), 1, func(c *config.Config) { c.Upgrade.Hold = true })
+		c.Kill(0)
+		c.Dirs[0] = releasedDirectory(t, "release-0.9/minimal.zip")
+		c.Restart(0)
+		wantVotes(t, c.Servers[0], 6)
+
+		status := string(callAdmin(t, c, http.MethodGet, "/v1/status", nil))
+		if !strings.Contains(status, `"used":6,`) {
+			t.Errorf("want format level 6 in %s", status)
+		}
 	})
 }
 
