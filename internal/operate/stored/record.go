@@ -36,6 +36,10 @@ type Record struct {
 	Since map[uint64]uint64 `json:"since,omitempty"`
 }
 
+// obeysJSON ends Record.Program in the records of release 0.14 and later. Without it, 0.14 may reject
+// the data after a downgrade.
+const obeysJSON = "+json"
+
 // Admit checks that a binary can read the data in dir, and records its types. The caller must hold the directory lock and must
 // not have started any group. If the binary is rejected, the record is unchanged.
 func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, error) {

@@ -16,12 +16,10 @@ func (g *Group) Format() rollout.Format { return rollout.Format(g.Applier.format
 // allowedFormat returns the highest format level that the group may activate.
 func (g *Group) allowedFormat() rollout.Format {
 	n := g.Node
-	if g.ID == apply.FirstGroup {
-		if shards, _ := n.Catalog().Sharding(); shards != n.Shards.Count {
-			return 0 // only its first command can create the shards
-		}
+	if shards, _ := n.Catalog().Sharding(); g.ID == apply.FirstGroup && shards != n.Shards.Count {
+		return 0 // only its first command can create the shards
 	}
-	if g.ID == apply.FirstGroup || !g.CreatedAtRuntime {
+	if !g.CreatedAtRuntime {
 		_, isNew := g.Applier.ServiceVersion() // during a replay it may be wrong: see checkProposal
 		return n.Formats.Allowed(isNew)
 	}
