@@ -84,6 +84,10 @@ func (g *Grant) Identity() typed.Identity {
 // CanWrite reports whether the client could send writes at the last call of [Users.Role].
 func (g *Grant) CanWrite() bool { return g.user != nil && g.user.Role >= Tenant }
 
+// IsTenant reports whether the client's highest built-in role was tenant at the last call of
+// [Users.Role].
+func (g *Grant) IsTenant() bool { return g.user != nil && g.user.Role == Tenant }
+
 // Has reports whether the client had a role at the last call of [Users.Role]. The role admin includes all others, and write
 // includes read.
 func (g *Grant) Has(role string) bool {
