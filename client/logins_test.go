@@ -1,8 +1,12 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -103,10 +107,42 @@ func TestEachListedNodeGetsOneLogin(t *testing.T) {
 				if nodes.logins.Load() > 3 || tokens.Load() > 3 {
 					t.Error("want at most three logins and tokens")
 				}
-				if name == "no delay" && nodes.earlyProbes.Load() > 0 {
-					t.Error("the connection has taken another round trip")
+				if name == "no delay" && nodes.earlyProbes.Load() != nodes.logins.Load() {
+					t.Error("want one probe before each login")
 				}
 			})
 		})
 	}
+}
+
+func TestPortThatRequiresTLSGetsNoSecret(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		var served sync.WaitGroup
+		listeners := []net.Listener{nettest.Listen(t), nettest.Listen(t)}
+		o := client.Options{Password: "the secret", Dialer: nettest.Network(t)}
+		for _, l := range listeners {
+			o.Addresses = append(o.Addresses, l.Addr().String())
+			served.Go(func() {
+				for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+					_, _ = io.WriteString(conn, "-ERR this port requires TLS\r\n")
+					if received, _ := io.ReadAll(conn); bytes.Contains(received, []byte(o.Password)) {
+						t.Error("the password was sent in plaintext")
+					}
+					_ = conn.Close()
+				}
+			})
+		}
+
+		c, err := client.Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Read(t.Context(), nil)
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "requires TLS") {
+			t.Errorf("got %v, want ErrUnavailable because of TLS", err)
+		}
+
+		_ = errors.Join(c.Close(), listeners[0].Close(), listeners[1].Close())
+		served.Wait()
+	})
 }

@@ -42,7 +42,7 @@ func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
 	// Reads and writes ignore ctx, so interrupt them by closing the connection.
 	c.release = context.AfterFunc(ctx, func() { _ = conn.Close() })
 	if r.Password != "" {
-		if err := c.do([]byte("auth"), []byte(cmp.Or(r.User, "default")), []byte(r.Password)); err != nil {
+		if err := c.logIn(); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
@@ -100,6 +100,20 @@ func (r *Redis) newConn(conn net.Conn) *redisConn {
 	const size = 16 << 10
 	timed := timedConn{conn, r.Timeout}
 	return &redisConn{redis: r, conn: conn, in: bufio.NewReaderSize(timed, size), out: bufio.NewWriterSize(timed, size)}
+}
+
+// logIn sends the password. Without TLS, it first checks that the port does not require TLS.
+func (c *redisConn) logIn() error {
+	r := c.redis
+	if r.TLS == nil {
+		err := c.do([]byte("hello"))
+		failure, isReply := errors.AsType[*load.Failure](err)
+		wantsLogin := isReply && failure.Kind == "NOAUTH"
+		if err != nil && !wantsLogin {
+			return err
+		}
+	}
+	return c.do([]byte("auth"), []byte(cmp.Or(r.User, "default")), []byte(r.Password))
 }
 
 // do executes a setup command, which is not measured.

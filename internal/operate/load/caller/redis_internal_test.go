@@ -97,3 +97,18 @@ func TestCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestPasswordIsSentOnlyToAPortThatAcceptsPlaintext(t *testing.T) {
+	for reply, want := range map[string]bool{"-NOAUTH log in": true, "*0": true, "-ERR this port requires TLS": false} {
+		near, far := net.Pipe()
+		r := &Redis{Password: "secret", Timeout: time.Minute}
+		c, sent := r.newConn(near), new(strings.Builder)
+		c.in, c.out = bufio.NewReader(strings.NewReader(reply+"\r\n+OK\r\n")), bufio.NewWriter(sent)
+
+		err := c.logIn()
+		_, _, _ = c.out.Flush(), near.Close(), far.Close()
+		if got := strings.Contains(sent.String(), "secret"); got != want || (err == nil) != want {
+			t.Errorf("after %q: error %v; password sent: %t", reply, err, got)
+		}
+	}
+}
