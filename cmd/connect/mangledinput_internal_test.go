@@ -134,6 +134,7 @@ func TestMangledInput(t *testing.T) {
 	var accepted atomic.Bool
 	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		accepted.Store(r.Header.Get("Authorization") == "Bearer "+secret)
+		w.Header().Set("WWW-Authenticate", `Bearer realm="Connect"`)
 		http.Error(w, `{"error": {"kind": "denied", "outcome": "not done", "message": "WRONGPASS."}}`, http.StatusUnauthorized)
 	}))
 	defer member.Close()

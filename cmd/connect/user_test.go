@@ -82,6 +82,7 @@ func TestTokens(t *testing.T) {
 	f := newFake(t, 1, 1)
 	guard := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer secret" {
+			w.Header().Set("WWW-Authenticate", `Bearer realm="Connect"`)
 			w.WriteHeader(http.StatusUnauthorized)
 			_, _ = w.Write([]byte(`{"error": {"kind": "denied", "outcome": "not done", "message": "NOAUTH."}}`))
 			return

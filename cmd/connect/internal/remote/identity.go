@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,17 +45,34 @@ func (c *Cluster) identityAt(address string) identity {
 // IsForeign reports whether the last status from an admin address came from another cluster.
 func (c *Cluster) IsForeign(address string) bool { return c.identityAt(address).isForeign }
 
+// namedKey is a context key. Its value is true if the user has named a request's address, which may
+// then have any cluster UUID.
+type namedKey struct{}
+
 // identify records the status from an address, and returns an error if it comes from another cluster.
-func (c *Cluster) identify(address string, s *admin.Status, isNamed bool) error {
-	err := overview.Check(s, 0, c.ID)
-	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
-	if err == nil && isLearned && s.UUID != "" && !c.AnyUUID {
-		err = c.checkUUID(address, s)
+func (c *Cluster) identify(ctx context.Context, address string, s *admin.Status) error {
+	err := overview.Check(s, 0, "")
+	if err == nil {
+		err = c.checkCluster(ctx, address, s)
 	}
 
 	c.identities.Store(address, identity{member: s.Self.ID, uuid: s.UUID, generation: s.Generation, notReady: s.NotReady,
 		isForeign: err != nil, isCurrent: err == nil})
 	return err
+}
+
+// checkCluster returns an error if the cluster ID, UUID and generation in s are not this cluster's.
+func (c *Cluster) checkCluster(ctx context.Context, address string, s *admin.Status) error {
+	if c.ID != "" && s.Cluster != c.ID {
+		return overview.OtherClusterError(s.Cluster, c.ID)
+	}
+
+	isNamed, _ := ctx.Value(namedKey{}).(bool)
+	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
+	if isLearned && s.UUID != "" && !c.AnyUUID {
+		return c.checkUUID(address, s)
+	}
+	return nil
 }
 
 // checkUUID compares the status from a learned address with those from the configured ones. It succeeds if none of them has a UUID.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"os"
+	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
@@ -30,6 +31,40 @@ func (i *credentials) authorize(request *http.Request) {
 	if i.token != "" {
 		request.Header.Set("Authorization", "Bearer "+i.current())
 	}
+}
+
+// send sends a request, with the token only if the port has been identified. TLS does that before
+// any request. Otherwise the first request is anonymous, and is repeated if a node of this cluster
+// demands a login. So a port that requires TLS, another program or another cluster gets no token.
+func (c *Cluster) send(request *http.Request, address string) (*http.Response, error) {
+	isIdentified := c.Transport.Scheme == "https" || c.identityAt(address).isCurrent
+	if isIdentified || c.auth.token == "" {
+		c.auth.authorize(request)
+		return c.Transport.HTTP.Do(request)
+	}
+
+	anonymous := request.Clone(request.Context())
+	anonymous.Header.Set(admin.IdentifyHeader, "true")
+	response, err := c.Transport.HTTP.Do(anonymous)
+	if err != nil || !slices.Contains(response.Header.Values("WWW-Authenticate"), admin.BearerChallenge) {
+		return response, err
+	}
+	_ = response.Body.Close()
+
+	s := &admin.Status{Cluster: response.Header.Get(admin.ClusterHeader),
+		UUID: response.Header.Get(admin.UUIDHeader), Generation: response.Header.Get(admin.GenerationHeader)}
+	if s.Cluster != "" { // a node of release 0.14 names its cluster only after a login
+		if err := c.checkCluster(request.Context(), address, s); err != nil {
+			c.identities.Store(address, identity{isForeign: true})
+			return nil, err
+		}
+	}
+
+	if request.GetBody != nil {
+		request.Body, _ = request.GetBody() // never fails for a body in memory
+	}
+	c.auth.authorize(request)
+	return c.Transport.HTTP.Do(request)
 }
 
 // current rereads the token file, so that a command can run for longer than a token is valid.
