@@ -34,7 +34,7 @@ func TestAdviceForAccessErrors(t *testing.T) {
 		{"the token is rejected, and a member is down", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindDenied, Code: errcode.WrongPassword}, 1, 2)
 			setDown(a, 3)
-		}, []string{"availability is unknown", "another member", "Locked out"}, "recover"},
+		}, []string{"availability is unknown", "the majority", "Locked out"}, "recover"},
 		{"one member has a different CA, and another is down", func(a []overview.Response) {
 			fail(a, &overview.TLSError{Err: errcode.UntrustedCA.Errorf(otherCA)}, 1)
 			setDown(a, 2)

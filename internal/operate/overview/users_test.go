@@ -64,11 +64,11 @@ func TestWarningNamesAMemberWithoutAuthentication(t *testing.T) {
 	}
 }
 
-func TestRevocationOfAMemberThatIsDownIsReported(t *testing.T) {
+func TestOutvotedUsersFileIsReported(t *testing.T) {
 	responses := three()
 	responses[1].Status.UsersRevoked = true
 
-	if r := overview.Rows(responses, 1)[1]; r.Healthy || !strings.Contains(r.Error, "revoked") {
-		t.Errorf("healthy: %v, error %q; want the revocation", r.Healthy, r.Error)
+	if r := overview.Rows(responses, 1)[1]; r.Healthy || !strings.Contains(r.Error, "outvoted") {
+		t.Errorf("healthy: %v, error %q; want the outvoted file", r.Healthy, r.Error)
 	}
 }

@@ -10,7 +10,7 @@
 //	token = "sha256:..."
 //
 // A user has a password, a token or both. Either may be "env:NAME" instead: then it is read from the environment
-// variable NAME.
+// variable NAME. A majority of the voters can overrule the file: see [Summary] and [Users.SetVotes].
 //
 // People choose passwords, so their hashes are slow, and guessing must not take the CPU from the service: see
 // hashLimiter. After one successful login a password is recognized by a fast keyed hash, whose key only this process

@@ -72,6 +72,13 @@ func accessRows() []row {
 				}
 			},
 			manualFix: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
+		{situation: overview.UsersOutvoted, secure: true, advice: "Member 3 has other users than the majority",
+			cause:     func(d *drill) { giveOwnUsers(d, users+otherUser) },
+			manualFix: copyUsers},
+		{situation: overview.LoginNeeded, variant: "on a member whose users file is outvoted", secure: true,
+			advice:    "Member 3 is running but rejects the token",
+			cause:     func(d *drill) { giveOwnUsers(d, otherUser) },
+			manualFix: copyUsers},
 		{situation: overview.LoginNeeded, variant: "and the token is rejected", secure: true, advice: "Locked out",
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
 			manualFix: func(d *drill) {
@@ -81,6 +88,18 @@ func accessRows() []row {
 			}},
 	}
 }
+
+const otherUser = "[[user]]\nname = \"bob\"\nrole = \"read\"\npassword = \"env:CONNECT_TOKEN\"\n"
+
+// giveOwnUsers restarts member 3 with a users file of its own.
+func giveOwnUsers(d *drill, text string) {
+	d.must(os.WriteFile(d.file("own.toml"), []byte(text), 0o600))
+	d.Kill(d.Nodes[2])
+	d.edit(d.Nodes[2], "users.toml", "own.toml")
+	d.StartAll()
+}
+
+func copyUsers(d *drill) { d.must(os.WriteFile(d.file("own.toml"), []byte(users), 0o600)) }
 
 // replaceCA does the first steps of "Replace the CA" in docs/security.md. The nodes share the operator's files,
 // so nothing has to be copied.

@@ -24,6 +24,11 @@ func (g *Authorizer) isProviderToken(secret string) bool {
 	return g.provider != nil && oidc.IsToken(secret)
 }
 
+// isIssuedByProvider reports whether a secret is a token that names the provider as its issuer.
+func (g *Authorizer) isIssuedByProvider(secret string) bool {
+	return g.isProviderToken(secret) && g.provider.IsIssuerOf(secret)
+}
+
 // verifyToken checks a token of the identity provider. The error is in RESP form.
 func (g *Authorizer) verifyToken(ctx context.Context, port string, from net.Addr, token string) (access.Grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, passwordTimeout)

@@ -1,0 +1,77 @@
+package auth
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+const (
+	errHeld = accessError("OVERLOADED this node has not reached a quorum since it started; " +
+		"not applied, try another node")
+	errOutvoted = accessError("OVERLOADED cannot check the login, because this node's users file " +
+		"differs from the majority's; not applied, try another node")
+)
+
+// holdTimeout is how long a login waits for the end of a hold.
+const holdTimeout = time.Second
+
+// Is makes errOutvoted match ErrWrongPassword, so that it counts as a failed attempt.
+func (e accessError) Is(target error) bool { return e == errOutvoted && target == ErrWrongPassword }
+
+// Users returns the users of the file. Authentication must be enabled.
+func (g *Authorizer) Users() *access.Users { return g.users }
+
+// IsOutvoted calls [access.Users.IsOutvoted] if authentication is enabled.
+func (g *Authorizer) IsOutvoted() bool { return g != nil && g.users.IsOutvoted() }
+
+// SetHasDifferentPeer records whether another running member has a different users file.
+func (g *Authorizer) SetHasDifferentPeer(has bool) { g.hasDifferentPeer.Store(has) }
+
+// AreUsersInconsistent reports whether the users file is invalid, or differs from those of peers.
+func (g *Authorizer) AreUsersInconsistent() bool {
+	return g != nil && (g.users.IsStale() || g.users.IsOutvoted() || g.hasDifferentPeer.Load())
+}
+
+// Hold delays the logins of clients until Release, because the users file of a starting node may be
+// outdated. It affects neither the admin port nor the tokens of the identity provider.
+func (g *Authorizer) Hold() { g.held.Store(new(make(chan struct{}))) }
+
+// Release ends the hold, if any.
+func (g *Authorizer) Release() {
+	if held := g.held.Swap(nil); held != nil {
+		close(*held)
+	}
+}
+
+// IsHeld reports whether logins are delayed.
+func (g *Authorizer) IsHeld() bool { return g != nil && g.held.Load() != nil }
+
+// awaitRelease waits briefly if a hold applies to a login, and fails if the hold does not end.
+func (g *Authorizer) awaitRelease(ctx context.Context, port, secret string) error {
+	held := g.held.Load()
+	if held == nil || port == metrics.PortAdmin || g.isIssuedByProvider(secret) {
+		return nil
+	}
+
+	select {
+	case <-*held:
+		return nil
+	case <-time.After(holdTimeout):
+	case <-ctx.Done():
+	}
+	return errHeld
+}
+
+// denyWrong returns the error for a secret that this node does not accept. While the node is
+// outvoted, the majority may accept that secret, so the error must not be final.
+func (g *Authorizer) denyWrong(port string, from net.Addr) error {
+	g.Deny(port, from, "", metrics.DeniedWrong)
+	if g.users.IsOutvoted() {
+		return errOutvoted
+	}
+	return ErrWrongPassword
+}
