@@ -262,6 +262,24 @@ func TestReturningMemberWaitsForAQuorum(t *testing.T) {
 	})
 }
 
+func TestAdminRequestWaitsForTheFirstVotes(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t)
+		c.Kill(2)
+		c.write(0, "ops")
+		c.write(1, "ops")
+		settle()
+
+		c.isolate(2)
+		c.RestartWith(2, service(), c.withUsers)
+		time.AfterFunc(300*time.Millisecond, func() { nettest.Network(t).Drop(nil) })
+		if got := c.get(c.Members[2].Admin, "/debug/pprof/cmdline", "app"); got != retryable {
+			t.Errorf("the revoked token gets status %d", got)
+		}
+	})
+}
+
 func TestPartitionReinstatesNothing(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -37,7 +37,7 @@ func (g *Authorizer) AreUsersInconsistent() bool {
 }
 
 // Hold delays the logins of clients until Release, because the users file of a starting node may be
-// outdated. It affects neither the admin port nor the tokens of the identity provider.
+// outdated. It rejects neither operators nor the tokens of the identity provider.
 func (g *Authorizer) Hold() { g.held.Store(new(make(chan struct{}))) }
 
 // Release ends the hold, if any.
@@ -50,20 +50,28 @@ func (g *Authorizer) Release() {
 // IsHeld reports whether logins are delayed.
 func (g *Authorizer) IsHeld() bool { return g != nil && g.held.Load() != nil }
 
-// awaitRelease waits briefly if a hold applies to a login, and fails if the hold does not end.
-func (g *Authorizer) awaitRelease(ctx context.Context, port, secret string) error {
-	held := g.held.Load()
-	if held == nil || port == metrics.PortAdmin || g.isIssuedByProvider(secret) {
+// checkHold waits briefly if a hold applies to a login, and fails if the hold does not end.
+func (g *Authorizer) checkHold(ctx context.Context, port, secret string) error {
+	if !g.IsHeld() || port == metrics.PortAdmin || g.isIssuedByProvider(secret) {
 		return nil
 	}
 
-	select {
-	case <-*held:
-		return nil
-	case <-time.After(holdTimeout):
-	case <-ctx.Done():
+	g.awaitRelease(ctx)
+	if g.IsHeld() {
+		return errHeld
 	}
-	return errHeld
+	return nil
+}
+
+// awaitRelease waits for the end of the hold, if any, for at most holdTimeout.
+func (g *Authorizer) awaitRelease(ctx context.Context) {
+	if held := g.held.Load(); held != nil {
+		select {
+		case <-*held:
+		case <-time.After(holdTimeout):
+		case <-ctx.Done():
+		}
+	}
 }
 
 // denyWrong returns the error for a secret that this node does not accept. While the node is
