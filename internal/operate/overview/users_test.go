@@ -68,7 +68,7 @@ func TestOutvotedUsersFileIsReported(t *testing.T) {
 	responses := three()
 	responses[1].Status.UsersRevoked = true
 
-	if r := overview.Rows(responses, 1)[1]; r.Healthy || !strings.Contains(r.Error, "outvoted") {
+	if r := overview.Rows(responses, 1)[1]; r.Healthy || !strings.Contains(r.Error, "the majority") {
 		t.Errorf("healthy: %v, error %q; want the outvoted file", r.Healthy, r.Error)
 	}
 }

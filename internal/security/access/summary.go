@@ -24,12 +24,11 @@ const (
 	customRole  = "c"
 )
 
-const (
-	// slotsMax bounds a summary to 184 kB of JSON. Without custom roles, no file exceeds it.
-	slotsMax = 10 * usersMax
-	// partialSlot is present, and empty, if a summary omits the custom roles.
-	partialSlot = "partial"
-)
+// slotsMax bounds a summary to 184 kB of JSON. Without custom roles, no file exceeds it.
+const slotsMax = 10 * usersMax
+
+// partialSlot is present, and empty, if a summary omits the custom roles.
+const partialSlot = "partial"
 
 // The kinds of secrets. A token has two slots, one for its text in the file and one for its value,
 // so that it can move into a variable. A password has none for its value, which could be guessed.

@@ -72,12 +72,9 @@ func accessRows() []row {
 				}
 			},
 			manualFix: func(d *drill) { d.must(os.Rename(d.file("users.away"), d.file("users.toml"))) }},
-		{situation: overview.UsersOutvoted, secure: true, advice: "Member 3 has other users than the majority",
-			cause:     func(d *drill) { giveOwnUsers(d, users+otherUser) },
-			manualFix: copyUsers},
 		{situation: overview.LoginNeeded, variant: "on a member whose users file is outvoted", secure: true,
 			advice:    "Member 3 is running but rejects the token",
-			cause:     func(d *drill) { giveOwnUsers(d, otherUser) },
+			cause:     giveOtherUsers,
 			manualFix: copyUsers},
 		{situation: overview.LoginNeeded, variant: "and the token is rejected", secure: true, advice: "Locked out",
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
@@ -89,11 +86,9 @@ func accessRows() []row {
 	}
 }
 
-const otherUser = "[[user]]\nname = \"bob\"\nrole = \"read\"\npassword = \"env:CONNECT_TOKEN\"\n"
-
-// giveOwnUsers restarts member 3 with a users file of its own.
-func giveOwnUsers(d *drill, text string) {
-	d.must(os.WriteFile(d.file("own.toml"), []byte(text), 0o600))
+// giveOtherUsers restarts member 3 with a users file that lacks the operator.
+func giveOtherUsers(d *drill) {
+	d.must(os.WriteFile(d.file("own.toml"), []byte(strings.Replace(users, "ann", "bob", 1)), 0o600))
 	d.Kill(d.Nodes[2])
 	d.edit(d.Nodes[2], "users.toml", "own.toml")
 	d.StartAll()

@@ -51,28 +51,16 @@ type namedKey struct{}
 
 // identify records the status from an address, and returns an error if it comes from another cluster.
 func (c *Cluster) identify(ctx context.Context, address string, s *admin.Status) error {
-	err := overview.Check(s, 0, "")
-	if err == nil {
-		err = c.checkCluster(ctx, address, s)
+	isNamed, _ := ctx.Value(namedKey{}).(bool)
+	err := overview.Check(s, 0, c.ID)
+	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
+	if err == nil && isLearned && s.UUID != "" && !c.AnyUUID {
+		err = c.checkUUID(address, s)
 	}
 
 	c.identities.Store(address, identity{member: s.Self.ID, uuid: s.UUID, generation: s.Generation, notReady: s.NotReady,
 		isForeign: err != nil, isCurrent: err == nil})
 	return err
-}
-
-// checkCluster returns an error if the cluster ID, UUID and generation in s are not this cluster's.
-func (c *Cluster) checkCluster(ctx context.Context, address string, s *admin.Status) error {
-	if c.ID != "" && s.Cluster != c.ID {
-		return overview.OtherClusterError(s.Cluster, c.ID)
-	}
-
-	isNamed, _ := ctx.Value(namedKey{}).(bool)
-	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
-	if isLearned && s.UUID != "" && !c.AnyUUID {
-		return c.checkUUID(address, s)
-	}
-	return nil
 }
 
 // checkUUID compares the status from a learned address with those from the configured ones. It succeeds if none of them has a UUID.

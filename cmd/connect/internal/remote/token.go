@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"os"
 	"slices"
@@ -44,18 +45,16 @@ func (c *Cluster) send(request *http.Request, address string) (*http.Response, e
 	}
 
 	anonymous := request.Clone(request.Context())
-	anonymous.Header.Set(admin.IdentifyHeader, "true")
+	anonymous.Header.Set(admin.IdentityHeader, "true")
 	response, err := c.Transport.HTTP.Do(anonymous)
 	if err != nil || !slices.Contains(response.Header.Values("WWW-Authenticate"), admin.BearerChallenge) {
 		return response, err
 	}
 	_ = response.Body.Close()
 
-	s := &admin.Status{Cluster: response.Header.Get(admin.ClusterHeader),
-		UUID: response.Header.Get(admin.UUIDHeader), Generation: response.Header.Get(admin.GenerationHeader)}
-	if s.Cluster != "" { // a node of release 0.14 names its cluster only after a login
-		if err := c.checkCluster(request.Context(), address, s); err != nil {
-			c.identities.Store(address, identity{isForeign: true})
+	// A node of release 0.14 lacks the header, and names its cluster only after a login.
+	if s := new(admin.Status); json.Unmarshal([]byte(response.Header.Get(admin.IdentityHeader)), s) == nil {
+		if err := c.identify(request.Context(), address, s); err != nil {
 			return nil, err
 		}
 	}

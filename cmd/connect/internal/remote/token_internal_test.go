@@ -29,7 +29,7 @@ func TestTokenFileIsReread(t *testing.T) {
 	}
 }
 
-// demandLogin is an admin port with users. It omits the headers of an empty cluster, like release 0.14.
+// demandLogin is an admin port with users. It omits the identity if cluster is empty, like release 0.14.
 func demandLogin(cluster, uuid string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "" {
@@ -40,8 +40,10 @@ func demandLogin(cluster, uuid string) http.HandlerFunc {
 		}
 
 		if cluster != "" {
-			w.Header().Set(admin.ClusterHeader, cluster)
-			w.Header().Set(admin.UUIDHeader, uuid)
+			status := admin.Status{Cluster: cluster, UUID: uuid, Release: "0.15"}
+			status.Self.ID = 2
+			text, _ := json.Marshal(status)
+			w.Header().Set(admin.IdentityHeader, string(text))
 		}
 		w.Header().Set("WWW-Authenticate", admin.BearerChallenge)
 		w.WriteHeader(http.StatusUnauthorized)

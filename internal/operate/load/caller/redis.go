@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -107,9 +108,7 @@ func (c *redisConn) logIn() error {
 	r := c.redis
 	if r.TLS == nil {
 		err := c.do([]byte("hello"))
-		failure, isReply := errors.AsType[*load.Failure](err)
-		wantsLogin := isReply && failure.Kind == "NOAUTH"
-		if err != nil && !wantsLogin {
+		if err != nil && !strings.HasPrefix(err.Error(), "NOAUTH") {
 			return err
 		}
 	}

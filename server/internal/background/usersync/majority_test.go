@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/memnet"
@@ -367,12 +369,14 @@ func TestAdminPortIdentifiesItsClusterBeforeALogin(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t)
-		response := c.send(c.Members[0].Admin, "/v1/status", http.Header{admin.IdentifyHeader: {"true"}})
+		response := c.send(c.Members[0].Admin, "/v1/status", http.Header{admin.IdentityHeader: {"true"}})
 		defer response.Body.Close()
 
-		h, uuid := response.Header, c.Servers[0].Node().Cluster().UUID
-		if response.StatusCode != wrong || h.Get(admin.ClusterHeader) != "test" || h.Get(admin.UUIDHeader) != uuid {
-			t.Errorf("got status %d and %v, want 401, the cluster ID and %s", response.StatusCode, h, uuid)
+		var got admin.Status
+		c.must(json.Unmarshal([]byte(response.Header.Get(admin.IdentityHeader)), &got))
+		c.must(overview.Check(&got, 1, "test"))
+		if uuid := c.Servers[0].Node().Cluster().UUID; response.StatusCode != wrong || got.UUID != uuid {
+			t.Errorf("got status %d and UUID %q, want 401 and %q", response.StatusCode, got.UUID, uuid)
 		}
 	})
 }

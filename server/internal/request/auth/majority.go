@@ -9,13 +9,6 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-const (
-	errHeld = accessError("OVERLOADED this node has not reached a quorum since it started; " +
-		"not applied, try another node")
-	errOutvoted = accessError("OVERLOADED cannot check the login, because this node's users file " +
-		"differs from the majority's; not applied, try another node")
-)
-
 // holdTimeout is how long a login waits for the end of a hold.
 const holdTimeout = time.Second
 
