@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,8 +45,13 @@ func (c *Cluster) identityAt(address string) identity {
 // IsForeign reports whether the last status from an admin address came from another cluster.
 func (c *Cluster) IsForeign(address string) bool { return c.identityAt(address).isForeign }
 
+// namedKey is a context key. Its value is true if the user has named a request's address, which may
+// then have any cluster UUID.
+type namedKey struct{}
+
 // identify records the status from an address, and returns an error if it comes from another cluster.
-func (c *Cluster) identify(address string, s *admin.Status, isNamed bool) error {
+func (c *Cluster) identify(ctx context.Context, address string, s *admin.Status) error {
+	isNamed, _ := ctx.Value(namedKey{}).(bool)
 	err := overview.Check(s, 0, c.ID)
 	isLearned := !isNamed && !slices.Contains(c.configuredAddresses(), address)
 	if err == nil && isLearned && s.UUID != "" && !c.AnyUUID {
