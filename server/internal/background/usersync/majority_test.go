@@ -99,15 +99,21 @@ func (c *cluster) expectRead(when, token string, want int, apis ...string) {
 	}
 }
 
-// expectAlert checks the metric of the alert ConnectUsersInconsistent on some nodes.
-func (c *cluster) expectAlert(when string, want int, nodes ...int) {
+// The metrics of the alerts for the users file.
+const (
+	invalid      = "connect_users_invalid"
+	inconsistent = "connect_users_inconsistent"
+)
+
+// expectAlert checks the metric of an alert on some nodes.
+func (c *cluster) expectAlert(metric, when string, want int, nodes ...int) {
 	c.t.Helper()
 	for _, i := range nodes {
 		response := c.send(c.Members[i].Admin, "/metrics", http.Header{"Authorization": {"Bearer ops"}})
 		text, _ := io.ReadAll(response.Body)
 		c.must(response.Body.Close())
-		if !strings.Contains(string(text), fmt.Sprintf("\nconnect_users_inconsistent %d\n", want)) {
-			c.t.Errorf("%s: connect_users_inconsistent of member %d is not %d", when, i+1, want)
+		if !strings.Contains(string(text), fmt.Sprintf("\n%s %d\n", metric, want)) {
+			c.t.Errorf("%s: %s of member %d is not %d", when, metric, i+1, want)
 		}
 	}
 }
@@ -126,14 +132,14 @@ func TestMajorityDecides(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t)
-		c.expectAlert("with equal files", 0, 0, 1, 2)
+		c.expectAlert(inconsistent, "with equal files", 0, 0, 1, 2)
 
 		c.write(0, "ops", "new")
 		settle()
 		c.expect("with one new file", "app", accepted, 1, 2)
 		c.expect("with one new file", "app", retryable, 0)
 		c.expect("with one new file", "new", retryable, 0)
-		c.expectAlert("with one new file", 1, 0, 1, 2)
+		c.expectAlert(inconsistent, "with one new file", 1, 0, 1, 2)
 
 		c.write(1, "ops", "new")
 		settle()
@@ -150,7 +156,7 @@ func TestMajorityDecides(t *testing.T) {
 		c.write(2, "ops", "new")
 		settle()
 		c.expect("with three new files", "app", wrong, 1, 2)
-		c.expectAlert("with three new files", 0, 1, 2)
+		c.expectAlert(inconsistent, "with three new files", 0, 1, 2)
 	})
 }
 
@@ -176,6 +182,7 @@ func TestWrongFileStaysOnItsMember(t *testing.T) {
 			}
 		}
 
+		metrics := map[string]string{"old": inconsistent, "early": inconsistent, "truncated": invalid, "missing": invalid}
 		for name, spoil := range map[string]func(){
 			"old":       func() { c.write(0, "ops", "leaver") },
 			"truncated": func() { c.must(os.Truncate(c.path(0), 30)) },
@@ -185,12 +192,12 @@ func TestWrongFileStaysOnItsMember(t *testing.T) {
 			spoil()
 			settle()
 			expectServed("with a file that is " + name)
-			c.expectAlert("with a file that is "+name, 1, 0)
+			c.expectAlert(metrics[name], "with a file that is "+name, 1, 0)
 
 			c.Kill(0)
 			settle()
 			expectServed("after the death of the member whose file is " + name)
-			c.expectAlert("after the death of the member whose file is "+name, 0, 1, 2)
+			c.expectAlert(inconsistent, "after the death of the member whose file is "+name, 0, 1, 2)
 
 			c.write(0, "ops", "app")
 			c.restart(0, configure)
@@ -212,7 +219,7 @@ func TestUnusableFileKeepsTheUsers(t *testing.T) {
 			c.must(os.WriteFile(c.path(i), []byte("[[user]\n"), 0o600))
 		}
 		settle()
-		c.expectAlert("at once", 1, 0, 1, 2)
+		c.expectAlert(invalid, "at once", 1, 0, 1, 2)
 
 		time.Sleep(6 * time.Minute)
 		c.expectRead("later", "app", accepted, apis...)

@@ -24,9 +24,9 @@ func (g *Authorizer) IsOutvoted() bool { return g != nil && g.users.IsOutvoted()
 // SetHasDifferentPeer records whether another running member has a different users file.
 func (g *Authorizer) SetHasDifferentPeer(has bool) { g.hasDifferentPeer.Store(has) }
 
-// AreUsersInconsistent reports whether the users file is invalid, or differs from those of peers.
-func (g *Authorizer) AreUsersInconsistent() bool {
-	return g != nil && (g.users.IsStale() || g.users.IsOutvoted() || g.hasDifferentPeer.Load())
+// UsersProblems reports whether the users file is invalid, and whether it differs from a peer's.
+func (g *Authorizer) UsersProblems() (isInvalid, differs bool) {
+	return g.HasStaleUsers(), g != nil && (g.users.IsOutvoted() || g.hasDifferentPeer.Load())
 }
 
 // Hold delays the logins of clients until Release, because the users file of a starting node may be
