@@ -271,6 +271,24 @@ func TestReturningMemberWaitsForAQuorum(t *testing.T) {
 	})
 }
 
+// Member 3 learns the vote of member 2 only from member 1, which forgets it in a restart.
+func TestRelayedVoteOutlastsItsSender(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t)
+		c.Kill(2)
+		c.write(0, "ops")
+		c.write(1, "ops")
+		settle()
+
+		c.Kill(1)
+		c.restart(2, c.withUsers)
+		c.expect("after its return", "app", retryable, 2)
+		c.restart(0, c.withUsers)
+		c.expect("after a restart of member 1", "app", retryable, 2)
+	})
+}
+
 func TestAdminRequestWaitsForTheFirstVotes(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

@@ -60,6 +60,18 @@ func (in *inputs) votes(self uint64, heard map[uint64]notice, own access.Summary
 	return votes
 }
 
+// relayedVoters returns the voters for which a peer's new notice counts. A peer forgets the votes of
+// dead members when it restarts, so those that only it has reported remain until its file changes.
+func (in *inputs) relayedVoters(before, now notice) []uint64 {
+	for _, id := range before.Same {
+		isOnlyRelayed := in.notices[id] == nil && !slices.Contains(now.Same, id)
+		if isOnlyRelayed && before.Users == now.Users {
+			now.Same = append(now.Same, id)
+		}
+	}
+	return now.Same
+}
+
 // sameVoters returns notice.Same.
 func (in *inputs) sameVoters(heard map[uint64]notice) []uint64 {
 	return slices.DeleteFunc(slices.Clone(in.voters), func(id uint64) bool {
