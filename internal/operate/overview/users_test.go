@@ -66,6 +66,7 @@ func TestWarningNamesAMemberWithoutAuthentication(t *testing.T) {
 
 func TestOutvotedUsersFileIsReported(t *testing.T) {
 	responses := three()
+	responses[0].Status.UsersFingerprint, responses[1].Status.UsersFingerprint = "a", "b"
 	responses[1].Status.UsersRevoked = true
 
 	if r := overview.Rows(responses, 1)[1]; r.Healthy || !strings.Contains(r.Error, "the majority") {
