@@ -36,10 +36,10 @@ func TestRelease09DataOpensWithoutWarnings(t *testing.T) {
 func TestHoldKeepsTheLevelOfExistingData(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		c := servertest.Start(t, server.New(newPoll), 1, func(c *config.Config) { c.Upgrade.Hold = true })
+		c := servertest.Start(t, server.New(newPoll), 1)
 		c.Kill(0)
 		c.Dirs[0] = releasedDirectory(t, "release-0.9/minimal.zip")
-		c.Restart(0)
+		c.RestartWith(0, server.New(newPoll), func(c *config.Config) { c.Upgrade.Hold = true })
 		wantVotes(t, c.Servers[0], 6)
 
 		status := string(callAdmin(t, c, http.MethodGet, "/v1/status", nil))
