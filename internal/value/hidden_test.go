@@ -27,6 +27,7 @@ type plainSecret struct {
 }
 
 type secretFreeList struct {
+	//lint:ignore SA5008 this tag names the field "-" instead of hiding it
 	Name string `json:"-,"`
 	Next *secretFreeList
 }
