@@ -27,7 +27,7 @@ type outbox struct {
 	// onRemove is the method value of removed, which would otherwise be allocated for each command.
 	onRemove func(id int64, isAbandoned bool)
 	// abandoning maps the ID of each item that this node is abandoning to an *atomic.Bool, which is set if the item gets that result.
-	// The command's response cannot report this, because it must be the same on replicas that run an older release.
+	// The command's response cannot report this, because it must be the same in every release, for the comparison of replicas.
 	abandoning sync.Map
 	// abandonedInGroup is this outbox's part of effect.abandonedItems.
 	abandonedInGroup atomic.Uint64
