@@ -90,6 +90,58 @@ func TestEmptySnapshotOfAStateWithDataFails(t *testing.T) {
 	}
 }
 
+// slotQueue keeps a used slot, and writes only a job that has not been taken.
+type slotQueue struct {
+	slots     []string
+	isPending bool
+}
+
+func (q *slotQueue) Apply(_ statemachine.Meta, job string) (bool, error) {
+	if q.isPending = job != ""; q.isPending {
+		q.slots = []string{job}
+	}
+	return true, nil
+}
+
+func (q *slotQueue) Snapshot(w io.Writer) (err error) {
+	if q.isPending {
+		_, err = io.WriteString(w, q.slots[0])
+	}
+	return err
+}
+
+func (q *slotQueue) Restore(r io.Reader) error {
+	job, err := io.ReadAll(r)
+	*q = slotQueue{}
+	_, _ = q.Apply(statemachine.Meta{}, string(job)) // it cannot fail
+	return err
+}
+
+func TestSnapshotThatHasWrittenDataMayBeEmpty(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := servertest.Start(t, server.New(func() *slotQueue { return new(slotQueue) }), 1)
+		snapshotAfter := func(jobs ...string) {
+			t.Helper()
+			awaitReady(t, c.Servers[0])
+			for _, job := range jobs {
+				if _, err := client.For[string, bool](c.Servers[0]).Apply(t.Context(), job); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := snapshotJournal(t, c.Servers[0]); err != nil {
+				t.Fatalf("after %q: %v", jobs, err)
+			}
+		}
+
+		snapshotAfter("resize")
+		snapshotAfter("")
+		c.Kill(0)
+		c.Restart(0)
+		snapshotAfter("crop", "")
+	})
+}
+
 // unsavedCounter has no collection, so its empty snapshots may be correct.
 type unsavedCounter struct{ count int }
 

@@ -20,6 +20,8 @@ const (
 	// MatchingIndexes has a file for each group whose indexes match their key functions. The file is
 	// named by the group, and holds the ID of the binary with those functions as 16 hexadecimal digits.
 	MatchingIndexes = Snap + "/indexes"
+	// WorkingSnapshots is a file with the ID of a binary whose own Snapshot method has written data.
+	WorkingSnapshots = Snap + "/working-snapshots"
 	// Segment is the suffix of the WAL's segments, and Superblock is the prefix of the two copies of its superblock.
 	Segment    = ".wal"
 	Superblock = "superblock."
