@@ -1,84 +1,83 @@
 package value
 
+import (
+	"math/bits"
+	"unsafe"
+)
+
 // bitmap is a sparse set of shifted addresses. It does not keep their targets alive.
 type bitmap struct {
 	chunks map[uintptr]*chunk
-	// last is chunks[lastKey], or nil. Consecutive targets were often allocated together.
+	// last is chunks[lastKey]. Consecutive targets were often allocated together.
 	last    *chunk
 	lastKey uintptr
+	// bytes is the memory of the chunks.
+	bytes int64
 }
 
 func newBitmap() *bitmap { return &bitmap{chunks: map[uintptr]*chunk{}} }
 
 const chunkBits = 4096
 
-type chunk [chunkBits / 64]uint64
+type chunk struct {
+	words [chunkBits / 64]uint64
+	// slots has an element for each set bit. It is nil until bitmap.slot needs it.
+	slots []int32
+}
 
-// word returns the word that holds the bit n.
-func (b *bitmap) word(n uintptr) *uint64 {
-	if key := n / chunkBits; b.last == nil || key != b.lastKey {
+// find returns the chunk of the bit n, or nil.
+func (b *bitmap) find(n uintptr) *chunk {
+	if key := n / chunkBits; key != b.lastKey {
 		b.last, b.lastKey = b.chunks[key], key
 	}
-	if b.last == nil {
-		b.last = new(chunk)
-		b.chunks[b.lastKey] = b.last
-	}
-	return &b.last[n%chunkBits/64]
+	return b.last
 }
 
 // add sets a bit, and reports whether it was set before.
 func (b *bitmap) add(n uintptr) (wasSet bool) {
-	word, bit := b.word(n), uint64(1)<<(n%64)
+	if b.find(n) == nil {
+		b.last = new(chunk)
+		b.chunks[b.lastKey] = b.last
+		b.bytes += int64(unsafe.Sizeof(chunk{}))
+	}
+
+	word, bit := &b.last.words[n%chunkBits/64], uint64(1)<<(n%64)
 	wasSet = *word&bit != 0
 	*word |= bit
 	return wasSet
 }
 
-// addRange sets the bits from first to last, inclusive.
-func (b *bitmap) addRange(first, last uintptr) {
+// hasAny reports whether a bit from first to last is set, inclusive.
+func (b *bitmap) hasAny(first, last uintptr) bool {
 	for n := first; n <= last; n = (n | 63) + 1 {
-		count := min(last, n|63) - n + 1
-		*b.word(n) |= (1<<count - 1) << (n % 64)
-	}
-}
-
-// addRangeNear is like addRange, but skips the chunks in which other has no bits.
-func (b *bitmap) addRangeNear(first, last uintptr, other *bitmap) {
-	for key := first / chunkBits; key <= last/chunkBits; key++ {
-		if other.chunks[key] != nil {
-			b.addRange(max(first, key*chunkBits), min(last, (key+1)*chunkBits-1))
-		}
-	}
-}
-
-func (b *bitmap) intersects(other *bitmap) bool {
-	for key, c := range b.chunks {
-		for i := 0; other.chunks[key] != nil && i < len(c); i++ {
-			if c[i]&other.chunks[key][i] != 0 {
-				return true
-			}
+		c, count := b.find(n), min(last, n|63)-n+1
+		if c == nil {
+			n |= chunkBits - 1
+		} else if c.words[n%chunkBits/64]>>(n%64)&(1<<count-1) != 0 {
+			return true
 		}
 	}
 	return false
 }
 
-// list is a sequence that grows in blocks, so that a long one is never copied. It has functions
-// instead of methods, which every package that can reach a Type would compile.
-type list[T any] struct {
-	blocks [][]T
-	count  int
-}
-
-const blockItems = 1024
-
-func addItem[T any](l *list[T], item T) {
-	if l.count%blockItems == 0 {
-		l.blocks = append(l.blocks, make([]T, 0, min(l.count, blockItems)))
+// slot returns a variable that belongs to the bit n, or nil unless that is set. No bit may be added
+// afterwards.
+func (b *bitmap) slot(n uintptr) *int32 {
+	if !b.hasAny(n, n) {
+		return nil
 	}
-	last := &l.blocks[len(l.blocks)-1]
-	*last = append(*last, item)
-	l.count++
+
+	c, word := b.find(n), n%chunkBits/64
+	if c.slots == nil {
+		c.slots = make([]int32, countOnes(c.words[:]))
+		b.bytes += int64(len(c.slots)) * int64(unsafe.Sizeof(c.slots[0]))
+	}
+	return &c.slots[countOnes(c.words[:word])+bits.OnesCount64(c.words[word]&(1<<(n%64)-1))]
 }
 
-// itemAt returns an item. The result is valid until the next call of addItem.
-func itemAt[T any](l *list[T], i int) *T { return &l.blocks[i/blockItems][i%blockItems] }
+func countOnes(words []uint64) (count int) {
+	for _, word := range words {
+		count += bits.OnesCount64(word)
+	}
+	return count
+}

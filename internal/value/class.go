@@ -6,38 +6,49 @@ import (
 	"slices"
 )
 
-// class is a set of pointer types, or of Go map types, whose values can be converted to each other.
+// class is a set of pointer, Go map or Sorted map types whose values can be converted to each other.
 // Only references of one class can be shared.
 type class struct {
 	goType reflect.Type // one of the types
 	index  int          // position in Type.classes
-	// size is a lower bound for the size of a target. Distinct targets therefore have distinct
-	// addresses even after a right shift by shift.
-	size  uintptr
-	shift int
+	// size is a lower bound for the size of a target, and step for the distance between two. Distinct
+	// targets therefore have distinct addresses even after a right shift by shift. The step is smaller
+	// only for arrays that can start at any element of a slice.
+	size, step uintptr
+	shift      int
 	// isHeld is set if a target could be part of a slice, of another target, or of the state's struct.
 	isHeld bool
 }
 
+// rootBytesMin is a lower bound for the size of the target of Sorted.Root.
+const rootBytesMin = 32
+
 // classify sets the fields that sharing.go needs, in a result of Of and in all of its parts.
 func (t *Type) classify(parts map[reflect.Type]*Type) {
 	for _, part := range parts {
-		if part.kind == kindMap {
+		switch {
+		case part.kind == kindMap:
 			part.class = t.addClass(part.goType, part.size)
-		} else if part.kind == kindPointer && part.elem.size > 0 { // empty values may have one address
+		case part.kind == kindSorted:
+			part.class = t.addClass(part.goType, rootBytesMin)
+			part.class.isHeld = true
+		case part.kind == kindPointer && part.elem.size > 0: // empty values may have one address
 			part.class = t.addClass(reflect.PointerTo(part.elem.goType), part.elem.size)
 		}
 	}
 
-	pointerTo := map[*Type]*class{}
+	c := classifier{state: t, pointerTo: map[reflect.Type]*class{}}
+	t.pointerToRoot = &Type{kind: kindPointer, elem: t, stride: t.size}
+	c.holdParts(t.pointerToRoot, t.goType)
 	for _, part := range parts {
-		pointerTo[part] = t.findClass(reflect.PointerTo(part.goType))
-	}
-	t.pointerToRoot = &Type{kind: kindPointer, elem: t}
-	t.pointerToRoot.hold(t, false, pointerTo)
-	for _, part := range parts {
-		if part.kind == kindPointer || part.kind == kindSlice || part.kind == kindBytes {
-			part.hold(part.elem, part.kind != kindPointer, pointerTo)
+		part.pointerClass = c.classOfPointer(part.goType)
+		part.hasTargets = part.contains(map[*Type]bool{}, func(p *Type) bool { return p.class != nil })
+		if part.isSlice = part.goType.Kind() == reflect.Slice; part.isSlice {
+			part.stride = part.goType.Elem().Size()
+			c.holdElements(part, part.goType.Elem())
+		} else if part.kind == kindPointer {
+			part.stride = part.elem.size
+			c.holdParts(part, part.elem.goType)
 		}
 	}
 }
@@ -55,21 +66,63 @@ func (t *Type) findClass(of reflect.Type) *class {
 func (t *Type) addClass(of reflect.Type, size uintptr) *class {
 	c := t.findClass(of)
 	if c == nil {
-		c = &class{goType: of, index: len(t.classes), size: size, shift: bits.Len(uint(size)) - 1}
+		c = &class{goType: of, index: len(t.classes), size: size}
+		c.setStep(size)
 		t.classes = append(t.classes, c)
 	}
 	return c
 }
 
-// hold adds to t.holds the classes that could point into part, and to part itself if isInterior is set.
-func (t *Type) hold(part *Type, isInterior bool, pointerTo map[*Type]*class) {
-	if c := pointerTo[part]; isInterior && c != nil && !slices.Contains(t.holds, c) {
+func (c *class) setStep(step uintptr) { c.step, c.shift = step, bits.Len(uint(step))-1 }
+
+// classifier fills Type.holds. It inspects Go types, because a pointer may also refer to a field or
+// an element of a marshaler.
+type classifier struct {
+	state     *Type
+	pointerTo map[reflect.Type]*class
+}
+
+func (c classifier) classOfPointer(to reflect.Type) *class {
+	found, isKnown := c.pointerTo[to]
+	if !isKnown {
+		found = c.state.findClass(reflect.PointerTo(to))
+		c.pointerTo[to] = found
+	}
+	return found
+}
+
+// holdParts adds the classes that could point to the fields or elements of a variable.
+func (c classifier) holdParts(holder *Type, variable reflect.Type) {
+	if variable.Kind() == reflect.Array {
+		c.holdElements(holder, variable.Elem())
+	} else if variable.Kind() == reflect.Struct {
+		for f := range variable.Fields() {
+			if f.IsExported() {
+				holder.hold(c.classOfPointer(f.Type))
+				c.holdParts(holder, f.Type)
+			}
+		}
+	}
+}
+
+// holdElements adds the classes that could point into a slice or an array. Those include pointers
+// to arrays, which a conversion creates from a slice.
+func (c classifier) holdElements(holder *Type, elem reflect.Type) {
+	holder.hold(c.classOfPointer(elem))
+	c.holdParts(holder, elem)
+
+	for _, other := range c.state.classes {
+		isArray := other.goType.Kind() == reflect.Pointer && other.goType.Elem().Kind() == reflect.Array
+		if isArray && other.goType.Elem().Elem() == elem && other != holder.class {
+			other.setStep(elem.Size())
+			holder.hold(other)
+		}
+	}
+}
+
+// hold adds a class to t.holds. c may be nil.
+func (t *Type) hold(c *class) {
+	if c != nil && !slices.Contains(t.holds, c) {
 		c.isHeld, t.holds = true, append(t.holds, c)
-	}
-	for _, f := range part.fields {
-		t.hold(f.Type, true, pointerTo)
-	}
-	if part.kind == kindArray {
-		t.hold(part.elem, true, pointerTo)
 	}
 }

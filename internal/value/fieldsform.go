@@ -23,6 +23,8 @@ const signatureBytes = 4
 type fieldsForm struct {
 	*Type
 	signature []byte
+	// since is the first encoding that has the note.
+	since Notes
 	// isPreset is set if the constructor initializes a value that is restored in place. Unmarshaling
 	// into a zero value then does not show what a restore would do.
 	isPreset bool
@@ -30,11 +32,13 @@ type fieldsForm struct {
 
 // fieldsFormOf returns nil unless t is a struct of plain data.
 func fieldsFormOf(t reflect.Type, path string) *fieldsForm {
-	if t.Kind() != reflect.Struct || t.Size() == 0 || !isPlainData(t) {
+	if t.Kind() != reflect.Struct || t.Size() == 0 || !isPlainData(t, AllNotes) {
 		return nil
 	}
 	b, form := builder{known: map[reflect.Type]*Type{}}, &Type{goType: t, size: t.Size()}
-	if b.compose(form, t, path); len(b.errs) > 0 {
+	if t.ConvertibleTo(timeType) {
+		form.kind = kindTime
+	} else if b.compose(form, t, path); len(b.errs) > 0 {
 		return nil
 	}
 
@@ -42,20 +46,32 @@ func fieldsFormOf(t reflect.Type, path string) *fieldsForm {
 	for f := range t.Fields() {
 		sum = Mix(sum, BytesSum([]byte(f.Name)))
 	}
-	return &fieldsForm{Type: form, signature: binary.BigEndian.AppendUint32(nil, uint32(sum))}
+	since := AllNotes
+	if isPlainData(t, FirstNotes) {
+		since = FirstNotes
+	}
+	return &fieldsForm{Type: form, signature: binary.BigEndian.AppendUint32(nil, uint32(sum)), since: since}
+}
+
+var timeType = reflect.TypeFor[time.Time]()
+
+// keepsFields reports whether e adds the note to the values of a marshaler that need it.
+func (t *Type) keepsFields(e *encoder) bool {
+	return t.fieldsForm != nil && e.notes >= t.fieldsForm.since
 }
 
 // isPlainData reports whether t consists of booleans, numbers, strings and times in exported fields.
-func isPlainData(t reflect.Type) bool {
+// With AllNotes, times include the types that are defined as one, such as type Day time.Time.
+func isPlainData(t reflect.Type, notes Notes) bool {
 	switch {
 	case t.Kind() == reflect.Array:
-		return isPlainData(t.Elem())
+		return isPlainData(t.Elem(), notes)
 	case t.Kind() != reflect.Struct:
 		return t.Kind() <= reflect.Float64 || t.Kind() == reflect.String
 	}
 	for f := range t.Fields() {
-		if isStored := f.Name != "_"; isStored && (!f.IsExported() || !isPlainData(f.Type)) {
-			return t == reflect.TypeFor[time.Time]()
+		if isStored := f.Name != "_"; isStored && (!f.IsExported() || !isPlainData(f.Type, notes)) {
+			return t == timeType || notes == AllNotes && t.ConvertibleTo(timeType)
 		}
 	}
 	return true
@@ -67,7 +83,7 @@ func (t *Type) noteFields(e *encoder, at unsafe.Pointer, back reflect.Value) {
 	if back.IsValid() && (t.fieldsForm.hasSameBytes(at, address(back)) || back.Equal(t.variable(at))) {
 		return
 	}
-	isWrappedTime := wrapped(t.goType) == reflect.TypeFor[time.Time]()
+	isWrappedTime := wrapped(t.goType) == timeType
 	if isWrappedTime && (*time.Time)(at).Location() == time.Local { // keeps only its offset
 		return
 	}
@@ -100,7 +116,7 @@ func (f *fieldsForm) hasSameBytes(a, b unsafe.Pointer) bool {
 			return false
 		}
 	}
-	return true
+	return f.kind == kindStruct
 }
 
 // noteFieldsInPlace is like noteFields, for a struct that is restored in place. See also [ReadBack].
@@ -114,8 +130,11 @@ func (t *Type) noteFieldsInPlace(e *encoder, at unsafe.Pointer, encoded []byte) 
 }
 
 func (f *fieldsForm) encodeNote(outer *encoder, at unsafe.Pointer) ([]byte, error) {
-	e := encoder{out: bytes.Clone(f.signature), isState: true, isExact: true, omitsZeros: true}
+	e := encoder{out: bytes.Clone(f.signature), isState: true, notes: outer.notes, omitsZeros: true}
 	e.sharing, e.field = outer.sharing, outer.field
+	if f.kind == kindTime { // UTC in place of time.Local could change what the marshaler writes
+		at = unsafe.Pointer(new(withFixedZone(*(*time.Time)(at))))
+	}
 	f.encode(&e, at)
 	return e.out, e.err
 }

@@ -27,6 +27,11 @@ func (f *field) in(v reflect.Value) reflect.Value {
 // pointer returns a typed pointer to the variable, for calling its methods.
 func (t *Type) pointer(at unsafe.Pointer) any { return reflect.NewAt(t.goType, at).Interface() }
 
+// target returns the word of a pointer, slice, Go map or Sorted map that has the address of its target.
+func (t *Type) target(at unsafe.Pointer) *unsafe.Pointer {
+	return (*unsafe.Pointer)(unsafe.Add(at, t.targetOffset))
+}
+
 // int loads a signed integer of any size.
 func (t *Type) int(at unsafe.Pointer) int64 {
 	switch t.size {
@@ -83,9 +88,9 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	case kindPointer, kindMap, kindSlice, kindBytes:
 		return *(*unsafe.Pointer)(at) == nil // the first word of each is the address of its target
 	case kindSorted:
-		return t.sorted(at).Len() == 0
+		return t.isEmpty(at, e)
 	case kindBinary, kindText:
-		if e.isExact && t.fieldsForm != nil {
+		if t.keepsFields(e) {
 			return t.fieldsForm.isZero(at, e) && !t.zeroForm().needsInit
 		}
 		if t.variable(at).IsZero() {

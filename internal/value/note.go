@@ -5,20 +5,34 @@ import (
 	"unsafe"
 )
 
-// An exact state (see [Type.SetExact]) adds a note to each value that the plain encoding would
-// change. The result is itemNote and an array of two items: the note, and the plain encoding. A
-// state that needs no notes has none. The major type of a note gives its meaning:
+// An exact state (see [Type.SetNotes]) adds a note to each value that the plain encoding would
+// change. The result is itemNote and an array of two items: the note, and the plain encoding. The
+// major type of a note gives its meaning:
 //
-//	integer         the pointer or Go map is shared; see sharing.go
+//	integer         the pointer, Go map or Sorted map is shared; see sharing.go
 //	text or array   the zone of a time; see zone.go
 //	bytes           the fields of a struct whose marshaler loses data; see fieldsform.go
+//	                or, for a pointer, the path to its target; see inner.go
 //
 // A reader that does not need a note skips it, for example because the field has another type now.
 const itemNote = majorTag | 7
 
-// SetExact selects whether Write, a Freezer and an Outline write notes. It requires exclusive access
+// Notes selects the notes of an encoding. A state with any is exact.
+type Notes uint8
+
+const (
+	// NoNotes is the plain encoding.
+	NoNotes Notes = iota
+	// FirstNotes has the notes that release 0.14 can read.
+	FirstNotes
+	// AllNotes adds inner pointers, and the fields of types that are defined as a time.Time. It also
+	// fails if a Sorted map among the state's fields shares its entries.
+	AllNotes
+)
+
+// SetNotes selects the notes that Write, a Freezer and an Outline write. It requires exclusive access
 // to the state, and does not affect open views. Decoding does not depend on it.
-func (t *Type) SetExact(isExact bool) { t.isExact = isExact }
+func (t *Type) SetNotes(notes Notes) { t.notes = notes }
 
 // startNote must be followed by a note and its value.
 func (e *encoder) startNote() { e.out = append(e.out, itemNote, majorArray|2) }
@@ -63,6 +77,10 @@ func (t *Type) decodeNoted(d *decoder, at unsafe.Pointer) {
 		first := int(d.int(t))
 		d.recording.truncate(d, recorded) // a row on disk is a copy
 		t.decodeShared(d, at, first)
+	case d.isNext(majorBytes) && t.kind == kindPointer:
+		path := bytes.Clone(d.stringBytes(t))
+		d.recording.truncate(d, recorded)
+		t.decodeInner(d, at, path)
 	case d.isNext(majorBytes):
 		fields := bytes.Clone(d.stringBytes(t))
 		t.decode(d, at)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +50,7 @@ func exactType(t testing.TB, state any) (*value.Type, reflect.Value) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	of.SetExact(true)
+	of.SetNotes(value.AllNotes)
 	of.NewReadBack(reflect.New(v.Type()).Interface())
 	return of, v
 }
@@ -67,7 +68,7 @@ func writeExact(t *testing.T, state any) []byte {
 func writePlain(t *testing.T, state any) []byte {
 	t.Helper()
 	of, v := exactType(t, state)
-	of.SetExact(false)
+	of.SetNotes(value.NoNotes)
 	var encoded bytes.Buffer
 	if err := of.Write(&encoded, v); err != nil {
 		t.Fatal(err)
@@ -132,20 +133,21 @@ func TestRelease014Notes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for name, written := range map[string][]byte{
-		"offsets": writeExact(t, newNoted(t)),
-		"labels":  bytes.Join(segments, value.AppendMapHeader(nil, 0)),
-	} {
-		golden, err := os.ReadFile("testdata/release-0.14/" + name)
-		if err != nil || !bytes.Equal(written, golden) {
-			t.Errorf("%s: wrote %x, want %x (%v)", name, written, golden, err)
-		}
-		s := readAs[noted](t, golden)
-		if name == "labels" {
-			s.Table.Set(2, s.ByID[2])
-		}
-		s.check(t)
+	offsets, err := os.ReadFile("testdata/release-0.14/offsets")
+	if err != nil {
+		t.Fatal(err)
 	}
+	readAs[noted](t, offsets).check(t)
+	readAs[noted](t, writeExact(t, newNoted(t))).check(t)
+
+	written := bytes.Join(segments, value.AppendMapHeader(nil, 0))
+	labels, err := os.ReadFile("testdata/release-0.14/labels")
+	if err != nil || !bytes.Equal(written, labels) {
+		t.Errorf("wrote %x, want %x (%v)", written, labels, err)
+	}
+	s := readAs[noted](t, labels)
+	s.Table.Set(2, s.ByID[2])
+	s.check(t)
 }
 
 func TestStatesWithoutLossesKeepTheirBytes(t *testing.T) {
@@ -216,7 +218,7 @@ func TestSharingSurvivesChangedTypes(t *testing.T) {
 	}
 }
 
-// The sizes cover the backward search, the hash table, and targets that share a word of memory.
+// The sizes cover several chunks of a bitmap, and targets that share a word of memory.
 func TestManySharedPointers(t *testing.T) {
 	type state struct{ First, Second []*uint8 }
 	for _, count := range []int{1, 20, 5000} {
@@ -258,16 +260,16 @@ func TestPointerIntoASliceOrStructFails(t *testing.T) {
 		change func(*interior)
 		field  string
 	}{
-		"before the slice":  {func(s *interior) { s.Before = &s.List[1] }, "interior.Before"},
-		"after the slice":   {func(s *interior) { s.After[0] = &s.List[0] }, "interior.After"},
-		"the only element":  {func(s *interior) { s.List = s.List[:1]; s.Before = &s.List[0] }, "interior.Before"},
-		"a byte":            {func(s *interior) { s.Flag = &s.Flags[2] }, "interior.Flag"},
-		"the state's field": {func(s *interior) { s.Number = &s.Count }, "interior.Number"},
-		"a first field":     {func(s *interior) { s.Number = &s.Before.Balance }, "interior.Number"},
-		"a row of a Map":    {func(s *interior) { s.After[0] = &s.Boxes.At(0)[1] }, "interior.After"},
-		"from a row":        {func(s *interior) { s.Boxes.At(0)[0].Parent = &s.List[0] }, ".Parent"},
-		"a cycle":           {func(s *interior) { s.Before.Parent = s.Before }, ".Parent is part of a cycle"},
+		"before the slice": {func(s *interior) { s.Before = &s.List[1] }, "interior.Before"},
+		"after the slice":  {func(s *interior) { s.After[0] = &s.List[0] }, "interior.After"},
+		"the only element": {func(s *interior) { s.List = s.List[:1]; s.Before = &s.List[0] }, "interior.Before"},
+		"a byte":           {func(s *interior) { s.Flag = &s.Flags[2] }, "interior.Flag"},
+		"a first field":    {func(s *interior) { s.Number = &s.Before.Balance }, "interior.Number"},
+		"a row of a Map":   {func(s *interior) { s.After[0] = &s.Boxes.At(0)[1] }, "interior.After"},
+		"from a row":       {func(s *interior) { s.Boxes.At(0)[0].Parent = &s.List[0] }, ".Parent"},
+		"a cycle":          {func(s *interior) { s.Before.Parent = s.Before }, ".Parent is part of a cycle"},
 
+		"the state's field": {func(s *interior) { s.Number = &s.Count }, ""},
 		"separate values":   {func(s *interior) { s.Flag, s.Number, s.After[0] = new(bool), new(int), s.Before }, ""},
 		"next to the slice": {func(s *interior) { s.Flag, s.Flags = &s.Flags[0], s.Flags[1:] }, ""},
 		"past its length":   {func(s *interior) { s.Before, s.List = &s.List[1], s.List[:1] }, ""},
@@ -450,17 +452,39 @@ func (w *peakWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestSharingMemoryIsCounted(t *testing.T) {
+func TestSharingNeedsLittleMemory(t *testing.T) {
 	const count = 100_000
 	state := make([]*wallet, count)
 	for i := range state {
 		state[i] = &wallet{Balance: i}
 	}
-	of, v := exactType(t, &state)
 
-	var w peakWriter
-	if err := of.Write(&w, v); err != nil || w.peak < 4*count || w.peak > 17*count || memory.SnapshotBuffers.Load() != 0 {
-		t.Errorf("counted up to %d bytes, and %d at the end (%v)", w.peak, memory.SnapshotBuffers.Load(), err)
+	for _, bytesEach := range []int64{2, 8} { // the second pass shares every wallet
+		of, v := exactType(t, &state)
+		var w peakWriter
+		err := of.Write(&w, v)
+		if left := memory.SnapshotBuffers.Load(); err != nil || w.peak == 0 || w.peak > bytesEach*count || left != 0 {
+			t.Errorf("counted up to %d bytes, and %d at the end (%v)", w.peak, left, err)
+		}
+		state = append(state, state...)
+	}
+}
+
+// The decoder must not record every pointer, as it does for the offsets of release 0.14.
+func TestUnsharedPointersAreNotTracked(t *testing.T) {
+	const count = 200_000
+	state := new([count]*int64)
+	for i := range state {
+		state[i] = new(int64)
+	}
+	encoded := writeExact(t, &[]*[count]*int64{state})
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	readAs[[]*[count]*int64](t, encoded)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20*count {
+		t.Errorf("allocated %d bytes for a state of %d", allocated, 16*count)
 	}
 }
 

@@ -1,46 +1,56 @@
 package value
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/connectraft/connect/internal/system/memory"
 )
 
-// An exact state preserves which pointers and Go maps are shared. Every occurrence is encoded in
-// full, so a reader that skips notes gets copies. Each occurrence after the first has a note with the
-// offset of the first in the encoded state, and links.go resolves those.
-//
-// The offsets are unknown while the Maps are on disk. Every occurrence of a shared reference, including
-// the first, then has the same negative label instead; see Outline.Segments.
+// An exact state preserves which pointers, Go maps and nested Sorted maps are shared. A first pass
+// finds the targets that occur more than once (scan.go). The encoding then gives each occurrence of
+// such a target a note with the same label, which is a negative number, and links.go resolves those.
+// Every occurrence is encoded in full, so a reader that skips notes gets copies.
 //
 // Slices are always copied, because whether two still share an array depends on their capacities. A
-// pointer into a slice or a struct would become a copy too, so it fails the encoding.
+// pointer into a slice or into another struct would become a copy too, so it fails the encoding. For
+// a pointer into its own struct, see inner.go.
 
-// sharing finds the shared references of one encoding.
+// sharing finds the shared references of one encoding. It needs a few bits for each target, and a
+// label for each shared one.
 //
 // It stores addresses as integers. All targets existed together when the encoding started, or when
 // the state was frozen, so their addresses are distinct even if some have been freed since.
 type sharing struct {
-	// isDeferred is set while a part of a frozen state is encoded in advance. The references are then
-	// only added to marks, and encoder.appendEncoded visits them in the order of the output.
-	isDeferred bool
-	marks      []mark
+	pass pass
+	// marks is used only by passDeferred.
+	marks []mark
 
 	root    mark      // the state's own variable
 	classes []tracker // by class.index
-	// labels, if set, receives the label of each shared target. Once usesLabels is set, the notes have
-	// those labels.
-	labels     map[uintptr]int
-	usesLabels bool
+	// maps holds the Sorted maps among the state's fields, if other variables must not share them.
+	maps []mark
+
+	references int   // counts the references that have a class, in the current pass
+	labels     int32 // counts the labels
 	counted    int64 // the contribution to memory.SnapshotBuffers
-	prefetched byte  // see visitVariable
 }
 
-// mark is an occurrence of a pointer, slice or Go map.
+// pass selects what a sharing does with a reference.
+type pass uint8
+
+const (
+	// passScan records the target.
+	passScan pass = iota
+	// passEncode labels a shared target, and checks that no pointer refers to a part of it.
+	passEncode
+	// passDeferred is for a part of a frozen state that is encoded in advance. It only adds to
+	// marks, which encoder.appendEncoded visits in the other passes.
+	passDeferred
+)
+
+// mark is an occurrence of a pointer, slice, Go map or Sorted map.
 type mark struct {
 	of     *Type
 	field  *field // see encoder.field
@@ -57,58 +67,47 @@ type encoded struct {
 	base  int
 }
 
-// tracker holds the targets of one class. A state without sharing needs no lookup except in seen.
+// tracker holds the targets of one class.
 type tracker struct {
 	*class
-	seen *bitmap
-	// The first occurrence of each target is in recent, in offsets, or in both. scanned counts the
-	// comparisons of all searches in recent.
-	recent  list[occurrence]
-	offsets map[uintptr]int
-	scanned int
-
-	// interior has the addresses at which a target would be part of a slice or a struct. pointers has
-	// the targets of each checked field. Both are empty unless isHeld is set.
-	interior *bitmap
-	pointers map[*field]*bitmap
-	// long has the ranges that would need more memory in interior. check adds their relevant parts to it.
-	long list[extent]
+	seen, shared *bitmap
+	// byField has the targets of each checked field. It is empty unless isHeld is set.
+	byField []fieldTargets
 }
 
-type occurrence struct {
-	target uintptr
-	offset int
+type fieldTargets struct {
+	field   *field
+	targets *bitmap
 }
 
-const (
-	// scanFactor limits the comparisons for each element of tracker.recent. Beyond it, a hash table is
-	// worth its memory.
-	scanFactor = 8
-	// offsetBytes estimates the memory of an entry of tracker.offsets.
-	offsetBytes = 40
-	// rangeBytes is the size of an element of tracker.long.
-	rangeBytes = 16
-)
+// unlabeledMax is the number of references after which a state gets a label, even if it shares
+// nothing. The label shows the decoder that the state has no offsets; see links.targets.
+const unlabeledMax = 4096
 
-// newSharing returns the sharing for the state at root, or nil unless the type is exact.
-func (t *Type) newSharing(root unsafe.Pointer) *sharing {
-	if !t.isExact {
+// newSharing returns the sharing for a state, or nil unless its type is exact.
+func (o *Outline) newSharing() *sharing {
+	if o.state.notes == NoNotes {
 		return nil
 	}
-	s := &sharing{root: mark{of: t.pointerToRoot, target: uintptr(root), length: 1}}
-	for _, c := range t.classes {
-		s.classes = append(s.classes, tracker{class: c, seen: newBitmap(), offsets: map[uintptr]int{},
-			interior: newBitmap(), pointers: map[*field]*bitmap{}})
+
+	s := &sharing{root: mark{of: o.state.pointerToRoot, target: uintptr(o.root), length: 1}}
+	for _, c := range o.state.classes {
+		s.classes = append(s.classes, tracker{class: c, seen: newBitmap(), shared: newBitmap()})
+	}
+	for _, f := range o.Maps {
+		if o.state.notes == AllNotes && !f.field.isUnchecked() {
+			s.maps = append(s.maps, f.of.markOf(f.at, f.field))
+		}
 	}
 	return s
 }
 
 // deferredSharing returns the sharing for a piece that is encoded in advance.
-func deferredSharing(isExact bool) *sharing {
-	if !isExact {
+func deferredSharing(notes Notes) *sharing {
+	if notes == NoNotes {
 		return nil
 	}
-	return &sharing{isDeferred: true}
+	return &sharing{pass: passDeferred}
 }
 
 // marks returns the references that a deferred encoding has passed.
@@ -119,40 +118,43 @@ func (e *encoder) marks() []mark {
 	return e.sharing.marks
 }
 
-// markOf describes a pointer, slice or Go map. The first word of each is the address of its target.
+// markOf describes a pointer, slice, Go map or Sorted map.
 func (t *Type) markOf(at unsafe.Pointer, in *field) mark {
-	m := mark{of: t, field: in, target: uintptr(*(*unsafe.Pointer)(at)), length: 1}
-	if t.kind == kindSlice || t.kind == kindBytes {
+	m := mark{of: t, field: in, target: uintptr(*t.target(at)), length: 1}
+	if t.isSlice {
 		m.length = len(*(*[]byte)(at)) // all slices have the same header
 	}
 	return m
 }
 
-// visitVariable calls visit for a variable. It first loads a byte of the target, which the encoder needs
-// next, so that the cache miss overlaps with the search.
+// visitVariable must precede the encoding of a variable whose type has a class, or holds one.
 func (e *encoder) visitVariable(t *Type, at unsafe.Pointer) {
 	m := t.markOf(at, e.field)
-	if m.target != 0 && m.length > 0 {
-		e.sharing.prefetched = **(**byte)(at)
+	switch {
+	case m.target == 0 || m.length == 0:
+	case t.kind == kindSorted && (e.owner.isFieldOfState(at) || t.isEmpty(at, e)):
+	case e.isInner(t, at):
+		e.noteInner(t, at)
+	default:
 		e.visit(m)
 	}
 }
 
 // visit must precede the encoding of a reference. It appends the note if the reference is shared.
 func (e *encoder) visit(m mark) {
-	s, offset := e.sharing, e.flushed+len(e.out)
-	if s == nil {
-		return
-	}
-	if s.isDeferred {
-		m.offset = offset
+	switch s := e.sharing; {
+	case s == nil:
+	case s.pass == passDeferred:
+		m.offset = e.flushed + len(e.out)
 		s.marks = append(s.marks, m)
-		return
-	}
-
-	if note, isShared := s.add(m, offset); isShared {
-		e.startNote()
-		e.int(int64(note))
+	case s.pass == passScan:
+		s.add(m)
+	default:
+		e.fail(s.checkInterior(m))
+		if label := s.labelOf(m); label != 0 {
+			e.startNote()
+			e.int(int64(label))
+		}
 	}
 }
 
@@ -170,104 +172,95 @@ func (e *encoder) appendEncoded(piece encoded) {
 	e.out = append(e.out, piece.bytes[from:]...)
 }
 
-// add records a reference at an offset, and returns its note.
-func (s *sharing) add(m mark, offset int) (note int, isShared bool) {
-	if s.usesLabels {
-		note, isShared = s.labels[m.target]
-		return note, isShared && m.of.class != nil
-	}
-	s.addInterior(m)
+// add records a reference in the first pass.
+func (s *sharing) add(m mark) {
 	if m.of.class == nil {
-		return 0, false
+		return
 	}
 
 	t := &s.classes[m.of.class.index]
 	if t.isHeld && !m.field.isUnchecked() {
-		targets := t.pointers[m.field]
-		if targets == nil {
-			targets = newBitmap()
-			t.pointers[m.field] = targets
-		}
-		targets.add(m.target >> t.shift)
+		t.targetsOf(m.field).add(m.target >> t.shift)
 	}
-
 	if wasSeen := t.seen.add(m.target >> t.shift); wasSeen {
-		note, isShared = t.find(m.target)
+		t.shared.add(m.target >> t.shift)
 	}
-	if !isShared {
-		addItem(&t.recent, occurrence{m.target, offset})
-	} else if s.labels != nil {
-		s.labels[m.target] = cmp.Or(s.labels[m.target], -1-len(s.labels))
+	if s.references++; s.references%chunkBits == 0 {
+		s.count()
 	}
-	return note, isShared
 }
 
-// addInterior records the memory of a slice or of a pointer's target.
-func (s *sharing) addInterior(m mark) {
+func (t *tracker) targetsOf(f *field) *bitmap {
+	i := slices.IndexFunc(t.byField, func(known fieldTargets) bool { return known.field == f })
+	if i < 0 {
+		i, t.byField = len(t.byField), append(t.byField, fieldTargets{f, newBitmap()})
+	}
+	return t.byField[i].targets
+}
+
+// endScan starts the second pass.
+func (s *sharing) endScan() error {
+	s.pass, s.references = passEncode, 0
+	for _, m := range s.maps {
+		if f, isShared := s.classes[m.of.class.index].findField(m.target, m.target); isShared {
+			return lossError(f.String(), fmt.Sprintf("is a copy of %v, and a restart would separate "+
+				"the two. Copy the entries into a new Map instead", m.field))
+		}
+	}
+	return s.checkInterior(s.root)
+}
+
+// labelOf returns the label of a reference, or 0. Labels count down in the order of the output, so
+// they do not depend on addresses.
+func (s *sharing) labelOf(m mark) int32 {
+	if m.of.class == nil {
+		return 0
+	}
+	s.references++
+
+	t := &s.classes[m.of.class.index]
+	label := t.shared.slot(m.target >> t.shift)
+	if label == nil && s.references == unlabeledMax && s.labels == 0 {
+		label = new(int32)
+	}
+	if label == nil {
+		return 0
+	}
+
+	if *label == 0 {
+		s.labels++
+		*label = -s.labels
+	}
+	return *label
+}
+
+// checkInterior returns an error if a pointer refers to a part of a slice or of a pointer's target.
+func (s *sharing) checkInterior(m mark) error {
 	if m.field.isUnchecked() {
-		return
+		return nil
 	}
 	for _, c := range m.of.holds {
-		end := m.target + uintptr(m.length)*m.of.elem.size
-		t, first, last := &s.classes[c.index], m.target>>c.shift, (end-c.size)>>c.shift
-		if last-first > 8*rangeBytes {
-			addItem(&t.long, extent{first, last + 1})
-		} else {
-			t.interior.addRange(first, last)
+		end := m.target + uintptr(m.length)*m.of.stride
+		if f, isFound := s.classes[c.index].findField(m.target-c.size+c.step, end-c.step); isFound {
+			return lossError(f.String(), "has a pointer into a slice or a struct of the state, which a "+
+				"restart would turn into a separate copy. Store an index or a key")
 		}
 	}
+	return nil
 }
 
-// find returns the offset of a target's first occurrence. It searches backward, because most states
-// share only a few targets, or share them within one element.
-func (t *tracker) find(target uintptr) (offset int, isFound bool) {
-	if t.scanned > scanFactor*t.recent.count {
-		for i := range t.recent.count {
-			t.offsets[itemAt(&t.recent, i).target] = itemAt(&t.recent, i).offset
-		}
-		t.recent, t.scanned = list[occurrence]{}, 0
+// findField returns a checked field with a target at an address from first to last, inclusive.
+func (t *tracker) findField(first, last uintptr) (f *field, isFound bool) {
+	first, last = first>>t.shift, last>>t.shift
+	if !t.seen.hasAny(first, last) {
+		return nil, false
 	}
-	if offset, isFound = t.offsets[target]; isFound {
-		return offset, true
-	}
-
-	for distance := 1; distance <= t.recent.count; distance++ {
-		t.scanned++
-		if first := itemAt(&t.recent, t.recent.count-distance); first.target == target {
-			if distance > scanFactor {
-				t.offsets[target] = first.offset
-			}
-			return first.offset, true
+	for _, known := range t.byField {
+		if known.targets.hasAny(first, last) {
+			return known.field, true
 		}
 	}
-	return 0, false
-}
-
-// check returns an error if a pointer refers to a part of a slice or of a struct. The whole state
-// must have been visited. s may be nil.
-func (s *sharing) check() error {
-	if s == nil {
-		return nil
-	}
-	s.addInterior(s.root)
-
-	var fields []string
-	for _, t := range s.classes {
-		for i := range t.long.count {
-			t.interior.addRangeNear(itemAt(&t.long, i).start, itemAt(&t.long, i).end-1, t.seen)
-		}
-		for f, targets := range t.pointers {
-			if targets.intersects(t.interior) {
-				fields = append(fields, f.String())
-			}
-		}
-	}
-	if len(fields) == 0 {
-		return nil
-	}
-	slices.Sort(fields)
-	return lossError(strings.Join(slices.Compact(fields), " and "), "has a pointer into a slice or a "+
-		"struct of the state, which a restart would turn into a separate copy. Store an index or a key")
+	return nil, false
 }
 
 func lossError(field, problem string) error {
@@ -282,12 +275,10 @@ func (s *sharing) count() {
 	}
 	var bytes int64
 	for _, t := range s.classes {
-		chunks := len(t.seen.chunks) + len(t.interior.chunks)
-		for _, targets := range t.pointers {
-			chunks += len(targets.chunks)
+		bytes += t.seen.bytes + t.shared.bytes
+		for _, known := range t.byField {
+			bytes += known.targets.bytes
 		}
-		bytes += int64(chunks)*int64(unsafe.Sizeof(chunk{})) + int64(len(t.offsets))*offsetBytes
-		bytes += int64(t.recent.count)*int64(unsafe.Sizeof(occurrence{})) + int64(t.long.count)*rangeBytes
 	}
 	memory.SnapshotBuffers.Add(bytes - s.counted)
 	s.counted = bytes
