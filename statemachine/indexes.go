@@ -28,8 +28,12 @@ type tableIndexes struct {
 	table anyTable
 	rows  stored
 	// link points to the field Table.indexes.
-	link **tableIndexes
-	all  []*boundIndex
+	link  **tableIndexes
+	field *fieldLink
+	// all is nil once the table has been replaced and another tableIndexes has taken its place.
+	all []*boundIndex
+	// isRebuilt is set from indexSet.rebuild until the command ends.
+	isRebuilt bool
 }
 
 // boundIndex is an index of one state.
@@ -212,14 +216,14 @@ func (x *boundIndex) scan(r indexRange, key any, visit func(position string) boo
 }
 
 // eachRow visits the rows from the table key with the text *first, or all if first is nil, until visit returns false.
-func (x *boundIndex) eachRow(first *string, visit func(primary primaryKey, indexKey string) bool) {
+func (x *boundIndex) eachRow(first *string, options scanOptions, visit func(primary primaryKey, indexKey string) bool) {
 	entry, key, row := x.of.rows.newEntry()
 	var from any
 	if first != nil {
 		parsePrimary(*first, key)
 		from = key.Interface()
 	}
-	x.of.rows.scanInto(entry, from, nil, scanOptions{}, func() bool {
+	x.of.rows.scanInto(entry, from, nil, options, func() bool {
 		return visit(primaryOf(key.Interface()), string(x.index.keyOf(row.Addr().Interface())))
 	})
 }
@@ -239,7 +243,7 @@ func (x *boundIndex) verify() (err error) {
 	for range x.set.withPrefix(x.forward) {
 		surplus++
 	}
-	x.eachRow(nil, func(primary primaryKey, want string) bool {
+	x.eachRow(nil, scanOptions{}, func(primary primaryKey, want string) bool {
 		if got := x.storedKey(primary); got != want {
 			err = fmt.Errorf("the %s has the key %q for row %q, but its function now returns %q; call Put after changing a row in place",
 				x.declaration.Name, got, primary.text, want)

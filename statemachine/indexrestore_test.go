@@ -140,12 +140,14 @@ func TestRefusedPutRestoresOutdatedRows(t *testing.T) {
 			return s.Rows.Put(2, newSubscriber("a", ""))
 		}, "1:a 2:b[kept] 0 3:c"},
 	} {
-		for _, mode := range []string{"memory", "disk", "snapshot", "atomic", "atomic on disk"} {
+		modes := []string{"memory", "disk", "snapshot", "atomic", "atomic on disk"}
+		for i, mode := range slices.Concat(modes, modes) {
+			level := 14 + i/len(modes)
 			declared := []statemachine.On[*mailingList]{subscriberByEmail}
 			if mode == "atomic" || mode == "atomic on disk" {
 				declared = append(declared, statemachine.Atomic[*mailingList]())
 			}
-			m := newScripted(t, 14, mode == "disk" || mode == "atomic on disk", declared...)
+			m := newScripted(t, level, mode == "disk" || mode == "atomic on disk", declared...)
 			m.write(fillMailingList)
 			m.write(func(s *mailingList) { s.Rows.At(2).Tags[0] = "old" })
 			m.write(func(s *mailingList) { s.Rows.At(2).Tags[0] = "" }) // this write's copy must not return
@@ -159,9 +161,16 @@ func TestRefusedPutRestoresOutdatedRows(t *testing.T) {
 			}
 			m.write(func(s *mailingList) { got = s.String() })
 			if !errors.Is(err, statemachine.ErrDuplicate) || got != test.want {
-				t.Errorf("%s, %s: the rows are %q, want %q; error: %v", name, mode, got, test.want, err)
+				t.Errorf("%s, %s, level %d: the rows are %q, want %q; error: %v", name, mode, level, got, test.want, err)
 			}
 		}
+	}
+}
+
+// atEachLevel runs a test at the levels that restore rows.
+func atEachLevel(t *testing.T, test func(t *testing.T, level int)) {
+	for level := typed.CollectionsFormat; level <= typed.NewestFormat; level++ {
+		t.Run(fmt.Sprint(level), func(t *testing.T) { test(t, level) })
 	}
 }
 
@@ -185,13 +194,15 @@ func TestRefusedPutRestoresNothingBelowLevel14(t *testing.T) {
 }
 
 // The copy that Put has made must not overwrite the result of a rollback.
-func TestRollbackAfterRefusedPut(t *testing.T) {
+func TestRollbackAfterRefusedPut(t *testing.T) { atEachLevel(t, testRollbackAfterRefusedPut) }
+
+func testRollbackAfterRefusedPut(t *testing.T, level int) {
 	fail := statemachine.Write("fail", func(s *mailingList, _ statemachine.Meta, _ int) (bool, error) {
 		row := *s.Rows.At(2)
 		row.Email, row.Tags[0] = "x", "changed"
 		return false, errors.Join(s.Rows.Put(2, &row), s.collide(&row))
 	})
-	m := newScripted(t, 14, false, subscriberByEmail, fail, statemachine.Atomic[*mailingList]())
+	m := newScripted(t, level, false, subscriberByEmail, fail, statemachine.Atomic[*mailingList]())
 	m.write(fillMailingList)
 	applyAtSecond(t, m.Machine, 2, 1, must[statemachine.Request](t)(fail.With(0)).Command)
 	if got, want := stateIn[mailingList](m.Machine).String(), "1:a 2:b 3:c"; got != want {
@@ -201,9 +212,13 @@ func TestRollbackAfterRefusedPut(t *testing.T) {
 
 // Capacities differ between replicas, and decide whether Insert overwrites the old array.
 func TestRestoredRowIsIndependentOfCapacity(t *testing.T) {
+	atEachLevel(t, testRestoredRowIsIndependentOfCapacity)
+}
+
+func testRestoredRowIsIndependentOfCapacity(t *testing.T, level int) {
 	for _, length := range []int{1024, 1025} {
 		for _, capacity := range []int{length, 2 * length} {
-			m, isStale := newScripted(t, 14, false, subscriberByEmail), false
+			m, isStale := newScripted(t, level, false, subscriberByEmail), false
 			m.write(fillMailingList)
 			m.write(func(s *mailingList) { s.Rows.At(2).Tags = make([]string, length, capacity) })
 			state, read := stateIn[mailingList](m.Machine), &footprint.Read{OnStale: func() { isStale = true }}
@@ -227,7 +242,9 @@ func TestRestoredRowIsIndependentOfCapacity(t *testing.T) {
 }
 
 // The nodes of a Map are not copied, so its earlier length and root must not return.
-func TestRestoredRowKeepsItsMaps(t *testing.T) {
+func TestRestoredRowKeepsItsMaps(t *testing.T) { atEachLevel(t, testRestoredRowKeepsItsMaps) }
+
+func testRestoredRowKeepsItsMaps(t *testing.T, level int) {
 	type (
 		club struct {
 			Name   string
@@ -239,7 +256,7 @@ func TestRestoredRowKeepsItsMaps(t *testing.T) {
 			Indexes statemachine.Indexes
 		}
 	)
-	m := newScripted(t, 14, false, statemachine.Index("name",
+	m := newScripted(t, level, false, statemachine.Index("name",
 		func(s *clubs) *statemachine.Table[int, *club] { return &s.Rows },
 		func(c *club) statemachine.Key { return statemachine.NewKey(c.Name) }).Unique())
 	m.write(func(s *clubs) {
@@ -260,8 +277,12 @@ func TestRestoredRowKeepsItsMaps(t *testing.T) {
 
 // The copies for a refused Put must not grow with the table, or a loop could exhaust every replica.
 func TestLoopOverUniqueRowsRetainsFewCopies(t *testing.T) {
-	const rows, bytesPerCopy = 100_000, 600
-	m := newScripted(t, 14, false, subscriberByEmail)
+	atEachLevel(t, testLoopOverUniqueRowsRetainsFewCopies)
+}
+
+func testLoopOverUniqueRowsRetainsFewCopies(t *testing.T, level int) {
+	const rows, bytesPerCopy = 100_000, 1000
+	m := newScripted(t, level, false, subscriberByEmail)
 	m.write(fillMailingList)
 	m.write(func(s *mailingList) {
 		for id := 4; id < rows; id++ {
@@ -308,7 +329,7 @@ func BenchmarkUniqueRows(b *testing.B) {
 
 	for _, op := range []string{"GetPut", "All"} {
 		for _, size := range []int{100, 100_000} {
-			for _, level := range []int{13, 14} {
+			for _, level := range []int{13, 14, 15} {
 				b.Run(fmt.Sprintf("%s/bytes=%d/level=%d", op, size, level), func(b *testing.B) {
 					m, err := statemachine.NewMachine(func() *folder {
 						s := new(folder)

@@ -73,7 +73,7 @@ func (x *IndexOf[S, K, V]) DeleteFrom(state S, first Key, end ...Key) (int, erro
 
 // eachKeyFrom visits the table keys of a range of the index, and returns their number.
 func (x *IndexOf[S, K, V]) eachKeyFrom(state S, first Key, end []Key, visit func(K)) (int, error) {
-	index, err := x.table(state).indexes.complete(x.rule)
+	index, err := indexesOfTable(x.table(state)).complete(x.rule)
 	if err != nil {
 		return 0, err
 	}

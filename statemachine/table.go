@@ -22,13 +22,19 @@ type Table[K cmp.Ordered, V any] struct {
 // [ErrDuplicate] and changes nothing.
 //
 // When a command or handler ends after a refused Put, each row that it has changed in place and that
-// no longer matches its index entries is restored, as of its first access or last successful Put.
-// That excludes rows from Scan, and rows that were obtained over 10,000 accesses before the refusal
-// or the change. A field of the row keeps its changes if it contains a Map, or was a slice with more
-// than 1,024 elements or a Go map with more than 64. A command copies the rest of each row it obtains.
+// no longer matches its index entries is restored, as of its first access or last successful Put. For
+// that, a command copies each row that it obtains. These parts keep their changes:
+//
+//   - Shared memory, such as a team that the row points to, except the fields that its index keys depend
+//     on. Memory is shared if the command can also reach it from another row or element that it has
+//     accessed, or from a field of the state. After a successful Put, all targets of the row's pointers
+//     count as shared.
+//   - A field of the row or of a pointer's target that contains a Map, or was a slice with more than 1,024
+//     elements or a Go map with more than 64.
+//   - Rows from Scan, and rows that were obtained over 10,000 accesses before the refusal or the change.
 func (t *Table[K, V]) Put(key K, row V) error {
-	if t.indexes != nil {
-		if err := t.indexes.put(key, new(row)); err != nil {
+	if indexes := indexesOfTable(t); indexes != nil {
+		if err := indexes.put(key, new(row)); err != nil {
 			return err
 		}
 	}
@@ -38,8 +44,8 @@ func (t *Table[K, V]) Put(key K, row V) error {
 
 // Delete removes the row with the given key and its index entries, if it is present.
 func (t *Table[K, V]) Delete(key K) {
-	if t.indexes != nil {
-		t.indexes.delete(key)
+	if indexes := indexesOfTable(t); indexes != nil {
+		indexes.delete(key)
 	}
 	t.rows.Delete(key)
 }
@@ -47,10 +53,11 @@ func (t *Table[K, V]) Delete(key K) {
 // DeleteFunc removes the rows for which del returns true. del must not modify the table or its rows, or keep a row to modify
 // it later; see [Map.DeleteFunc].
 func (t *Table[K, V]) DeleteFunc(del func(key K, row V) bool) {
+	indexes := indexesOfTable(t)
 	t.rows.DeleteFunc(func(key K, row V) bool {
 		isDeleted := del(key, row)
-		if isDeleted && t.indexes != nil {
-			t.indexes.delete(key)
+		if isDeleted && indexes != nil {
+			indexes.delete(key)
 		}
 		return isDeleted
 	})
@@ -95,6 +102,10 @@ func (t *Table[K, V]) UnmarshalJSON(src []byte) error {
 	}
 	t.indexes = nil
 	return nil
+}
+
+func indexesOfTable[K cmp.Ordered, V any](t *Table[K, V]) *tableIndexes {
+	return indexesOf(&t.indexes, &t.rows.mapState)
 }
 
 // anyTable is a Table with any key and row types.
