@@ -30,7 +30,7 @@ func (c *Change) Undo() {
 	for _, i := range c.before {
 		c.after = append(c.after, i.copyAgain())
 	}
-	(&Memory{images: c.before}).Restore()
+	(&Checkpoint{Memory{images: c.before}, c.node.copies.omitted}).Restore()
 }
 
 // Redo reverts the last call of Undo.
@@ -52,57 +52,44 @@ func (g *Graph) Changes(root *Node) []*Change {
 }
 
 func (n *Node) findChanges() []*Change {
-	if images := n.copies.memory.images; !n.hasChanges && slices.ContainsFunc(images, image.isChanged) {
-		if n.of != nil && n.of.Kind() == reflect.Pointer {
-			n.addFields(images[0].elem.of, 0)
-		} else {
-			n.changes = []*Change{{node: n, before: images}}
-		}
+	switch {
+	case n.hasChanges:
+	case n.of != nil && n.of.Kind() == reflect.Pointer && isSplittable(n.of.Elem()):
+		n.addFields(n.of.Elem())
+	default:
+		n.addIfChanged(n.copies.memory.images)
 	}
 	n.hasChanges = true
 	return slices.Clip(n.changes)
 }
 
-// addFields adds the changes in a part of a pointer's target. It does not split a type with unexported
-// fields, such as a time, because a mix of two values may be invalid.
-func (n *Node) addFields(t reflect.Type, offset uintptr) {
+// addFields adds the changes in the struct that a pointer refers to.
+func (n *Node) addFields(t reflect.Type) {
 	images := n.copies.memory.images
-	at, saved := unsafe.Add(n.target.at, offset), unsafe.Add(images[0].saved.UnsafePointer(), offset)
-	part := []image{{block: block{at, 1, &Layout{of: t, size: t.Size()}}, saved: reflect.NewAt(t, saved)}}
-	for _, i := range images[1:] {
-		if i.origin-offset < t.Size() {
-			part = append(part, i)
+	for f := range t.Fields() {
+		at, saved := unsafe.Add(n.target.at, f.Offset), unsafe.Add(images[0].saved.UnsafePointer(), f.Offset)
+		layout := &Layout{of: f.Type, size: f.Type.Size()}
+		part := []image{{block: block{at, 1, layout}, saved: reflect.NewAt(f.Type, saved)}}
+		for _, i := range images[1:] {
+			if i.origin-f.Offset < layout.size {
+				part = append(part, i)
+			}
 		}
+		n.addIfChanged(part)
 	}
-	if !slices.ContainsFunc(part, image.isChanged) {
-		return
-	}
+}
 
-	isInPart := func(field reflect.Value) bool { return field.UnsafeAddr()-uintptr(at) < t.Size() }
-	hasOmitted := slices.ContainsFunc(n.copies.omitted, isInPart)
-	isOmitted := slices.ContainsFunc(n.copies.omitted, func(f reflect.Value) bool { return isInPart(f) && f.Type() == t })
-	switch {
-	case isOmitted:
-	case t.Kind() == reflect.Struct && (hasOmitted || hasOnlyExportedFields(t)):
-		for f := range t.Fields() {
-			n.addFields(f.Type, offset+f.Offset)
-		}
-	case t.Kind() == reflect.Array && hasOmitted:
-		for i := range uintptr(t.Len()) {
-			n.addFields(t.Elem(), offset+i*t.Elem().Size())
-		}
-	default:
+func (n *Node) addIfChanged(part []image) {
+	if slices.ContainsFunc(part, image.isChanged) {
 		n.changes = append(n.changes, &Change{node: n, before: part})
 	}
 }
 
-func hasOnlyExportedFields(t reflect.Type) bool {
-	for f := range t.Fields() {
-		if !f.IsExported() && f.Name != "_" {
-			return false
-		}
-	}
-	return true
+// isSplittable reports whether t is a struct with only exported fields. In another, such as a time, a
+// mix of two values may be invalid.
+func isSplittable(t reflect.Type) bool {
+	isHidden := func(f reflect.StructField) bool { return !f.IsExported() && f.Name != "_" }
+	return t.Kind() == reflect.Struct && !slices.ContainsFunc(slices.Collect(t.Fields()), isHidden)
 }
 
 // copyAgain returns an image with the current contents of i's block.
