@@ -47,15 +47,24 @@ func TestOnlyAWriteWithInputNeedsABody(t *testing.T) {
 	})
 }
 
-func TestAnAmbiguousCursorIsRejected(t *testing.T) {
+func TestAmbiguousURLsAreRejected(t *testing.T) {
 	t.Parallel()
-	type span struct{ From []byte }
-	scan := statemachine.Read("scan", func(_ *rack, s span) ([]byte, error) { return s.From, nil })
-	nettest.Virtual(t, func(t *testing.T) {
-		web := newWebUser(t, openWith(t, anyPort(t), racks[rack, bool](scan), server.Options{}), nil)
+	type span struct{ Token []byte }
+	service := racks[rack, bool](
+		statemachine.Read("scan", func(_ *rack, s span) ([]byte, error) { return s.Token, nil }),
+		statemachine.Read("size", func(_ *rack, key []byte) (int, error) { return len(key), nil }),
+		statemachine.Read("echo", func(_ *rack, key string) (string, error) { return key, nil }))
 
-		web.start("GET", "/scan?from=userName", "")().expect(http.StatusBadRequest, `connect:\"base64\"`)
-		web.start("GET", "/scan?from=two", "")().expect(http.StatusOK, `"dHdv"`)
-		web.start("GET", "/scan?from:base64=next", "")().expect(http.StatusOK, `"next"`)
+	nettest.Virtual(t, func(t *testing.T) {
+		web := newWebUser(t, openWith(t, anyPort(t), service, server.Options{}), nil)
+
+		web.start("GET", "/scan?token=dHdv", "")().expect(http.StatusBadRequest, `connect:\"base64\"`)
+		web.start("GET", "/scan?token:base64=dHdv", "")().expect(http.StatusOK, `"dHdv"`)
+		web.start("GET", "/size?key=two", "")().expect(http.StatusBadRequest, "key:base64")
+		web.start("GET", "/size?key:base64=dHdv", "")().expect(http.StatusOK, "3")
+
+		web.start("GET", "/echo?ann", "")().expect(http.StatusBadRequest, "want NAME=VALUE")
+		web.start("GET", "/echo?key=", "")().expect(http.StatusOK, `""`)
+		web.start("GET", "/echo?key=ann&", "")().expect(http.StatusOK, `"ann"`)
 	})
 }

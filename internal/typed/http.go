@@ -45,6 +45,6 @@ func (d *Declaration) EncodeJSON(src []byte, caller Identity) ([]byte, error) {
 func (d *Declaration) EncodeQuery(fields map[string][]string, caller Identity) ([]byte, error) {
 	return d.encodeFrom(caller, func(args reflect.Value) error {
 		form, _ := d.httpArgs()
-		return form.ParseFields(fields, d.response, args)
+		return form.ParseFields(fields, args)
 	})
 }

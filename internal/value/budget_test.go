@@ -47,7 +47,7 @@ func TestItemsShareOneMemoryBudget(t *testing.T) {
 			},
 			"a query": func(v reflect.Value) error {
 				items := slices.Repeat([]string{"{}"}, count/2)
-				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, nil, v)
+				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, v)
 			},
 		} {
 			err := parse(reflect.ValueOf(new(args)).Elem())

@@ -3,12 +3,11 @@ package value
 import (
 	"encoding/base64"
 	"fmt"
-	"regexp"
 	"strings"
 )
 
-// Bytes are base64 in JSON, but raw in a query string. A query parameter is base64 if its name ends in base64Suffix, or if its
-// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so a value that could be either is rejected.
+// Bytes are base64 in JSON, but in a query string clients also send raw text, and many values are
+// valid in both forms. So a []byte parameter needs a tag, or base64Suffix at the end of its name.
 const base64Suffix = ":base64"
 
 // The values of the struct tag connect that select the form of a []byte field in a query string.
@@ -17,26 +16,34 @@ const (
 	Base64Tag = "base64"
 )
 
-var cursorName = regexp.MustCompile(`(?i)cursor|page|next|from|start|after|before`)
-
 // IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
 func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
 
-// IsCursorName reports whether a parameter is named like a paging cursor.
-func IsCursorName(name string) bool { return cursorName.MatchString(name) }
-
-// isCursor reports whether a []byte parameter is a paging cursor: it is named like one, and the response can supply its value.
-func isCursor(name string, response *Type) bool {
-	return IsCursorName(name) && response.containsKind(map[*Type]bool{}, kindBytes)
+// parameters returns the query parameters that ParseFields accepts.
+func (t *Type) parameters() []field {
+	if t.kind != kindStruct {
+		return []field{{Type: t, name: "value"}} // ParseFields accepts any name
+	}
+	return t.fields
 }
 
-// decodeCursor returns the bytes of a cursor whose field has no tag.
-func decodeCursor(key, text string) ([]byte, error) {
-	if _, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text)); err != nil || text == "" {
-		return []byte(text), nil
+// URLTags returns RawTag, Base64Tag or "" for each query parameter of type []byte, by its name.
+func (t *Type) URLTags() map[string]string {
+	tags := map[string]string{}
+	for _, f := range t.parameters() {
+		if IsURLTag(f.tag.inURL) {
+			tags[f.name] = f.tag.inURL
+		} else if f.argType().kind == kindBytes {
+			tags[f.name] = ""
+		}
 	}
-	return nil, fmt.Errorf(`%s = %q could be raw text or base64: send base64 as %[1]s:base64, or tag `+
-		`the field connect:"base64" or connect:"raw"`, sanitize(key), excerpt(text))
+	return tags
+}
+
+// UntaggedBytesAdvice returns the remedies for a []byte parameter that has no tag.
+func UntaggedBytesAdvice(name string) string {
+	return fmt.Sprintf(`send base64 as %s%s, or declare it as a field with the tag connect:%q or connect:%q`,
+		name, base64Suffix, Base64Tag, RawTag)
 }
 
 // argType returns the type that parseRest decodes from each argument.
@@ -51,7 +58,7 @@ func (t *Type) argType() *Type {
 }
 
 // queryArg converts one value of the query parameter key to the form that parseArg reads.
-func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
+func (f *field) queryArg(key, text string) ([]byte, error) {
 	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
 	case t.kind != kindBytes && hasSuffix:
@@ -62,8 +69,10 @@ func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
 			return nil, t.parseError(sanitize(key), text, err)
 		}
 		return decoded, nil
-	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
-		return decodeCursor(key, text)
+	case t.kind == kindBytes && f.tag.inURL != RawTag:
+		name := sanitize(key)
+		return nil, fmt.Errorf("%s is a []byte, which could be raw text or base64 in a URL: %s",
+			name, UntaggedBytesAdvice(name))
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
 		return AppendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}

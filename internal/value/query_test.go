@@ -18,42 +18,38 @@ func TestBytesInAQueryString(t *testing.T) {
 		Token     []byte   `connect:"base64"`
 		Start     []byte   `connect:"raw"`
 	}
-	type page struct {
-		Parent *page
-		Next   []byte
-	}
 	for _, c := range []struct {
-		query    string
-		response any
-		want     args
-		wantErr  string
+		query   string
+		want    args
+		wantErr string
 	}{
-		{query: "from:base64=+/8=", response: page{}, want: args{From: []byte{0xfb, 0xff}}},
-		{query: "cursors:base64=YQ==&cursors:base64=Yg==", response: page{}, want: args{Cursors: []*[]byte{{'a'}, {'b'}}}},
-		{query: "key:base64=dHdv", response: 0, want: args{Key: []byte("two")}},
-		{query: "link=dHdv", response: 0, want: args{Link: &url.URL{Path: "two"}}},
+		{query: "from:base64=+/8=", want: args{From: []byte{0xfb, 0xff}}},
+		{query: "cursors:base64=YQ==&cursors:base64=Yg==", want: args{Cursors: []*[]byte{{'a'}, {'b'}}}},
+		{query: "key:base64=dHdv", want: args{Key: []byte("two")}},
+		{query: "link=dHdv", want: args{Link: &url.URL{Path: "two"}}},
 
-		{query: "from=dHdv", response: page{}, wantErr: `connect:"base64"`},
-		{query: "from=user", response: page{}, wantErr: `from = "user" could be raw text or base64`},
-		{query: "cursors=two&cursors=+/8=", response: page{}, wantErr: "cursors:base64"},
+		// Without a tag or the suffix, neither the name nor the value selects a form.
+		{query: "from=dHdv", wantErr: `from:base64, or declare it as a field with the tag connect:"base64" or connect:"raw"`},
+		{query: "key=two", wantErr: "key is a []byte, which could be raw text or base64"},
+		{query: "key=", wantErr: "key:base64"},
+		{query: "cursors=two&cursors=+/8=", wantErr: "cursors:base64"},
 
 		// A tag selects the form.
-		{query: "token=user&start=dHdv", response: page{}, want: args{Token: []byte{0xba, 0xc7, 0xab}, Start: []byte("dHdv")}},
-		{query: "start:base64=dHdv", response: page{}, want: args{Start: []byte("two")}},
-		{query: "token=two", response: 0, wantErr: "want base64"},
+		{query: "token=user&start=dHdv", want: args{Token: []byte{0xba, 0xc7, 0xab}, Start: []byte("dHdv")}},
+		{query: "start:base64=dHdv", want: args{Start: []byte("two")}},
+		{query: "token=two", wantErr: "want base64"},
 
 		// These have only one reading.
-		{query: "from=two&key=user&after=dHdv", response: page{}, want: args{From: []byte("two"), Key: []byte("user"), After: "dHdv"}},
-		{query: "from=user", response: 0, want: args{From: []byte("user")}},
-		{query: `link="dHdv"`, response: 0, want: args{Link: &url.URL{Path: "two"}}},
+		{query: "after=dHdv", want: args{After: "dHdv"}},
+		{query: `link="dHdv"`, want: args{Link: &url.URL{Path: "two"}}},
 
-		{query: "key:base64=two", response: 0, wantErr: "want base64"},
-		{query: "key:base64=dHdv&key=a", response: 0, wantErr: "2 times"},
-		{query: "after:base64=dHdv", response: 0, wantErr: "only an argument of type []byte"},
+		{query: "key:base64=two", wantErr: "want base64"},
+		{query: "start:base64=dHdv&start=a", wantErr: "2 times"},
+		{query: "after:base64=dHdv", wantErr: "only an argument of type []byte"},
 	} {
 		fields, _ := url.ParseQuery(c.query)
 		var got args
-		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), reflect.ValueOf(&got).Elem())
+		err := typeOf(t, got).ParseFields(fields, reflect.ValueOf(&got).Elem())
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("%s: got error %v, want %q", c.query, err, c.wantErr)
@@ -64,19 +60,19 @@ func TestBytesInAQueryString(t *testing.T) {
 	}
 }
 
-func TestTagsSelectTheFormOfACursor(t *testing.T) {
+func TestTagsSelectTheFormOfBytes(t *testing.T) {
 	var got struct {
 		Key   []byte
 		Start []byte `connect:"raw"`
 		Next  []byte `connect:"base64"`
 	}
 	of := typeOf(t, got)
-	fields, _ := url.ParseQuery("key=dHdv&start=dHdv&next=dHdv")
-	if err := of.ParseFields(fields, of, reflect.ValueOf(&got).Elem()); err != nil {
+	fields, _ := url.ParseQuery("key:base64=dHdv&start=dHdv&next=dHdv")
+	if err := of.ParseFields(fields, reflect.ValueOf(&got).Elem()); err != nil {
 		t.Fatal(err)
 	}
-	if string(got.Key) != "dHdv" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
-		t.Errorf("got %q, want only the last field decoded", got)
+	if string(got.Key) != "two" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
+		t.Errorf("got %q, want only Start as it was sent", got)
 	}
 
 	for i, name := range []string{"key:base64", "start:base64", "next"} {

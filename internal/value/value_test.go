@@ -374,7 +374,7 @@ func TestUnknownFieldNamesAreSanitized(t *testing.T) {
 		if err := typeOf(t, v.Interface()).ParseJSON(src, v); err == nil || err.Error() != test.want {
 			t.Errorf("JSON: %v, want %s", err, test.want)
 		}
-		if err := typeOf(t, v.Interface()).ParseFields(map[string][]string{test.key: {"1"}}, nil, v); err == nil ||
+		if err := typeOf(t, v.Interface()).ParseFields(map[string][]string{test.key: {"1"}}, v); err == nil ||
 			err.Error() != test.want {
 			t.Errorf("a query: %v, want %s", err, test.want)
 		}
@@ -410,7 +410,7 @@ func TestParseFields(t *testing.T) {
 		{&seat, map[string][]string{"seat": {"1A"}, "who": {"ann"}}, "2 values: want one"},
 	} {
 		v := reflect.ValueOf(test.into).Elem()
-		err := typeOf(t, v.Interface()).ParseFields(test.fields, nil, v)
+		err := typeOf(t, v.Interface()).ParseFields(test.fields, v)
 		if test.want == "" && err != nil || test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%v: %v, want %q", test.fields, err, test.want)
 		}

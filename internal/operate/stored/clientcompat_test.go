@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -28,6 +30,13 @@ func TestChangesThatAffectClients(t *testing.T) {
 		plain    struct {
 			Body json.RawMessage `connect:"plain"`
 		}
+		untagged struct{ Key []byte }
+		asText   struct {
+			Key []byte `connect:"raw"`
+		}
+		asBase64 struct {
+			Key []byte `connect:"base64"`
+		}
 		upper struct {
 			Amount int `json:"PAID,string,omitempty"`
 		}
@@ -47,6 +56,10 @@ func TestChangesThatAffectClients(t *testing.T) {
 		{returns[two](), returns[one](), "", "Balance is missing"},
 		{takes[one](), takes[struct{ Sum int }](), `in the arguments of "get", the JSON name of Paid`, ""},
 		{takes[upper](), takes[one](), `option "string"`, ""},
+		{takes[untagged](), takes[asText](), "", ""},
+		{takes[asText](), takes[asText](), "", ""},
+		{takes[asText](), takes[asBase64](), `key has lost the tag connect:"raw"`, ""},
+		{takes[asBase64](), takes[untagged](), `key has lost the tag connect:"base64"`, ""},
 		{takes[int](), takes[string](), "was int and is now string", ""},
 		{takes[one](), takes[two](), "", "Redis clients"},
 		{takes[int](), binaryOf[int, bool]("get", false), "between read and write", ""},
@@ -60,4 +73,34 @@ func TestChangesThatAffectClients(t *testing.T) {
 		}
 	}
 
+}
+
+func TestUpgradePredictsRejectedURLs(t *testing.T) {
+	type untagged struct{ Token []byte }
+	type unaffected struct {
+		Key    []byte `connect:"raw"`
+		Hash   []byte `json:"-"`
+		Body   json.RawMessage
+		Nested untagged
+	}
+	for i, test := range []struct {
+		release string
+		next    *Binary
+		want    string
+	}{
+		{rollout.PreviousRelease, takes[untagged](), `in the arguments of "get", the []byte token now gets status 400`},
+		{rollout.PreviousRelease, takes[[][]byte](), "value:base64"},
+		{rollout.PreviousRelease, takes[unaffected](), ""},
+		{rollout.PreviousRelease, binaryOf[untagged, bool]("put", false), ""},
+		{rollout.NewestFormat.String(), takes[untagged](), ""},
+	} {
+		var check admin.UpgradeCheckResponse
+		test.next.FormatLevel = rollout.NewestFormat
+		test.next.CheckURLs(&admin.Status{Release: test.release}, &check)
+
+		got := strings.Join(check.Clients.Breaking, "\n")
+		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("case %d: got %q, want %q", i, got, test.want)
+		}
+	}
 }
