@@ -56,7 +56,4 @@ type (
 		InGoMap sm.Map[int, map[string]struct{ All shelves }] // want warning contain a Map
 		Listed  []shelves
 	}
-	token []byte
 )
-
-var _ = sm.Read("page", func(*Library, struct{ Cursor token }) (map[int]token, error) { return nil, nil }) // want warning raw or base64

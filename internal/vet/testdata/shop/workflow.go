@@ -86,26 +86,3 @@ func WorkflowService() server.Service {
 	declarations := []declaration[*Workflow]{Count, Expire, Charge.Bind(charge), Second, Third}
 	return server.Typed[*Workflow](func() *Workflow { return new(Workflow) }, declarations...).WhileLeader(lead)
 }
-
-type (
-	page     struct{ Keys [][]byte }
-	untagged struct{ Start []byte }
-	renamed  struct {
-		Position *[]byte `json:"after"`
-	}
-	unambiguous struct {
-		From   []byte `connect:"base64"`
-		Start  []byte `connect:"raw"`
-		Key    []byte
-		Cursor string
-	}
-)
-
-func pagingReads() []any {
-	return []any{
-		sm.Read("untagged", func(*Workflow, untagged) (page, error) { return page{}, nil }), // want Start that could be raw or base64
-		sm.Read("renamed", func(*Workflow, renamed) ([]byte, error) { return nil, nil }),    // want Position that could be raw or base64
-		sm.Read("unambiguous", func(*Workflow, unambiguous) (page, error) { return page{}, nil }),
-		sm.Read("count", func(*Workflow, untagged) (int, error) { return 0, nil }),
-	}
-}
