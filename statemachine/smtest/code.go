@@ -3,7 +3,6 @@ package smtest
 import (
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
@@ -27,25 +26,6 @@ func (c *check) judgeCode() {
 		seen = append(seen, d)
 		c.tally.of(d.Name, d) // so that source reads its package
 		c.judgeMethods(reflect.PointerTo(argumentsOf(d)), reflect.TypeFor[typed.Validator]())
-		c.judgeEmbeddedValidators(argumentsOf(d))
-	}
-}
-
-// judgeEmbeddedValidators warns of arguments that have no Validate method although they embed a type that has one.
-func (s *subject) judgeEmbeddedValidators(args reflect.Type) {
-	validator := reflect.TypeFor[typed.Validator]()
-	if args.Kind() != reflect.Struct || reflect.PointerTo(args).Implements(validator) {
-		return
-	}
-	var unused []string
-	for _, field := range reflect.VisibleFields(args) {
-		if field.Anonymous && (field.Type.Implements(validator) || reflect.PointerTo(field.Type).Implements(validator)) {
-			unused = append(unused, field.Name)
-		}
-	}
-	if len(unused) > 0 {
-		s.warn("arguments of type %v are not validated: Go does not promote the Validate method of %s, because the name is ambiguous "+
-			"or shadowed.\nAdd a method Validate() error that calls the embedded ones", args, strings.Join(unused, " or "))
 	}
 }
 

@@ -384,7 +384,7 @@ func checkArguments[A any](t testing.TB) {
 
 func TestIgnoredMethodVariants(t *testing.T) {
 	wantReport(t, "promoted Validate", "", checkArguments[oneValidator])
-	wantReport(t, "ambiguous Validate", "warning: the Validate method of Capacity or Tenant", checkArguments[twoValidators])
+	wantReport(t, "ambiguous Validate", "Validate of smtest_test.Capacity would never be called", checkArguments[twoValidators])
 	wantReport(t, "Validate with another result", "warning: never calls the method Validate", checkArguments[boolValidator])
 	freeze := statemachine.Write("freeze", (*misfit).Freeze)
 	for _, method := range []string{"Hash", "Snapshot"} {
