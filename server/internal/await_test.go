@@ -268,6 +268,57 @@ func TestRetryWithKeyDoesNotWait(t *testing.T) {
 	}
 }
 
+// retryOn starts a take with the idempotency key "k" on node i.
+func retryOn(c *cluster, i int) <-chan string {
+	return background(func() string {
+		return c.post(c.t.Context(), i, "q", "Connect-Wait", "10m", "Idempotency-Key", "k")
+	})
+}
+
+func TestWaitingRetryEndsWhenTheFirstRequestRuns(t *testing.T) {
+	for _, storage := range []string{"memory", "disk"} {
+		nettest.Virtual(t, func(t *testing.T) {
+			c := start(t, service(), 3, func(cfg *config.Config) { cfg.State.Storage = storage })
+			requests := []<-chan string{retryOn(c, 0), retryOn(c, 0), retryOn(c, 1), retryOn(c, 2)}
+			other := background(func() string {
+				return c.post(t.Context(), 0, "q", "Connect-Wait", "10m", "Idempotency-Key", "other")
+			})
+
+			c.put("q")
+			time.Sleep(waiterDelay)
+			for i, result := range requests {
+				if len(result) == 0 {
+					t.Fatalf("%s: request %d still waits", storage, i)
+				}
+			}
+			for _, result := range requests {
+				expect(t, result, "200 1")
+			}
+
+			expect(t, other, "")
+			c.put("q")
+			expect(t, other, "200 2")
+		})
+	}
+}
+
+// One of the four nodes has no replica of the shard.
+func TestWaitingRetryEndsOnEveryNodeOfAShardedCluster(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, service(), 4, func(cfg *config.Config) { cfg.Shards.Count = 1 })
+		requests := []<-chan string{retryOn(c, 0)}
+		for i := range c.Servers {
+			requests = append(requests, retryOn(c, i))
+		}
+
+		c.put("q")
+		time.Sleep(time.Second) // the election timeout
+		for _, result := range requests {
+			expect(t, result, "200 1")
+		}
+	})
+}
+
 func TestWaitersCountAsWatches(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, service(), 1, func(cfg *config.Config) { cfg.Limits.Subscribers = 1 })

@@ -24,3 +24,7 @@ func ParseLookup(query []byte) (id, canonical [16]byte, ok bool) {
 	}
 	return [16]byte(hashes), [16]byte(hashes[len(id):]), true
 }
+
+// Observer is a state machine that is notified of each key that its group stores. It receives
+// Key.Canonical, in the apply stage. It must not block or change the state.
+type Observer interface{ AfterKey(id [16]byte) }

@@ -25,10 +25,16 @@ func (s *watcher) serveWrite(target watch.Request, wait time.Duration) {
 
 // await runs a write at each of its turns until it proceeds. On timeout it returns the write's own error.
 //
-// An idempotency key stores the first response, so a write with a key runs at most once. If the key
-// is already stored, the write does not wait, because the earlier request may have taken the last job.
+// An idempotency key stores the first response, so a write with a key runs at most once. Once the key
+// is stored, the write needs no turn, because the earlier request may have taken the last job.
 func (s *watcher) await(target watch.Request, timeout <-chan time.Time) ([]byte, error) {
 	wait, key := s.spec.Declaration.Wait, idempotency.FromContext(s.r.Context())
+	if key != nil {
+		lookUp := func() (bool, error) { return s.isStored(target, key) }
+		s.keyWatch = s.backend.Watches.WatchKey(target.Group, key.Canonical, lookUp)
+		defer s.keyWatch.Close()
+	}
+
 	if response, isDone, err := s.repeatIfStored(target, key); isDone {
 		return response, err
 	}
@@ -44,6 +50,8 @@ func (s *watcher) await(target watch.Request, timeout <-chan time.Time) ([]byte,
 				return response, err
 			}
 			return typed.AppendFailure(nil, wait.Failure), nil
+		case err == errKeyStored:
+			return s.attempt(target)
 		case err != nil:
 			return nil, err
 		case m.IsTurn():
@@ -59,15 +67,20 @@ func (s *watcher) repeatIfStored(target watch.Request, key *idempotency.Key) (_ 
 	if key == nil {
 		return nil, false, nil
 	}
-	ctx, cancel := context.WithTimeout(s.r.Context(), s.backend.Config.Limits.RequestTimeout)
-	defer cancel()
-	lookup := backend.Request{Kind: commands.Read, Group: target.Group, Command: key.Lookup()}
-	result, err := lookup.Do(ctx)
-	if err != nil || string(result.Answer) == idempotency.NotStored {
+	if isStored, err := s.isStored(target, key); !isStored {
 		return nil, err != nil, err
 	}
 	response, err := s.attempt(target)
 	return response, true, err
+}
+
+// isStored looks up a key with a linearizable read.
+func (s *watcher) isStored(target watch.Request, key *idempotency.Key) (bool, error) {
+	ctx, cancel := context.WithTimeout(s.r.Context(), s.backend.Config.Limits.RequestTimeout)
+	defer cancel()
+	lookup := backend.Request{Kind: commands.Read, Group: target.Group, Command: key.Lookup()}
+	result, err := lookup.Do(ctx)
+	return err == nil && string(result.Answer) != idempotency.NotStored, err
 }
 
 func (s *watcher) attempt(target watch.Request) ([]byte, error) {

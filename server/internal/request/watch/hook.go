@@ -53,8 +53,11 @@ func (h *Hook) AfterApply(index uint64) {
 	})
 }
 
-// AfterRestore marks all reads of the group as stale.
-func (h *Hook) AfterRestore() { h.hub.eachNotifier(h.group, (*notifier).invalidateAll) }
+// AfterRestore marks all reads and key watches of the group as stale.
+func (h *Hook) AfterRestore() {
+	h.hub.eachNotifier(h.group, (*notifier).invalidateAll)
+	h.invalidateAllKeys()
+}
 
 func (n *notifier) invalidateAll() {
 	if !n.changes.isAllStale.Swap(true) {
