@@ -51,8 +51,9 @@ func (c *untypedCommand) declareWait(err *Error, function commandFunc, isNil boo
 }
 
 // Await is like [Command.Call], but instead of returning the error given to [Command.Waits], it
-// waits until the write can proceed. Waiters are served in order, and add nothing to the log.
-// caller must also be a [Streamer], as clients, servers, their groups and their sessions are.
+// waits until the write can proceed. Waiting adds nothing to the log. The earliest waiter that can
+// proceed goes first, so one that cannot is overtaken. caller must also be a [Streamer], as clients,
+// servers, their groups and their sessions are.
 //
 // Await continues through leader changes and outages until ctx is done. It then returns an error
 // that matches the cause of ctx, and the write was not applied. ctx does not interrupt a write that

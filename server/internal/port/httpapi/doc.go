@@ -21,15 +21,17 @@
 // accept only a Host that no site can own: an IP address, a name without dots, one that ends in .localhost or
 // .internal, or a name from the cluster file, including http.origins. A request may also omit Host.
 //
-// In a URL, an untagged []byte counts as a cursor if the response contains a []byte, and its name contains cursor, page,
-// next, from, start, after or before. A value that is valid base64 is then ambiguous, and gets 400. Tag the field
-// connect:"base64" or connect:"raw".
+// In a URL, each parameter needs "=". A []byte needs the suffix :base64 after its name, or the tag connect:"base64" or
+// connect:"raw" on its field. The suffix overrides the tag.
 //
 // # Idempotency keys
 //
 // Keys are scoped by group, user and command, and are included in backups. Reads ignore them. The value is a bare key or
 // a quoted string of RFC 8941, so k, "k" and "k";attempt=2 are one key. An empty header counts as absent, and "" or a
 // list gets 400. The node itself repeats a keyed write whose outcome is unknown, until limits.request_timeout.
+//
+// A write with Connect-Wait stops waiting when its node applies another request with the same key. A node without a replica
+// of the shard checks for that once per election timeout.
 //
 // A temporary error has the header "Connect-Temporary: true", as do a write's ErrInactive and, in an atomic service,
 // ErrIndexing. If the node's own earlier attempt may still be applied, it responds with 504 instead.
@@ -65,7 +67,8 @@
 // The tag connect:"json" removes these differences:
 //
 //   - An embedded struct is a nested object, named after its type. A struct that embeds a Map shows all its fields.
-//   - UserID is "userID", though requests may use either. json:"-," and the options embed and case:strict are ignored.
+//   - UserID is "userID" and IDs is "iDs", though requests may use any case.
+//   - json:"-," and the options embed and case:strict are ignored.
 //   - A time.Duration, big.Int or json.Number is a string, and a number gets 400. In a tagged map, use *big.Int.
 //   - The zero time.Time is null, as is a zero value whose MarshalText fails. NaN and infinity are "NaN", "+Inf" and "-Inf".
 //   - These get 400: null for a type that cannot be nil, an unknown, hidden or repeated name, an array of numbers for
