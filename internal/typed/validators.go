@@ -20,17 +20,17 @@ func (d *Declaration) CheckValidators() error {
 		return nil
 	}
 
-	switch args, found := d.args.Go(), d.args.Search(hasUncalledValidate); found {
-	case nil:
-		return nil
-	case args:
+	components := d.args.Components()
+	switch i := slices.IndexFunc(components, hasUncalledValidate); {
+	case i == 0:
 		return fmt.Errorf("command %s: the method Validate of %v would never be called, because it "+
-			"takes a context: want Validate() error", d.Name, args)
-	default:
+			"takes a context: want Validate() error", d.Name, d.args.Go())
+	case i > 0:
 		return fmt.Errorf("command %s: the method Validate of %v would never be called, because it is "+
 			"nested in the arguments %v: give the arguments a named type with a method Validate() error, "+
-			"which checks the parts that the command uses", d.Name, found, args)
+			"which checks the parts that the command uses", d.Name, components[i], d.args.Go())
 	}
+	return nil
 }
 
 // hasUncalledValidate reports whether t, as a part of the arguments, has a method Validate other than

@@ -27,17 +27,14 @@ func (t *Type) parameters() []field {
 	return t.fields
 }
 
-// URLTags returns RawTag, Base64Tag or "" for each query parameter of type []byte, by its name.
-func (t *Type) URLTags() map[string]string {
-	tags := map[string]string{}
+// UntaggedBytes returns the names of the query parameters that need base64Suffix.
+func (t *Type) UntaggedBytes() (names []string) {
 	for _, f := range t.parameters() {
-		if IsURLTag(f.tag.inURL) {
-			tags[f.name] = f.tag.inURL
-		} else if f.argType().kind == kindBytes {
-			tags[f.name] = ""
+		if f.argType().kind == kindBytes && !IsURLTag(f.tag.inURL) {
+			names = append(names, f.name)
 		}
 	}
-	return tags
+	return names
 }
 
 // UntaggedBytesAdvice returns the remedies for a []byte parameter that has no tag.

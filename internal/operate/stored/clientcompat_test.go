@@ -30,13 +30,6 @@ func TestChangesThatAffectClients(t *testing.T) {
 		plain    struct {
 			Body json.RawMessage `connect:"plain"`
 		}
-		untagged struct{ Key []byte }
-		asText   struct {
-			Key []byte `connect:"raw"`
-		}
-		asBase64 struct {
-			Key []byte `connect:"base64"`
-		}
 		upper struct {
 			Amount int `json:"PAID,string,omitempty"`
 		}
@@ -56,10 +49,6 @@ func TestChangesThatAffectClients(t *testing.T) {
 		{returns[two](), returns[one](), "", "Balance is missing"},
 		{takes[one](), takes[struct{ Sum int }](), `in the arguments of "get", the JSON name of Paid`, ""},
 		{takes[upper](), takes[one](), `option "string"`, ""},
-		{takes[untagged](), takes[asText](), "", ""},
-		{takes[asText](), takes[asText](), "", ""},
-		{takes[asText](), takes[asBase64](), `key has lost the tag connect:"raw"`, ""},
-		{takes[asBase64](), takes[untagged](), `key has lost the tag connect:"base64"`, ""},
 		{takes[int](), takes[string](), "was int and is now string", ""},
 		{takes[one](), takes[two](), "", "Redis clients"},
 		{takes[int](), binaryOf[int, bool]("get", false), "between read and write", ""},
