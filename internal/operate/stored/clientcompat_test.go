@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -60,4 +62,34 @@ func TestChangesThatAffectClients(t *testing.T) {
 		}
 	}
 
+}
+
+func TestUpgradePredictsRejectedURLs(t *testing.T) {
+	type untagged struct{ Token []byte }
+	type unaffected struct {
+		Key    []byte `connect:"raw"`
+		Hash   []byte `json:"-"`
+		Body   json.RawMessage
+		Nested untagged
+	}
+	for i, test := range []struct {
+		release string
+		next    *Binary
+		want    string
+	}{
+		{rollout.PreviousRelease, takes[untagged](), `in the arguments of "get", the []byte token now gets status 400`},
+		{rollout.PreviousRelease, takes[[][]byte](), "value:base64"},
+		{rollout.PreviousRelease, takes[unaffected](), ""},
+		{rollout.PreviousRelease, binaryOf[untagged, bool]("put", false), ""},
+		{rollout.NewestFormat.String(), takes[untagged](), ""},
+	} {
+		var check admin.UpgradeCheckResponse
+		test.next.FormatLevel = rollout.NewestFormat
+		test.next.CheckURLs(&admin.Status{Release: test.release}, &check)
+
+		got := strings.Join(check.Clients.Breaking, "\n")
+		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("case %d: got %q, want %q", i, got, test.want)
+		}
+	}
 }
