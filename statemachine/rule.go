@@ -70,8 +70,8 @@ func Temporary[S any](err *Error) *Rule[S] {
 }
 
 // Grace gives a [Timer] a grace period of at least a second: after an outage, it does not fire until the group has accepted writes
-// for that long. Use it for leases, whose holders could not renew them meanwhile. Full memory or a full disk is not an outage, so
-// mark the write that renews a lease with [Command.Frees].
+// for that long. Use it for deadlines that clients could not postpone meanwhile; a [Lease] includes it. Full memory or a full disk
+// is not an outage, so mark the write that postpones a deadline with [Command.Frees].
 //
 // An outage is a gap in the log of more than a fifth of the period, and at least 0.6 s. To distinguish it from idleness, the leader
 // proposes an entry every tenth of the period while a deadline is within the period. Later outages pause the grace period of an

@@ -14,6 +14,8 @@ type schedule struct {
 	fields []timerField
 	// graces has an element for each field. Snapshots store it in their header.
 	graces []grace
+	// leases has the bindings of the Leases, each of which contains one of the fields.
+	leases []*boundLease
 	// index is the last log entry for which timers were fired. Snapshots are taken between entries, so they need not store it.
 	index uint64
 	// isSuspended is set from a typed.SuspendingTick until the next ordinary tick. It is replicated, because every log entry would

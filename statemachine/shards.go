@@ -127,11 +127,14 @@ func (m *machine) Topics() (topics []string) {
 	return topics
 }
 
-// RetainTopics deletes the topics of all Feeds for which owns returns false. It runs after the state's Retain method, and is for
-// shard.Retain.
+// RetainTopics deletes the topics of all Feeds, and the leases, for which owns returns false. It runs after the
+// state's Retain method, and is for shard.Retain.
 func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, f := range m.feeds {
 		f.retain(owns)
+	}
+	for _, b := range m.schedule.leases {
+		b.field.retain(owns)
 	}
 	if m.commands.indexes != nil {
 		m.commands.indexes.afterCommand()

@@ -49,6 +49,7 @@
 //
 //   - [Table] and [Index] to look up and page rows by secondary keys;
 //   - [Timers] and [Timer] to run code at a deadline;
+//   - [Leases] and [Lease] for locks, elections and claimed jobs;
 //   - [Outbox] and [Effect] to call other systems after a write;
 //   - [Feed] and [ReadFeed] to publish ordered events;
 //   - [Upgrade] to change its behavior at the same log position on every replica;

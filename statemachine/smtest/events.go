@@ -16,13 +16,14 @@ import (
 
 // An event is a command that the leader proposes itself: a tick, the result of an effect, or an upgrade.
 
-// Declare adds timers, effects, indexes, rules and versions to the service that [Check] or [CheckDurable] builds in this test and its
+// Declare adds leases, timers, effects, indexes, rules and versions to the service that [Check] or [CheckDurable] builds in this test and its
 // subtests. The test then fires the timers, completes the effects and activates the versions between the generated
 // commands. [Simulate] and [History] find the declarations in their service.
 func Declare[S any](t testing.TB, declarations ...statemachine.On[S]) {
 	configure(t, func(o *options) {
 		for _, one := range declarations {
 			o.declared = append(o.declared, one.Declaration())
+			o.declared = append(o.declared, one.Declaration().Parts...)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func Simulate(t *testing.T, service server.Service, draw Draw) {
 	s := newServiceSubject(t, simulateSeeds, service, draw)
 	s.isSimulated = true
 	for _, d := range s.declared {
-		if !d.IsInternal {
+		if !d.IsInternal && !d.IsPart {
 			s.tally.of(d.Name, d)
 		}
 	}
