@@ -1,6 +1,7 @@
 package node
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
@@ -15,6 +16,18 @@ func machineClocks() func() clocks.Reading {
 	return func() clocks.Reading {
 		now := time.Now()
 		return clocks.Reading{Wall: now.UnixNano(), Mono: int64(now.Sub(started))}
+	}
+}
+
+// skewed adds skew to the wall clock of read, unless skew is nil.
+func skewed(read func() clocks.Reading, skew *atomic.Int64) func() clocks.Reading {
+	if skew == nil {
+		return read
+	}
+	return func() clocks.Reading {
+		r := read()
+		r.Wall += skew.Load()
+		return r
 	}
 }
 

@@ -4,14 +4,18 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/server/internal/startup/boot"
 )
 
 // Options holds additional settings for an embedded server. The zero value selects the defaults.
 type Options struct {
+	access[*privateOptions] //lint:ignore U1000 used by private.Of
+
 	// Logger receives the server's log. If nil, logging is disabled. See [Open].
 	Logger *slog.Logger
 	// Level, if not nil, lets operators change the log level with "connect log level". Logger's handler must use the same
@@ -27,9 +31,21 @@ type Options struct {
 	// is used. If TLS is configured, the server adds it on top of these connections.
 	Dialer Dialer
 
-	waiter   *boot.Waiter // if set, retries failed startup steps; only Main sets it
-	binaryID uint64       // replaces executable.ID in tests
+	waiter    *boot.Waiter  // if set, retries failed startup steps; only Main sets it
+	binaryID  uint64        // replaces executable.ID in tests
+	clockSkew *atomic.Int64 // see SkewClock
 }
+
+// privateOptions holds the methods that only Connect's own packages call, through [private.Of].
+type (
+	access[V any]  = private.Access[V]
+	privateOptions Options
+)
+
+func (*privateOptions) Wrap(o *Options) *privateOptions { return (*privateOptions)(o) }
+
+// SkewClock makes the node add a number of nanoseconds to its wall clock.
+func (o *privateOptions) SkewClock(skew *atomic.Int64) { o.clockSkew = skew }
 
 // Dialer opens connections, like [net.Dialer]. Together with the listeners in [Options], it lets a server run on a custom
 // network, such as an in-memory network in a testing/synctest test. DialContext is called concurrently, and must return
