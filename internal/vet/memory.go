@@ -13,13 +13,14 @@ const (
 		sort.Sort sort.Stable slices.Delete* container/heap.Push container/heap.Pop container/heap.Remove
 		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete* statemachine.Table.Put statemachine.Table.Delete*
 		statemachine.Timers.Set statemachine.Timers.Delete* statemachine.Outbox.Add statemachine.Outbox.Delete*
+		statemachine.Leases.Grant statemachine.Leases.Delete
 		statemachine.Feed.Append statemachine.Feed.Trim go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
 		sync.Map.Store sync.Map.LoadOrStore sync.Map.Delete math/rand.Rand.* math/rand/v2.Rand.* sync/atomic.Add*
 		sync/atomic.Int32.Add sync/atomic.Int64.Add sync/atomic.Uint32.Add sync/atomic.Uint64.Add`
 	getters = `statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From statemachine.Map.Range*
 		statemachine.Map.Backward statemachine.Feed.Get statemachine.Feed.From go.etcd.io/bbolt.Tx.Bucket
 		statemachine.Table.At statemachine.Table.Get statemachine.Table.All statemachine.Table.From statemachine.Table.Range*
-		statemachine.Table.Backward statemachine.Map.Scan statemachine.Table.Scan`
+		statemachine.Table.Backward statemachine.Map.Scan statemachine.Table.Scan statemachine.Leases.Get statemachine.Leases.All`
 )
 
 // operand returns the x of x.f, x[i], x[i:j], *x, &x and (x), or nil.
