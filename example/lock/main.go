@@ -6,4 +6,4 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-func main() { server.Main(server.Typed(lock.New, lock.Acquire, lock.Release, lock.Holder)) }
+func main() { server.Main(server.Typed(lock.New, lock.Lease, lock.Acquire, lock.Holder)) }

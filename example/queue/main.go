@@ -7,6 +7,6 @@ import (
 )
 
 func main() {
-	service := server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Size)
+	service := server.Typed(queue.New, queue.Lease, queue.Submit, queue.Claim, queue.Finish, queue.Size)
 	server.Main(service.WithGauge("queue_depth", "Number of unfinished jobs.", queue.Size))
 }

@@ -8,34 +8,45 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/example/queue/queue"
-	"github.com/connectraft/connect/internal/test/nettest"
-	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
 func service() server.Service {
-	return server.Typed(queue.New, queue.Submit, queue.Claim, queue.Renew, queue.Finish, queue.Size)
+	return server.Typed(queue.New, queue.Lease, queue.Submit, queue.Claim, queue.Finish, queue.Size)
+}
+
+func leaseOf(job queue.Job) statemachine.LeaseArgs[uint64] {
+	return statemachine.LeaseArgs[uint64]{Key: job.Key, Token: job.Token}
 }
 
 func draw(r *rand.Rand) (statemachine.Request, error) {
-	lease, _ := smtest.Earlier(r, queue.Claim)
-	token, length := lease.Token, time.Duration(r.IntN(30))*time.Second
+	job, _ := smtest.Earlier(r, queue.Claim)
 	switch r.IntN(5) {
 	case 0:
 		return queue.Submit.With(queue.SubmitArgs{Job: strconv.Itoa(r.IntN(100))})
 	case 1:
-		return queue.Claim.With(queue.ClaimArgs{For: length})
+		return queue.Claim.With(queue.ClaimArgs{})
 	case 2:
-		return queue.Renew.With(queue.RenewArgs{Token: token, For: length})
+		return queue.Lease.Renew.With(leaseOf(job))
 	case 3:
-		return queue.Finish.With(queue.FinishArgs{Token: token})
+		return queue.Finish.With(leaseOf(job))
 	}
 	return queue.Size.With(struct{}{})
 }
 
-func TestState(t *testing.T) { smtest.Check(t, queue.New, draw) }
+func TestState(t *testing.T) {
+	smtest.Declare(t, queue.Lease)
+	smtest.Check(t, queue.New, draw)
+}
+
+// draw does not generate job.release, which Simulate must not require.
+func TestFaults(t *testing.T) {
+	fulltest.Only(t)
+	smtest.Simulate(t, service(), draw)
+}
 
 // call runs a command, and fails the test unless it returns the expected error.
 func call[A, R any](t *testing.T, c statemachine.Caller, command *statemachine.Command[*queue.State, A, R], args A, want error) R {
@@ -47,47 +58,39 @@ func call[A, R any](t *testing.T, c statemachine.Caller, command *statemachine.C
 	return response
 }
 
-func TestLeases(t *testing.T) {
-	nettest.Virtual(t, func(t *testing.T) {
-		s := servertest.Start(t, service(), 1).Servers[0]
-		claim := func(length time.Duration, want string) queue.Lease {
-			t.Helper()
-			lease := call(t, s, queue.Claim, queue.ClaimArgs{For: length}, nil)
-			if lease.Job != want {
-				t.Fatalf("got %+v, want %s", lease, want)
-			}
-			return lease
+func TestJobsAreRequeuedUntilFinished(t *testing.T) {
+	s := smtest.NewService(t, queue.New, queue.Lease, queue.Submit, queue.Claim, queue.Finish, queue.Size)
+	claim := func(want string) statemachine.LeaseArgs[uint64] {
+		t.Helper()
+		job := call(t, s, queue.Claim, queue.ClaimArgs{}, nil)
+		if job.Value != want {
+			t.Fatalf("got %+v, want %s", job, want)
 		}
-		for _, job := range []string{"wash", "dry", "iron", "fold"} {
-			call(t, s, queue.Submit, queue.SubmitArgs{Job: job}, nil)
-		}
-		renewed, late := claim(time.Second, "wash"), claim(3*time.Second, "dry")
-		claim(2*time.Second, "iron")
-		call(t, s, queue.Renew, queue.RenewArgs{Token: renewed.Token, For: time.Hour}, nil)
-		time.Sleep(4 * time.Second) // virtual time
-		again := claim(time.Hour, "dry")
-		claim(time.Hour, "iron")
-		claim(time.Hour, "fold")
-		call(t, s, queue.Claim, queue.ClaimArgs{For: time.Hour}, queue.ErrEmpty)
-		if again.ID != late.ID || again.Token <= late.Token {
-			t.Errorf("%+v after %+v, want the same job with a greater token", again, late)
-		}
-		call(t, s, queue.Renew, queue.RenewArgs{Token: late.Token, For: time.Hour}, queue.ErrLost)
-		call(t, s, queue.Finish, queue.FinishArgs{Token: late.Token}, queue.ErrLost)
-		call(t, s, queue.Finish, queue.FinishArgs{Token: again.Token}, nil)
-		call(t, s, queue.Finish, queue.FinishArgs{Token: again.Token}, queue.ErrLost)
-		call(t, s, queue.Finish, queue.FinishArgs{Token: renewed.Token}, nil)
-		if size := call(t, s, queue.Size, struct{}{}, nil); size != 2 {
-			t.Errorf("size %d, want 2", size)
-		}
-	})
+		return leaseOf(job)
+	}
+	for _, job := range []string{"wash", "dry", "iron"} {
+		call(t, s, queue.Submit, queue.SubmitArgs{Job: job}, nil)
+	}
+
+	renewed, late, released := claim("wash"), claim("dry"), claim("iron")
+	call(t, s, queue.Lease.Release, released, nil)
+	call(t, s, queue.Finish, claim("iron"), nil)
+	s.Advance(9 * time.Second)
+	call(t, s, queue.Lease.Renew, renewed, nil)
+	s.Advance(9 * time.Second)
+
+	again := claim("dry")
+	call(t, s, queue.Claim, queue.ClaimArgs{}, queue.ErrEmpty)
+	call(t, s, queue.Finish, late, statemachine.ErrNotHeld)
+	call(t, s, queue.Finish, again, nil)
+	call(t, s, queue.Finish, again, statemachine.ErrNotHeld)
+	if size := call(t, s, queue.Size, struct{}{}, nil); size != 1 {
+		t.Errorf("size %d, want 1", size)
+	}
 }
 
-func TestInvalidArguments(t *testing.T) {
-	for _, args := range []interface{ Validate() error }{queue.SubmitArgs{}, queue.ClaimArgs{}, queue.ClaimArgs{For: 25 * time.Hour},
-		queue.RenewArgs{Token: 1, For: -time.Second}} {
-		if args.Validate() == nil {
-			t.Errorf("Validate(%T%+v) = nil, want an error", args, args)
-		}
+func TestEmptyJobIsInvalid(t *testing.T) {
+	if (queue.SubmitArgs{}).Validate() == nil {
+		t.Error("Validate() = nil, want an error")
 	}
 }

@@ -16,18 +16,19 @@ import (
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // All tests in this file use a virtual clock.
 
-// startWorker runs a worker until the test ends or kill is called. Each job is sent to started, and takes jobTime.
-func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duration, started chan<- startedJob) (kill func()) {
+// startWorker runs a worker until the test ends. Each job is sent to started, and takes jobTime.
+func startWorker(t *testing.T, c *client.Client, jobTime time.Duration, started chan<- startedJob) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		err := queue.Work(ctx, c, leaseTime, func(ctx context.Context, lease queue.Lease) error {
-			started <- startedJob{lease, ctx}
+		err := queue.Work(ctx, c, func(ctx context.Context, job queue.Job) error {
+			started <- startedJob{job, ctx}
 			select {
 			case <-time.After(jobTime):
 				return nil
@@ -35,17 +36,15 @@ func startWorker(t *testing.T, c *client.Client, leaseTime, jobTime time.Duratio
 				return context.Cause(ctx)
 			}
 		})
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !errors.Is(err, client.ErrClosed) {
 			t.Errorf("the worker exited: %v", err)
 		}
 	}()
-	kill = func() { cancel(); <-ended }
-	t.Cleanup(kill)
-	return kill
+	t.Cleanup(func() { cancel(); <-ended })
 }
 
 type startedJob struct {
-	queue.Lease
+	queue.Job
 	ctx context.Context
 }
 
@@ -86,15 +85,15 @@ func TestJobsRunOnceAcrossLeaderKills(t *testing.T) {
 		c := cluster.Client(nettest.Dialer(t))
 		submit(t, c, jobs)
 		for range 3 {
-			startWorker(t, cluster.Client(nettest.Dialer(t)), time.Hour, time.Millisecond, started)
+			startWorker(t, cluster.Client(nettest.Dialer(t)), time.Millisecond, started)
 		}
 		seen := map[uint64]bool{}
 		for n := range jobs {
 			job := receive(t, started, time.Minute)
-			if seen[job.ID] {
-				t.Errorf("job %d was started twice", job.ID)
+			if seen[job.Key] {
+				t.Errorf("job %d was started twice", job.Key)
 			}
-			seen[job.ID] = true
+			seen[job.Key] = true
 			if n%15 == 5 {
 				if i := slices.IndexFunc(cluster.Servers, (*server.Server).IsLeader); i >= 0 {
 					cluster.Kill(i)
@@ -139,10 +138,10 @@ func TestLostResponseDoesNotClaimSecondJob(t *testing.T) {
 		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, jobs)
 		c := cluster.Client(nettest.Dialer(t))
 		submit(t, c, jobs)
-		startWorker(t, cluster.Client(&lossyDialer{Dialer: nettest.Dialer(t)}), time.Hour, 0, started)
+		startWorker(t, cluster.Client(&lossyDialer{Dialer: nettest.Dialer(t)}), 0, started)
 		for id := range uint64(jobs) {
-			if job := receive(t, started, time.Minute); job.ID != id+1 {
-				t.Fatalf("got job %d, want %d", job.ID, id+1)
+			if job := receive(t, started, time.Minute); job.Key != id+1 {
+				t.Fatalf("got job %d, want %d", job.Key, id+1)
 			}
 		}
 		awaitFinished(t, c)
@@ -153,18 +152,19 @@ func TestDeadWorkersJobIsReassigned(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		cluster, started := servertest.Start(t, service(), 3), make(chan startedJob, 10)
 		c := cluster.Client(nettest.Dialer(t))
-		kill := startWorker(t, c, 3*time.Second, time.Hour, started)
+		dying := cluster.Client(nettest.Dialer(t))
+		startWorker(t, dying, time.Hour, started)
 		submit(t, c, 1)
 		first := receive(t, started, time.Second)
-		startWorker(t, c, 3*time.Second, time.Second, started)
-		if time.Sleep(10 * time.Second); len(started) > 0 {
+		startWorker(t, c, time.Second, started)
+		if time.Sleep(time.Minute); len(started) > 0 {
 			t.Fatal("a live worker lost its job")
 		}
-		kill()
-		if second := receive(t, started, 4*time.Second); second.ID != first.ID || second.Token <= first.Token {
-			t.Errorf("%+v after %+v, want the same job with a greater token", second.Lease, first.Lease)
+		_ = dying.Close()
+		if second := receive(t, started, 11*time.Second); second.Key != first.Key || second.Token <= first.Token {
+			t.Errorf("%+v after %+v, want the same job with a greater token", second.Job, first.Job)
 		}
-		call(t, c, queue.Finish, queue.FinishArgs{Token: first.Token}, queue.ErrLost)
+		call(t, c, queue.Finish, leaseOf(first.Job), statemachine.ErrNotHeld)
 		awaitFinished(t, c)
 	})
 }
@@ -175,13 +175,13 @@ func TestWorkersSurviveAnOutage(t *testing.T) {
 		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, 10)
 		c := cluster.Client(nettest.Dialer(t))
 		for range 2 {
-			startWorker(t, c, 3*time.Second, time.Hour, started)
+			startWorker(t, c, time.Hour, started)
 		}
 		submit(t, c, 1)
 		busy := receive(t, started, time.Second)
 		time.Sleep(time.Second / 2)
 		cluster.Kill(0)
-		receive(t, busy.ctx.Done(), time.Until(busy.Until)+time.Millisecond)
+		receive(t, busy.ctx.Done(), 7*time.Second)
 		time.Sleep(time.Minute)
 		cluster.Restart(0)
 		submit(t, c, 1)
@@ -201,10 +201,10 @@ func TestWorkersSurviveAnOutage(t *testing.T) {
 func TestWorkerStopsWhenRenewalIsRejected(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c, started := servertest.Start(t, service(), 1).Client(nettest.Dialer(t)), make(chan startedJob, 10)
-		startWorker(t, c, 9*time.Second, time.Hour, started)
+		startWorker(t, c, time.Hour, started)
 		submit(t, c, 1)
 		job := receive(t, started, time.Second)
-		call(t, c, queue.Finish, queue.FinishArgs{Token: job.Token}, nil)
+		call(t, c, queue.Finish, leaseOf(job.Job), nil)
 		receive(t, job.ctx.Done(), 4*time.Second)
 	})
 }
@@ -213,7 +213,7 @@ func TestIdleWorkerWritesNothingAndSurvivesSessionExpiry(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		cluster, started := servertest.Start(t, service(), 1), make(chan startedJob, 10)
 		c, group := cluster.Client(nettest.Dialer(t)), cluster.Servers[0].Node().Group(1)
-		startWorker(t, c, time.Minute, 0, started)
+		startWorker(t, c, 0, started)
 		time.Sleep(10 * time.Second)
 		before := group.Status().LastIndex
 		time.Sleep(61 * time.Minute)

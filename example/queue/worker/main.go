@@ -15,15 +15,14 @@ import (
 
 func main() {
 	nodes := flag.String("nodes", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "client `addresses` of the nodes")
-	leaseTime := flag.Duration("lease", 10*time.Second, "lease duration, after which the job of a failed worker is reassigned")
 	jobTime := flag.Duration("takes", time.Second, "how long a job takes")
 	flag.Parse()
 	c, err := client.Open(client.Options{Addresses: strings.Split(*nodes, ",")})
 	if err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal(queue.Work(context.Background(), c, *leaseTime, func(ctx context.Context, lease queue.Lease) error {
-		fmt.Printf("job %d, token %d: %s\n", lease.ID, lease.Token, lease.Job)
+	log.Fatal(queue.Work(context.Background(), c, func(ctx context.Context, job queue.Job) error {
+		fmt.Printf("job %d, token %d: %s\n", job.Key, job.Token, job.Value)
 		select {
 		case <-time.After(*jobTime): // your work goes here
 			return nil
