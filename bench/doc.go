@@ -78,6 +78,7 @@
 //	go test ./server -run XXX -bench FailingKey -benchtime 20x              # other keys, with 50,000 items behind a failing one
 //	go test ./server/tracing -run XXX -bench Sampling -benchtime 50x        # 1 % sampling against no tracing
 //	go test ./example/stock/stock -run XXX -bench Service -benchtime 50000x # a million items on disk against in memory
+//	go test ./example/lock/lock -run XXX -bench Renewal -benchtime 20x      # a renewal of one of 10,000 leases against a plain write
 //	go test ./example/kv -run XXX -bench Script                             # time and memory of Lua scripts
 //
 // These measure the write latency, the memory and the restart time of large states:

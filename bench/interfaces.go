@@ -8,10 +8,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// interfacesBinary runs every system of the study of interfaces.
-const interfacesBinary = "interfaces"
+// interfacesBinary runs every system of the study of interfaces. Locks have their own binary, because
+// a baseline commit may lack leases.
+const interfacesBinary, locksBinary = "interfaces", "locks"
 
-// interfaces compares HTTP requests, feeds and the operator's commands with their peers. sizes are the numbers of rows for those
+// interfaces compares HTTP requests, feeds, locks and the operator's commands with their peers. sizes are the numbers of rows for those
 // commands, or nil. If baseline is set, it also measures that commit.
 func interfaces(chosen []system, sizes []int, baseline string) *study {
 	if sizes == nil {
@@ -29,6 +30,7 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		few     = row("feed with 100 consumers", trial.FanOut, load.Plan{Clients: 100, Rate: 100})
 		many    = row("feed with 1,000 consumers", trial.FanOut, load.Plan{Clients: 1000, Rate: 100})
 		catchUp = row("feed catch-up, events", trial.CatchUp, load.Plan{Keys: min(100_000, slices.Max(sizes))})
+		lock    = row("lock handoffs, 8 clients", trial.Lock, load.Plan{Clients: 8})
 	)
 	s := &study{name: "interfaces", details: func(r *report.Report) string { return r.Interfaces() }}
 
@@ -43,8 +45,11 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 			}
 			each = interfacesSystem(each)
 			each.flags = append(each.flags, flags...)
+			if rows[0].Operation == trial.Lock {
+				each.binary = locksBinary
+			}
 			s.jobs = append(s.jobs, job{system: each, rows: slices.DeleteFunc(slices.Clone(rows), each.lacks)})
-			if each.Name == report.Connect && baseline != "" {
+			if each.Name == report.Connect && baseline != "" && each.binary != locksBinary {
 				s.jobs = append(s.jobs, job{system: each.atCommit(baseline), rows: slices.Clone(rows)})
 			}
 		}
@@ -52,6 +57,7 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 	web := []string{"connect-typed", report.Etcd, "bare"}
 	add(web, "", nil, put, page, batch, keyed)
 	add([]string{"connect-typed", "nats"}, "", nil, few, many, catchUp)
+	add([]string{"connect-typed", report.Etcd}, "", nil, lock)
 	var operate trial.Row
 	for _, size := range slices.Sorted(slices.Values(sizes)) {
 		operate = row(report.Count(size, "row"), trial.Operate, load.Plan{Keys: size})
@@ -66,7 +72,7 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		return report.Sections{"interfaces": r.Interfaces(
 			line(put, trial.PerSecond), line(page, trial.PerSecond), line(batch, trial.PerSecond),
 			line(few, trial.MedianDelay), line(few, trial.CPUPerEvent), line(many, trial.MedianDelay), line(catchUp, trial.PerSecond),
-			line(operate, trial.ListTime), line(operate, trial.ReplayTime), line(operate, trial.SplitTime))}
+			line(lock, trial.PerSecond), line(operate, trial.ListTime), line(operate, trial.ReplayTime), line(operate, trial.SplitTime))}
 	}
 	return s
 }

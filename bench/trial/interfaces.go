@@ -11,6 +11,7 @@ const (
 	Batch    Operation = "batch"
 	CatchUp  Operation = "catch-up" // one consumer reads Row.Keys events
 	FanOut   Operation = "fan-out"  // Row.Clients consumers receive Row.Rate events per second
+	Lock     Operation = "lock"     // Row.Clients take turns with one lock
 	Operate  Operation = "operate"  // the operator's commands, on Row.Keys rows
 )
 
