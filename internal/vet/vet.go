@@ -76,6 +76,7 @@ func check(ctx context.Context, dir string, patterns []string, isStrict bool) (f
 	p.checkDeclarations()
 	p.checkNestedMaps()
 	p.checkIndexes()
+	p.checkGraces()
 	p.checkKeys()
 	p.checkCallers()
 	p.checkEffectErrors()
