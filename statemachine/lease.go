@@ -33,6 +33,14 @@ type LeaseArgs[K cmp.Ordered] struct {
 	User  string `connect:"user"`
 }
 
+// Validate calls the method Validate of the key, if it has one.
+func (a LeaseArgs[K]) Validate() error {
+	if key, hasMethod := any(&a.Key).(typed.Validator); hasMethod {
+		return key.Validate()
+	}
+	return nil
+}
+
 // Lease declares a [Leases] field, whose address field returns. Pass the result to the service along
 // with its commands. It includes the commands [LeaseOf.Renew] and [LeaseOf.Release].
 //
