@@ -38,7 +38,7 @@ func TestUsers(t *testing.T) {
 	}{
 		{"user list", "", 1, "", "users.toml has no users"},
 		{"user add web", "hunter2", 2, "", "--role"},
-		{"user add web --role writer", "hunter2", 2, "", `--role "writer": want read, write, admin or tenant`},
+		{"user add web --role writer", "hunter2", 2, "", `--role "writer": want read, write, admin, tenant or backup`},
 		{"user add w:b --role write", "hunter2", 2, "", "1 to 64 characters"},
 		{"user add web --role write", "\n", 1, "", "the password is empty"},
 		{"user add web --role write", "${PASSWORD}\n", 1, "", "unexpanded variable"},

@@ -31,8 +31,7 @@ type Claims struct {
 func (c Claims) Grant() (Grant, error) {
 	u := &user{Entry: Entry{Name: providerPrefix + c.User}, roles: slices.Compact(slices.Sorted(slices.Values(c.Roles)))}
 	for _, name := range u.roles {
-		builtIn, _ := ParseRole(name)
-		u.Role = max(u.Role, builtIn)
+		u.Role = max(u.Role, parseListedRole(name))
 	}
 	switch {
 	case !providerNamePattern.MatchString(c.User):

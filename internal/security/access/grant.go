@@ -39,7 +39,7 @@ func (u *Users) Role(g *Grant) Role {
 
 // AwaitLoss waits until a grant no longer has a role. It reports false if ctx ends first.
 func (u *Users) AwaitLoss(ctx context.Context, g Grant, role Role) bool {
-	for u.Role(&g) != None && g.Has(role.String()) {
+	for u.Role(&g) != None && g.HasBuiltIn(role) {
 		var changed <-chan struct{}
 		var expired <-chan time.Time
 		if g.claims != nil {
@@ -98,4 +98,12 @@ func (g *Grant) Has(role string) bool {
 		return true
 	}
 	return slices.Contains(g.user.roles, role)
+}
+
+// HasBuiltIn is like Has, but a custom role named backup does not count.
+func (g *Grant) HasBuiltIn(role Role) bool {
+	if role == Backup {
+		return g.user != nil && (g.user.Role == Backup || g.user.Role == Admin)
+	}
+	return g.Has(role.String())
 }

@@ -39,7 +39,9 @@ const (
 )
 
 // includedRoles lists the built-in roles that each includes on all ports, in ascending order.
+// Admin omits Backup, for which release 0.14 has no revocations.
 var includedRoles = map[Role][]Role{
+	Backup: {Backup},
 	Read:   {Read},
 	Tenant: {Tenant},
 	Write:  {Read, Tenant, Write},
@@ -48,11 +50,11 @@ var includedRoles = map[Role][]Role{
 
 // add adds a user's slots. tokenHash is e.Token, or for env:NAME the stored form of its value.
 func (s Summary) add(e *Entry, tokenHash string) {
-	for _, role := range includedRoles[e.Role] {
-		s[e.roleSlot(role.String())] = builtInRole
-	}
 	for _, role := range e.Roles {
 		s[e.roleSlot(role)] = customRole
+	}
+	for _, role := range includedRoles[e.Role] { // last, because a custom role can be named backup
+		s[e.roleSlot(role.String())] = builtInRole
 	}
 
 	if e.Password != "" {

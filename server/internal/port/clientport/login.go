@@ -2,6 +2,7 @@ package clientport
 
 import (
 	"context"
+	"fmt"
 	"net"
 
 	"github.com/connectraft/connect/internal/security/access"
@@ -18,5 +19,13 @@ const LoginAttempts = 5
 func (p *Port) LogIn(conn net.Conn, user, password string) (access.Grant, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, p.backend.ShortTimeout)
 	defer cancel()
-	return p.backend.Auth.Password(ctx, metrics.PortClient, conn.RemoteAddr(), user, password)
+
+	g := p.backend.Auth
+	grant, err := g.Password(ctx, metrics.PortClient, conn.RemoteAddr(), user, password)
+	if err == nil && g.Users().Role(&grant) == access.Backup {
+		g.Deny(metrics.PortClient, conn.RemoteAddr(), grant.User(), metrics.DeniedRole)
+		return access.Grant{}, fmt.Errorf("NOPERM User %s has the role backup, which can use only "+
+			"the admin port", grant.User())
+	}
+	return grant, err
 }
