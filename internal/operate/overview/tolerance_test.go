@@ -62,3 +62,29 @@ func TestToleranceCoversEveryGroup(t *testing.T) {
 		}
 	}
 }
+
+// Only member 1 responds, as through a tunnel.
+func TestHiddenMembersCountTowardTheQuorum(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		connected, rejoining []uint64
+		isNeeded             bool
+	}{
+		"all are connected":  {connected: []uint64{2, 3}},
+		"one is down":        {connected: []uint64{2}, isNeeded: true},
+		"one is rejoining":   {connected: []uint64{2, 3}, rejoining: []uint64{3}, isNeeded: true},
+		"the quorum is lost": {},
+	} {
+		responses := three()
+		setDown(responses, 2, 3)
+		s := responses[0].Status
+		s.Groups[0].Membership.NewDisks = test.rejoining
+		for _, id := range test.connected {
+			s.Peers = append(s.Peers, admin.Peer{ID: id, Connected: true})
+		}
+
+		if got := overview.IsNeededForQuorum(responses, 1); got != test.isNeeded {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
