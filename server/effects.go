@@ -20,8 +20,10 @@ import (
 // An in-process write to group 1 with ctx, or a context derived from it, is never applied after a write of a later leader. It fails
 // with a node.NotLeaderError instead. This does not hold for writes to shards.
 //
-// WhileLeader does not provide mutual exclusion: two calls can overlap briefly during a leader change. Unlike effects, run is
-// not paused after a restore or recovery.
+// WhileLeader does not provide mutual exclusion: two calls can overlap briefly during a leader change.
+//
+// After a restore or recovery, run is not called until an operator runs "connect effects resume". That needs data in the format
+// of release 0.15 or later.
 func (s Service) WhileLeader(run func(ctx context.Context, caller statemachine.Caller)) Service {
 	if run == nil || s.whileLeader != nil {
 		s.err = errors.Join(s.err, errors.New("server: WhileLeader must be called at most once, with a non-nil function"))

@@ -21,9 +21,9 @@ func newEffects() *cobra.Command {
 
 func newEffectsResume() *cobra.Command {
 	command := &cobra.Command{Use: "resume", Short: "Resume effects after a restore or recovery", Args: cobra.NoArgs,
-		Long: `Resume the effects of all groups. A restored or recovered cluster starts no effects until this command is run,
-because the original cluster may have completed them already. Do not run it on a test copy that can reach
-production systems. The command does nothing if effects are not paused.
+		Long: `Resume the effects of all groups, and the WhileLeader function. A restored or recovered cluster starts neither
+until this command is run, because the original cluster may have done their work already. Do not run it on a
+test copy that can reach production systems. The command does nothing if they are not paused.
 
 Exit codes: 0 effects are not paused anymore; 1 failure; 2 usage error; 3 outcome unknown.`}
 	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {

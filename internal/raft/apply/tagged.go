@@ -16,6 +16,7 @@ const (
 	tagOwners   = 4 // the owners of the sessions; present if the group has used envelopes
 	tagFormat   = 5 // the format level (uvarint); present from rollout.Format06 on
 	tagRules    = 6 // the rules of the active version, as text; absent if it has none
+	tagResumed  = 7 // the resumed generation, as text; absent if there is none
 )
 
 // taggedBlocks returns the parts of the state that snapshot format 1 cannot store, except for the
@@ -29,6 +30,9 @@ func (s *State) taggedBlocks() (blocks [][]byte) {
 	}
 	if s.rules != "" {
 		blocks = append(blocks, append([]byte{tagRules}, s.rules...))
+	}
+	if s.resumed != "" {
+		blocks = append(blocks, append([]byte{tagResumed}, s.resumed...))
 	}
 	if s.usesEnvelopes {
 		blocks = append(blocks, s.sessions.appendOwners([]byte{tagOwners}))
@@ -50,6 +54,8 @@ func (s *State) readTagged(r io.Reader) error {
 			err = s.version.parse(body)
 		case tagRules:
 			s.rules = string(body)
+		case tagResumed:
+			s.resumed = string(body)
 		case tagKeys:
 			err = s.keys.load(0, body, s.at.Clock)
 		case tagUserKeys:

@@ -13,6 +13,24 @@ import (
 // Format returns the format level of the applied state, or 0 below rollout.Format06.
 func (g *Group) Format() rollout.Format { return rollout.Format(g.Applier.format.Load()) }
 
+// AwaitsResume implements rollout.Node.
+func (n *Node) AwaitsResume() bool {
+	first, generation := n.first.Load(), string(n.AdvertisedIdentity().Cluster.Generation)
+	if first == nil || generation == "" || first.Format() < rollout.Format15 {
+		return false
+	}
+	return *first.Applier.resumed.Load() != generation
+}
+
+// Activation returns the system command that raises a group's format level to f.
+func (n *Node) Activation(group uint64, f rollout.Format) []byte {
+	generation := string(n.AdvertisedIdentity().Cluster.Generation)
+	if group == apply.FirstGroup && f == rollout.Format15 && generation != "" {
+		return apply.ActivateFormat15(generation)
+	}
+	return apply.ActivateFormat(f)
+}
+
 // allowedFormat returns the highest format level that the group may activate.
 func (g *Group) allowedFormat() rollout.Format {
 	n := g.Node
@@ -58,7 +76,7 @@ func (d *Driver) activateFormat() {
 	d.proposedFormat.Store(int32(f))
 	d.core.Propose([]replica.Proposal{&Call{
 		Group:     d.Group,
-		Payload:   apply.ActivateFormat(f),
+		Payload:   d.Node.Activation(d.Group.ID, f),
 		System:    true,
 		activates: f,
 		Waiter:    activationWaiter{d},

@@ -46,5 +46,9 @@ func (r *Runner) metrics() []metrics.Effect {
 			t.Paused = e.Paused
 		}
 	}
+
+	if r.PauseWarning().Text != "" { // the parentheses distinguish the name from those of effects
+		totals = append(totals, metrics.Effect{Name: "(WhileLeader)", Paused: true})
+	}
 	return totals
 }
