@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -43,5 +44,28 @@ func TestOfflineCommandsKeepTheOwner(t *testing.T) {
 		if err != nil {
 			t.Errorf("after connect %s: %v", command[0], err)
 		}
+	}
+}
+
+func TestRestoreKeepsTheOwnerOfALinkedWAL(t *testing.T) {
+	t.Parallel()
+	dir, data, volume := t.TempDir(), t.TempDir(), t.TempDir()
+	const owner = 65532
+	if err := errors.Join(os.Chown(data, owner, owner), os.Chown(volume, owner, owner)); err != nil || os.Geteuid() != 0 {
+		t.Skip("requires root, with the right to change the owner of a file:", err)
+	}
+	must(os.Symlink(volume, filepath.Join(data, "wal")))
+
+	file, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "cluster.toml")
+	restorable(t, file)
+	expect(t, 0, "init", "127.0.0.1", "-o", config)
+	if r := expect(t, 0, "restore", file, "--config", config, "--id=1", "--data", data); strings.Contains(r.stderr, "warning") {
+		t.Error(r.stderr)
+	}
+
+	info, err := os.Stat(filepath.Join(volume, "superblock.a"))
+	must(err)
+	if got := info.Sys().(*syscall.Stat_t).Uid; got != owner {
+		t.Errorf("the WAL belongs to user %d", got)
 	}
 }

@@ -16,8 +16,10 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/wal"
 )
 
 // noopMachine is a state machine without a state.
@@ -60,7 +62,7 @@ func TestRestoreWritesAllMembersOrNone(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := expect(t, 1, "restore", file, "--config", config, "--data", data)
-	if _, err := os.Stat(filepath.Join(data, "1")); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(r.stderr, "move the directory away") {
+	if _, err := os.Stat(filepath.Join(data, "1")); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(r.stderr, "--move-aside") {
 		t.Errorf("member 1 was written, or the error has no advice: %v, %s", err, r.stderr)
 	}
 	if err := os.Rename(filepath.Dir(old), filepath.Join(dir, "old")); err != nil {
@@ -103,19 +105,68 @@ func TestRestoreCanBeRetried(t *testing.T) {
 	}
 }
 
-// TestRestoreUsesNodeEnvironment checks that restore reads the cluster file and data directory from the same variables as a node.
+// TestRestoreUsesNodeEnvironment checks that restore reads the cluster file, ID and data directory from the same variables as a node.
 func TestRestoreUsesNodeEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "shop.toml")
 	restorable(t, file)
 	expect(t, 0, "init", "127.0.0.1", "-o", config)
-	cmd := exec.Command(proctest.Self(t), "restore", file, "--id", "1")
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "CONNECT_CONFIG="+config, "CONNECT_NODE_DATA="+data)
+	cmd := exec.Command(proctest.Self(t), "restore", file)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "CONNECT_CONFIG="+config, "CONNECT_NODE_DATA="+data, "CONNECT_NODE_ID=1")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
 	if _, err := os.Stat(filepath.Join(data, "wal")); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRestoreAndEmptyMoveOldDataAside(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file, data, config := filepath.Join(dir, "all.backup"), filepath.Join(dir, "data"), filepath.Join(dir, "cluster.toml")
+	restorable(t, file)
+	expect(t, 0, "init", "127.0.0.1", "--data", data, "-o", config)
+	restore := func(code int, backup, attempt string) result {
+		t.Helper()
+		return expect(t, code, "restore", backup, "--config", config, "--id=1", "--move-aside", "--attempt", attempt)
+	}
+	generationOf := func(dir string) generation.ID {
+		g, err := generation.Read(dir)
+		must(err)
+		return g
+	}
+	restore(0, file, "1")
+	first := generationOf(data)
+
+	running, err := wal.Lock(nil, filepath.Join(data, "wal"))
+	must(err)
+	refusals := restore(1, file, "2").stderr + expect(t, 1, "empty", data).stderr
+	must(running.Close())
+	if strings.Count(refusals, "a node is running") != 2 {
+		t.Errorf("while the node runs: %s", refusals)
+	}
+	if r := restore(1, file, "1"); !strings.Contains(r.stderr, "higher --attempt") {
+		t.Errorf("second restore of one generation: %s", r.stderr)
+	}
+	restore(2, file+".missing", "2")
+	if generationOf(data) != first {
+		t.Fatal("a failed command has changed the directory")
+	}
+
+	printed := restore(0, file, "2").stdout
+	second := generationOf(data)
+	old, _ := filepath.Glob(data + ".old-*")
+	if len(old) != 1 || generationOf(old[0]) != first || second <= first || !strings.Contains(printed, old[0]) {
+		t.Fatalf("got the old directories %q, and generation %s after %s: %s", old, second, first, printed)
+	}
+
+	kept := filepath.Join(dir, "kept")
+	expect(t, 0, "empty", data, "--to", kept)
+	expect(t, 0, "wal", "verify", kept)
+	if generationOf(kept) != second || generationOf(data) != "" {
+		t.Error("connect empty has not moved the generation")
 	}
 }

@@ -10,7 +10,7 @@ import (
 const waitCommand = "connect status --wait --timeout 10m"
 
 // emptyGuide ends advice to empty a data directory. A rename would take a mounted WAL along, and the next boot would bring it back.
-const emptyGuide = " Do not rename a directory: see \"Empty a data directory\" in docs/deploy.md, whose commands keep the copy."
+const emptyGuide = " Do not rename a directory: connect empty keeps the copy; see \"Empty a data directory\" in docs/deploy.md."
 
 // rejoinEmpty ends a sentence that has stated the condition under which a node's data may be replaced.
 const rejoinEmpty = "stop it, keep a copy of its data, and start it with an empty directory." + emptyGuide

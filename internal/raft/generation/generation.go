@@ -120,7 +120,7 @@ var ErrUnfinished = errors.New("generation: the recovery of this data directory 
 // ErrRestoring is what Read returns for a directory that package restore is writing, or was when it was interrupted. No
 // node may start on it, nor make anything in it: that would obstruct a repeated restore.
 var ErrRestoring = errors.New("generation: the restore of this data directory is incomplete: if it was interrupted, " +
-	"rerun the same connect restore command; after backup.Restore, call it again with an intact backup")
+	"rerun the same connect restore command, or connect empty; after backup.Restore, call it again with an intact backup")
 
 // checkRestored fails if a restore of dir is incomplete, or if an I/O error leaves that open.
 func checkRestored(dir string) error {

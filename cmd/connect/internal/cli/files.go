@@ -16,8 +16,17 @@ import (
 // KeepOwner transfers files that root has written in a data directory to the directory's owner. A failure is only a warning,
 // because the data is intact and the node may run as root. extra names entries of dir besides those that a node uses.
 func KeepOwner(warnings io.Writer, dir string, extra ...string) {
-	parts := append([]string{generation.FileName, generation.RestoreName, datadir.WAL, datadir.Snap, datadir.State}, extra...)
-	if err := vfs.KeepOwner(dir, parts...); err != nil {
+	parts := append([]string{generation.FileName, generation.RestoreName, datadir.Snap, datadir.State}, extra...)
+
+	// The owner of dir may have created a link to anywhere, so a linked WAL goes to the owner of its target.
+	var walErr error
+	if _, err := os.Readlink(datadir.WALPath(dir)); err == nil {
+		walErr = vfs.KeepOwner(datadir.WALPath(dir), ".")
+	} else {
+		parts = append(parts, datadir.WAL)
+	}
+
+	if err := errors.Join(walErr, vfs.KeepOwner(dir, parts...)); err != nil {
 		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
 			"before starting it\n", err.Error())
 	}
