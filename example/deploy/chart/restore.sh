@@ -45,12 +45,18 @@ for ((id = 1; id <= initial; id++)); do
 done
 
 # No data is replaced until every copy is complete. The other members start empty, and join.
-old=/data/before-restore-$(date -u +%Y%m%dT%H%M%SZ)
+# The directory wal may be a mount point, so its files move one by one.
 for ((id = 1; id <= replicas; id++)); do
 	kubectl exec "$release-$id" -- sh -ec "
-		if [ -e /data/node ]; then mv /data/node $old; fi
-		if [ $id -le $initial ]; then mv /data/restored /data/node; fi
-		sync -f /data"
+		mkdir -p /data/node/wal
+		connect empty /data/node
+		if [ $id -le $initial ]; then
+			mv /data/restored/wal/* /data/node/wal/
+			rmdir /data/restored/wal
+			mv /data/restored/* /data/node/
+			rmdir /data/restored
+		fi
+		sync -f /data /data/node/wal"
 done
-echo "Restored. The members keep their previous data in $old until you delete it."
-echo "Next, set maintenance=false and a new backup.url. Effects stay paused until you run connect effects resume."
+echo "Restored. The members keep their previous data until you delete it."
+echo "Next, set maintenance=false and a new backup.url. Effects and WhileLeader stay paused until you run connect effects resume."

@@ -56,6 +56,8 @@ backup:
   # s3://BUCKET/PREFIX, or a directory; by default /data/backup. /data is a volume that helm uninstall keeps.
   url: ""
   keep: 7d
+  # The key of the backup's token in users.secret. Prefer that of a user with the role backup.
+  token: admin.token
   # More flags, such as [--every=30s, --whole=6h, --rate=16MiB].
   args: []
   # ConnectBackupStale fires when the backup has been older than this for ten minutes.

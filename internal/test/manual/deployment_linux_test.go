@@ -230,10 +230,24 @@ func (d *deployment) distribute(prefix string, ids ...int) {
 		}
 		files, destination := paths[:len(paths)-1], paths[len(paths)-1][1]
 		for _, file := range files {
-			if strings.HasPrefix(file[1], prefix) {
+			switch {
+			case !strings.HasPrefix(file[1], prefix):
+			case file[1] == "production.toml":
+				d.uploadClusterFile(destination, ids...)
+			default:
 				d.upload(file[1], destination, ids...)
 			}
 		}
+	}
+}
+
+// uploadClusterFile uploads production.toml, with the data directory moved below each node's root.
+func (d *deployment) uploadClusterFile(destination string, ids ...int) {
+	d.Helper()
+	for _, id := range ids {
+		text := absolutePath.ReplaceAllString(d.read(d.workstation+"/production.toml"), d.root(id)+"$0")
+		d.must(os.WriteFile(d.dir+"/localized.toml", []byte(text), 0o600))
+		d.upload(quote(d.dir+"/localized.toml"), destination, id)
 	}
 }
 

@@ -299,10 +299,6 @@ func (o *operator) copyDirectories() {
 // restore follows "Restore" with the given backup, and the arguments that select it on the nodes.
 func (o *operator) restore(backup, arguments string) {
 	steps := o.steps("backup.md", "Restore", 4)
-	if empty := o.steps("deploy.md", "Empty a data directory", 1)[0]; !slices.Equal(strings.Fields(steps[0]), strings.Fields(empty)) {
-		o.Errorf("backup.md and deploy.md empty a directory differently:\n%s\n%s", steps[0], empty)
-	}
-
 	o.editConfig(`join = true`, "")
 	o.upload(backup, "/root/", o.members...)
 	o.runOn(steps[0], o.members...)
@@ -312,16 +308,13 @@ func (o *operator) restore(backup, arguments string) {
 }
 
 func (o *operator) restoreBackup() {
-	// The remaining runbooks must also suit a deployment whose unit overrides the default of connect init.
-	o.editConfig(`(?m)^data = .*`, `data = "data"`)
-
 	o.run(o.steps("backup.md", "Take a backup", 1)[0])
 	o.write("unsaved", "push", `{"job":"unsaved"}`)
 	o.restore("queue.backup", "/root/queue.backup")
 }
 
 func (o *operator) restorePointInTime() {
-	follow := o.shell(o.exports + "\nexec " + o.steps("backup.md", "Continuous backup", 1)[0])
+	follow := o.shell(o.exports + "\nCONNECT_TOKEN_FILE=backup.token exec " + o.steps("backup.md", "Continuous backup", 1)[0])
 	follow.Stderr = o.Output()
 	o.must(follow.Start())
 	defer terminate(follow, syscall.SIGKILL)

@@ -10,4 +10,5 @@ fi
 
 echo "node $CONNECT_NODE_ID is not a member; moving its data to /data/removed"
 rm -rf /data/removed
-mv "$CONNECT_NODE_DATA" /data/removed
+mkdir -p "$CONNECT_NODE_DATA/wal"
+connect empty "$CONNECT_NODE_DATA" --to /data/removed

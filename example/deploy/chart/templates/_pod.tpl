@@ -39,6 +39,7 @@ command: [sh, -c, "trap exit TERM; while sleep 1; do :; done"]
 {{- $component := last . }}
 {{- /* Argo CD runs the hook before it creates any other object. */}}
 {{- $optional := eq $component "remove" }}
+{{- $tokens := dict "node" "node.token" "backup" $values.backup.token }}
 {{- $security := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532
   "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
 serviceAccountName: {{ and (eq $component "backup") $values.backup.serviceAccountName | default $values.serviceAccountName | quote }}
@@ -59,7 +60,7 @@ volumes:
     secret:
       secretName: {{ quote $values.users.secret }}
       optional: {{ $optional }}
-      items: [{key: users.toml, path: users.toml}, {key: {{ eq $component "node" | ternary "node" "admin" }}.token, path: token}]
+      items: [{key: users.toml, path: users.toml}, {key: {{ get $tokens $component | default "admin.token" | quote }}, path: token}]
   {{- end }}
 {{- end }}
 

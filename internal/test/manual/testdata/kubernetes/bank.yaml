@@ -10,6 +10,7 @@ metrics: {enabled: true}
 backup:
   enabled: true
   url: s3://backups/bank
+  token: backup.token
   args: [--every=2s]
   secret: bank-s3
   credentialsSecret: bank-aws
