@@ -75,6 +75,25 @@ func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 	expectServing(start(elsewhere))
 }
 
+// Without an ID, connect restore writes to DATA/1. The node's own WAL directory is an empty volume.
+func TestNoEmptyStartAboveARestoredDirectory(t *testing.T) {
+	data := t.TempDir()
+	file, nested, log := writeConfig(t, t.TempDir(), ""), filepath.Join(data, "1"), new(logBuffer)
+	p := startProgram(t, file, nil, log, "CONNECT_NODE_DATA="+nested)
+	p.within("it serves", func() bool { return strings.Contains(log.String(), "serving") })
+	p.signal(os.Kill)
+	p.end(waitMax)
+	if err := os.MkdirAll(filepath.Join(data, "wal", "lost+found"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	log = new(logBuffer)
+	code := startProgram(t, file, nil, log, "CONNECT_NODE_DATA="+data).end(waitMax)
+	if code != 2 || !strings.Contains(log.String(), nested) {
+		t.Errorf("got exit code %d, want 2 and the restored directory:\n%s", code, log)
+	}
+}
+
 func TestClientOptionsWithStrayCharacters(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
