@@ -29,6 +29,8 @@ type Options struct {
 
 	waiter   *boot.Waiter // if set, retries failed startup steps; only Main sets it
 	binaryID uint64       // replaces executable.ID in tests
+	// tableMemory is the memory limit without the default of the machine's memory. Only Main sets it.
+	tableMemory *int64
 }
 
 // Dialer opens connections, like [net.Dialer]. Together with the listeners in [Options], it lets a server run on a custom
