@@ -34,6 +34,8 @@ type Options struct {
 	waiter    *boot.Waiter  // if set, retries failed startup steps; only Main sets it
 	binaryID  uint64        // replaces executable.ID in tests
 	clockSkew *atomic.Int64 // see SkewClock
+	// tableMemory is the memory limit without the default of the machine's memory. Only Main sets it.
+	tableMemory *int64
 }
 
 // privateOptions holds the methods that only Connect's own packages call, through [private.Of].
