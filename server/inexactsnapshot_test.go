@@ -11,24 +11,35 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// twoNames has one counter under two names. Its snapshots block.
-type twoNames struct{ First, Second *int }
+// dueDay is written without its time of day, which a snapshot keeps only from level 15.
+type dueDay time.Time
 
-func (*twoNames) Freeze() func(io.Writer) error { return nil }
+func (d dueDay) MarshalText() ([]byte, error) { return []byte(time.Time(d).Format(time.DateOnly)), nil }
+
+func (d *dueDay) UnmarshalText(text []byte) error {
+	day, err := time.Parse(time.DateOnly, string(text))
+	*d = dueDay(day)
+	return err
+}
+
+// dueLoan has snapshots that block.
+type dueLoan struct{ Due dueDay }
+
+func (*dueLoan) Freeze() func(io.Writer) error { return nil }
 
 func TestSnapshotFromBeforeTheActivationIsReplaced(t *testing.T) {
 	t.Parallel()
-	share := statemachine.Write("share", func(s *twoNames, _ statemachine.Meta, _ bool) (bool, error) {
-		s.First = new(int)
-		s.Second = s.First
+	due := time.Date(2027, time.March, 1, 13, 0, 0, 0, time.UTC)
+	lend := statemachine.Write("lend", func(s *dueLoan, _ statemachine.Meta, _ bool) (bool, error) {
+		s.Due = dueDay(due)
 		return true, nil
 	})
-	isShared := statemachine.Read("shared", func(s *twoNames, _ bool) (bool, error) { return s.First == s.Second, nil })
-	service := func() server.Service { return server.Typed(func() *twoNames { return new(twoNames) }, share, isShared) }
+	isExact := statemachine.Read("exact", func(s *dueLoan, _ bool) (bool, error) { return due.Equal(time.Time(s.Due)), nil })
+	service := func() server.Service { return server.Typed(func() *dueLoan { return new(dueLoan) }, lend, isExact) }
 
 	nettest.Virtual(t, func(t *testing.T) {
 		c := newConfiguredCluster(t, func(cfg *config.Config) { cfg.Upgrade.Hold = cfg.Node.ID == 3 }, service)
-		if _, err := share.Call(t.Context(), c.servers[0], true); err != nil {
+		if _, err := lend.Call(t.Context(), c.servers[0], true); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -47,8 +58,8 @@ func TestSnapshotFromBeforeTheActivationIsReplaced(t *testing.T) {
 
 		for i := range c.servers {
 			c.restart(i, service)
-			if got, err := isShared.Call(t.Context(), c.servers[i], true); !got || err != nil {
-				t.Errorf("member %d: shared = %t, %v", i+1, got, err)
+			if got, err := isExact.Call(t.Context(), c.servers[i], true); !got || err != nil {
+				t.Errorf("member %d: exact = %t, %v", i+1, got, err)
 			}
 		}
 	})

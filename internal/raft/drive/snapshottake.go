@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 )
@@ -45,7 +46,8 @@ func (a *Applier) maybeSnapshot(isNewRequest bool) {
 	}
 	overThreshold := a.entriesSince >= a.snapshotEntries() || a.bytesSince >= o.SnapshotBytes
 	// An outdated snapshot is replaced as if on request, because a leader would otherwise wait for the log to grow.
-	isOutdated := a.hasInexactSnapshot && g.Format() >= typed.ExactFormat && !onDisk && !g.HasUserRestore
+	isInexact := a.snapshotOutdatedAt != 0 && g.Format() >= a.snapshotOutdatedAt
+	isOutdated := isInexact && !onDisk && !g.HasUserRestore
 	due := !onDisk && (overThreshold || a.repeatsSnapshot || isOutdated)
 	hasWaiters := a.followerWaiting || len(a.snapshotWaiters) > 0
 	if isWanted := due || hasWaiters; isWanted && !a.awaitsReplayCheck(hasWaiters) {
@@ -54,6 +56,9 @@ func (a *Applier) maybeSnapshot(isNewRequest bool) {
 		a.reportDemand(snapshotDemand{})
 	}
 }
+
+// nextExactFormat returns the first level whose snapshots may preserve more than those of f.
+func nextExactFormat(f rollout.Format) rollout.Format { return max(f+1, typed.ExactFormat) }
 
 // takeSnapshot starts a snapshot of the applied state, unless it has to wait for its turn. The result
 // arrives in finishSnapshot.
@@ -69,7 +74,7 @@ func (a *Applier) takeSnapshot(isRequested bool) {
 
 	// Reset the triggers even if this attempt fails. Raft repeats its request, and a periodic snapshot waits for another interval.
 	a.followerWaiting, a.repeatsSnapshot = false, false
-	a.hasInexactSnapshot = g.Format() < typed.ExactFormat
+	a.snapshotOutdatedAt = nextExactFormat(g.Format())
 	if g.DiskState == nil {
 		a.entriesSince, a.bytesSince = 0, 0
 	}
