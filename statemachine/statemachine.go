@@ -69,14 +69,16 @@
 //
 //   - Nil and empty slices and Go maps stay distinct in commands, responses and snapshots, unless a marshaler merges them. JSON's
 //     omitempty, URL parameters and Redis arguments can also lose the difference.
-//   - Pointers and Go maps stay shared. A restore gives separate copies to slices that share elements, to one Map in two places,
+//   - Pointers, Go maps and nested Maps stay shared. A restore gives separate copies to slices that share elements,
 //     to a Go map type that is a marshaler, and to references inside a marshaler. To share a marshaler, share a pointer to it.
-//   - Snapshots fail for a cycle, and for a pointer into a slice or struct of the state. If the target of such a pointer never
-//     changes, tag the pointer's field snapshot:"unchecked" to accept a copy. The tag does not change the stored type.
+//   - A pointer may refer to a field of its own struct, as in o.Modified = &o.Created, if that struct is the state or the target
+//     of a pointer. Snapshots fail for any other pointer into a struct or slice of the state, for a cycle, and for a nested copy
+//     of a [Map] that is still a field of the state. If the shared value never changes, tag the field with the pointer or the copy
+//     snapshot:"unchecked" to accept that a restart separates them. The tag does not change the stored type.
 //   - A marshaler must preserve everything that commands depend on; a 4-byte net.IP argument arrives with 16 bytes. Its unmarshal
 //     method must replace the value, not merge into it. In the state, these marshalers are restored exactly: booleans, numbers,
-//     strings, bytes, big.Float (except Acc), and structs whose fields are all exported booleans, numbers, strings or times. Any
-//     other, such as type Day time.Time, keeps only what its methods write; use struct{ time.Time } instead.
+//     strings, bytes, big.Float (except Acc), structs whose fields are all exported booleans, numbers, strings or times, and
+//     types such as type Day time.Time. Any other keeps only what its methods write.
 //   - A time keeps a zone from time.LoadLocation or time.FixedZone. time.Local is stored as UTC. So are the deadlines of timers,
 //     and the times in arguments, responses, the arguments of effects, and rows that the constructor adds to a Map on disk. A
 //     time in the key of a Go map must be in UTC.
@@ -84,8 +86,8 @@
 //     stores only the offset. Package server embeds time/tzdata, and a program that uses only package node should import it. A
 //     host's own zone files take precedence.
 //
-// Zones, sharing and exact marshalers require format level 14. An older snapshot yields UTC and copies, so each member replaces
-// it after that level is activated.
+// Zones, sharing and exact marshalers require format level 14. A pointer to a field of its own struct, and a type that is defined as
+// a time.Time, require level 15. Each member replaces its snapshot after a level is activated.
 //
 // # Snapshot pauses
 //
