@@ -24,13 +24,14 @@ func newReplay() *cobra.Command {
 resulting state, or the result of the read command READ, such as "holder 1A". The node must be stopped; the directory is not
 modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
 
+After a crash, the log may not record whether its last entries were committed. They are applied, with a warning.
 Compacted indexes are unavailable, and the replay stops at the first corruption. Maps on disk need space for a copy in $TMPDIR.
 So do those of a restored directory that no node has opened, unless you set CONNECT_STATE_STORAGE=memory.
 
 The hash covers a snapshot, so equal states can have different hashes if your own Snapshot method varies, as gob does for maps.
 
 Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage error.`}
-	command.Flags().Uint64Var(&to, "to", 0, "last `index` to apply (default the commit index stored in the log)")
+	command.Flags().Uint64Var(&to, "to", 0, "last `index` to apply (default the end of the log)")
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().StringVar(&user, "user", "", "run READ as the user with this `name`")
 	command.Flags().SetInterspersed(false)
