@@ -108,9 +108,22 @@ func TestNewAddsSecretsToGitignore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"/certs/", "*.token", "*.backup", "/backups/"} {
-		if !slices.Contains(strings.Split(string(text), "\n"), want) {
+	patterns := strings.Split(string(text), "\n")
+	for _, want := range []string{"/certs/", "*.token", "/backups/"} {
+		if !slices.Contains(patterns, want) {
 			t.Errorf(".gitignore lacks %s:\n%s", want, text)
+		}
+	}
+
+	for name, want := range map[string]bool{"a.backup": true, "a.backup.clean": true, "a.backup.kept-3": true,
+		"a.backup.connect-123.part": true, "a.backup.connect.part": true, "0000000001.whole": true,
+		"0031536000.log": true, "a.backup.go": false, "backup.go": false} {
+		isIgnored := slices.ContainsFunc(patterns, func(pattern string) bool {
+			matches, _ := filepath.Match(strings.TrimPrefix(pattern, "**/"), name)
+			return matches
+		})
+		if isIgnored != want {
+			t.Errorf("%s is ignored = %t, want %t", name, isIgnored, want)
 		}
 	}
 }
