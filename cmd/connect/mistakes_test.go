@@ -263,6 +263,15 @@ func TestDeniedChangeIsNotRepeated(t *testing.T) {
 	}
 }
 
+// --keep 1m may be meant as a month.
+func TestFollowRejectsAPeriodBelowTheInterval(t *testing.T) {
+	t.Parallel()
+	r := connectUntilSaid(t, "full backup", "backup", "--follow="+t.TempDir(), "--keep=1m", "--admin="+newFake(t, 1, 1).address(1))
+	if !strings.Contains(r.stderr, "shorter than --whole 1h") {
+		t.Errorf("--keep 1m was not rejected: %s", r.stderr)
+	}
+}
+
 // TestFollowWantsTimeBetweenWholeBackups rejects a zero interval, with which a member would write snapshots without a pause.
 func TestFollowWantsTimeBetweenWholeBackups(t *testing.T) {
 	t.Parallel()

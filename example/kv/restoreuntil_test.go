@@ -143,6 +143,7 @@ func TestBackupRetentionPrunesOldFiles(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = follower.Process.Kill() })
 	c.Await("the first full backup is pruned", func() bool {
+		in(t, c.Nodes[0], 1, "set name a") // or full backups are skipped
 		files, err := backup.List(backup.Local{}, dir)
 		return err == nil && files[0].Number > 1
 	})

@@ -22,6 +22,9 @@
 //
 // A membership change has no data here, because a restored cluster gets its own membership.
 //
+// From format level 15, the commands store this stream compressed with Zstandard (RFC 8878), so zstd -d restores the bytes
+// above. Members always send it uncompressed. Readers recognize both forms by their first bytes.
+//
 // Fields may be added to the JSON. Readers ignore unknown fields, so a field that readers must understand needs a new
 // version. The fields for shards are an exception, because releases up to 0.3 cannot load the catalog of such a backup.
 package backup

@@ -21,7 +21,8 @@ var (
 
 // CorruptionError reports a corrupted backup. None of its data may be used.
 type CorruptionError struct {
-	// Offset is the start of the frame that failed verification. The corruption may be anywhere in that frame.
+	// Offset is the start of the frame that failed verification, after any decompression. The corruption may be anywhere in
+	// that frame.
 	Offset          int64
 	Expected, Found string
 }

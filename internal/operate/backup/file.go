@@ -33,7 +33,7 @@ func Read(store Store, name string, visit func(*Group, *Reader) error) (*Reader,
 
 // CreateFile creates a backup file with the groups that fill writes. The file appears only when it is complete and fsynced, and
 // must not exist yet. fill may keep temporary files in the directory scratch, which is next to the file. A call that
-// was killed can be repeated: the next one removes its temporary files.
+// was killed can be repeated: the next one removes its temporary files. The file is compressed as by [Save].
 func CreateFile(name string, h Header, fill func(w *Writer, scratch string) error) error {
 	scratch := name + ".connect.part"
 	lock, err := lockScratch(scratch)
@@ -51,7 +51,11 @@ func CreateFile(name string, h Header, fill func(w *Writer, scratch string) erro
 	if err != nil {
 		return err
 	}
-	w, err := NewWriter(f, h)
+	var w *Writer
+	out, err := newFileWriter(f, &h)
+	if err == nil {
+		w, err = NewWriter(out, h)
+	}
 	if err == nil {
 		err = fill(w, scratch)
 	}

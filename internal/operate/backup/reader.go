@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -17,12 +18,14 @@ type Reader struct {
 	// OnKeepAlive, if set, is called for each keep-alive frame. An error stops the reader.
 	OnKeepAlive func() error
 
-	r      io.Reader
+	file   *fileReader
+	r      io.Reader // the uncompressed content of file
 	header Header
 	crc    uint32
 	hash   hash.Hash
 	offset int64
-	copy   *Writer // if set, receives the frames between the header and the digest
+	copy   *Writer   // if set, receives the frames between the header and the digest
+	tee    io.Writer // if set, receives each verified frame unchanged
 
 	frame []byte // current frame, without its checksum
 	kind  byte
@@ -30,16 +33,21 @@ type Reader struct {
 	err   error  // sticky error; io.EOF at the end of a complete backup
 }
 
-// NewReader reads the header of a backup. It fails with [ErrUnknownFormat], a [*CorruptionError] or an error from r.
-func NewReader(r io.Reader) (*Reader, error) {
-	b := &Reader{r: r, hash: sha256.New()}
-	head := make([]byte, len(magic)+4)
-	n, err := io.ReadFull(r, head)
-	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+// NewReader reads the header of a backup, which may be compressed. It fails with [ErrUnknownFormat], a [*CorruptionError] or an
+// error from r.
+func NewReader(r io.Reader) (_ *Reader, err error) {
+	b := &Reader{file: &fileReader{r: r}, hash: sha256.New()}
+	if b.r, err = b.file.decompress(); err != nil {
 		return nil, err
 	}
+
+	head := make([]byte, len(magic)+4)
+	n, err := io.ReadFull(b.r, head)
+	if err != nil && b.file.err != nil && !errors.Is(b.file.err, io.ErrUnexpectedEOF) {
+		return nil, b.file.err
+	}
 	if n < len(magic) || string(head[:len(magic)]) != magic {
-		return nil, formatError(head[:n], r)
+		return nil, formatError(head[:n], b.r)
 	}
 	if err != nil {
 		return nil, b.corrupted("a version", "end of file")
@@ -48,7 +56,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, fmt.Errorf("%w: the file has version %d, but this binary supports version %d", ErrUnknownFormat, v, version)
 	}
 	b.crc = checksum(0, head)
-	b.accept(head)
+	_ = b.accept(head) // tee is not set yet
 	if err := b.next(); err != nil {
 		return nil, err
 	}
@@ -125,18 +133,18 @@ func (b *Reader) Entry() (term uint64, data []byte, err error) {
 		return 0, nil, err
 	}
 	length, err := binary.ReadUvarint(b)
+	if length > entryBytesMax { // a small compressed file could supply any amount of data
+		return 0, nil, b.corrupted("a log entry", fmt.Sprintf("a length of %d bytes", length))
+	}
 	if err == nil {
 		// The length is untrusted, so do not preallocate.
-		data, err = io.ReadAll(io.LimitReader(b, int64(min(length, 1<<40))))
+		data, err = io.ReadAll(io.LimitReader(b, int64(length)))
 	}
 	if err == io.EOF || err == nil && uint64(len(data)) < length {
 		err = io.ErrUnexpectedEOF
 	}
 	return term, data, err
 }
-
-// Bytes returns the number of bytes read so far.
-func (b *Reader) Bytes() int64 { return b.offset }
 
 // Digest returns the SHA-256 from the last frame of a complete backup. Only identical backups have the same digest.
 func (b *Reader) Digest() (digest [sha256.Size]byte) {
@@ -180,10 +188,11 @@ func (b *Reader) next() error {
 		if err := b.checkEnd(); err != nil {
 			return err
 		}
-		b.accept(frame)
-		return io.EOF
+		return cmp.Or(b.accept(frame), io.EOF)
 	}
-	b.accept(frame)
+	if err := b.accept(frame); err != nil {
+		return err
+	}
 	if b.copy != nil {
 		return b.copy.put(kind, b.frame[frameHeadBytes:])
 	}
@@ -202,7 +211,7 @@ func (b *Reader) checkEnd() error {
 	if _, err := io.ReadFull(b.r, more[:]); err == nil {
 		return b.corrupted("nothing after the last frame", "more")
 	} else if err != io.EOF {
-		return err
+		return b.readError(err)
 	}
 	return nil
 }
@@ -213,13 +222,25 @@ func (b *Reader) fill(p []byte, consumed int) error {
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
 		return b.corrupted("more data", fmt.Sprintf("end of file after %d bytes", b.offset+int64(consumed+n)))
 	}
-	return err
+	if err != nil {
+		return b.readError(err)
+	}
+	return nil
 }
 
-// accept adds verified bytes to the digest and the offset.
-func (b *Reader) accept(p []byte) {
+// readError returns the cause of a failed read: an error of the file, or else corrupted compressed data.
+func (b *Reader) readError(err error) error {
+	return cmp.Or(b.file.err, b.corrupted("valid compressed data", err.Error()))
+}
+
+// accept adds verified bytes to the digest and the offset, and passes them to tee.
+func (b *Reader) accept(p []byte) (err error) {
 	b.hash.Write(p)
 	b.offset += int64(len(p))
+	if b.tee != nil {
+		_, err = b.tee.Write(p)
+	}
+	return err
 }
 
 func (b *Reader) parse(into any) error {

@@ -28,7 +28,7 @@ func TestRelease014SuspectBackup(t *testing.T) {
 	}
 }
 
-func TestAmendDescribesTheCopy(t *testing.T) {
+func TestSaveDescribesTheCopy(t *testing.T) {
 	var sent, stored bytes.Buffer
 	w, err := backup.NewWriter(&sent, backup.Header{Cluster: "shop", Member: 2, Taken: header.Taken})
 	if err != nil {
@@ -39,12 +39,12 @@ func TestAmendDescribesTheCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got, err := backup.Amend(&stored, &sent, 0, "diverged", nil)
+	got, err := backup.Save(&stored, &sent, 0, "diverged", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want, err := backup.Verify(&stored, nil)
 	if err != nil || want.Suspect != "diverged" || got.Bytes != want.Bytes || got.Digest != want.Digest {
-		t.Errorf("Amend returned %+v, but the copy is %+v, %v", got, want, err)
+		t.Errorf("Save returned %+v, but the copy is %+v, %v", got, want, err)
 	}
 }

@@ -12,7 +12,7 @@ var archiveFormats = []struct {
 	signature, tool string
 }{
 	{0, "\x1f\x8b", "gzip"},
-	{0, "\x28\xb5\x2f\xfd", "zstd"},
+	{0, zstdMagic, "zstd"},
 	{0, "\xfd7zXZ\x00", "xz"},
 	{0, "BZh", "bzip2"},
 	{0, "\x04\x22\x4d\x18", "lz4"},

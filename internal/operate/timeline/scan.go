@@ -80,6 +80,9 @@ func (s *scan) read(store backup.Store, f backup.File) error {
 	if err == nil && c.Previous != 0 {
 		isGap, isSuspect = c.LacksPrevious(s.files, s.lastFull), false
 	}
+	if err == nil && f.IsFull { // its snapshots show whether entries are missing before it
+		isGap, isSuspect = false, false
+	}
 	if isGap && !s.allowsGaps {
 		s.skip(backup.File{Number: f.Number - 1})
 	} else if isGap || isSuspect {
@@ -103,9 +106,9 @@ func (s *scan) read(store backup.Store, f backup.File) error {
 	return nil
 }
 
-// findGaps sets afterGap. An unused number belongs either to a failed full backup or to a missing log backup. Unless the count in
-// checked rules out the latter, an idle group is covered after that number only if its next snapshot or log range shows that it
-// had no writes.
+// findGaps sets afterGap. An unused number belongs either to a failed or removed full backup, or to a missing log backup. Unless
+// the count in checked rules out the latter, an idle group is covered after that number only if its next snapshot or log range
+// shows that it had no writes.
 //
 // After the latest full backup, an idle group has no such evidence, so an unused number counts only if checked shows that log
 // backups are missing.

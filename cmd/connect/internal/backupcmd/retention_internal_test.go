@@ -34,6 +34,29 @@ func oldBackup(t *testing.T, cluster string) []byte {
 	return b.Bytes()
 }
 
+// runCleanup runs the pending cleanup to its end.
+func runCleanup(t *testing.T, c *chain) {
+	t.Helper()
+	c.thinner = c.newThinner(t.Context())
+	err := c.advanceCleanup(t.Context())
+	if c.cleanupDone != nil {
+		err = c.finishCleanup(t.Context(), <-c.cleanupDone)
+		c.cleanupDone = nil
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// failFull ends a full backup with cause, runs the cleanup, and returns the error that the backup reports.
+func failFull(t *testing.T, c *chain, cause error) error {
+	t.Helper()
+	w := &fullResult{err: c.confirmIfFull(t.Context(), c.backupClient, cause)}
+	c.requestCleanup(w)
+	runCleanup(t, c)
+	return w.err
+}
+
 func TestFullDiskPrunesOnlyAfterVerifyingCluster(t *testing.T) {
 	causes := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}
 	if runtime.GOOS == "windows" {
@@ -57,19 +80,19 @@ func testPruneAfter(t *testing.T, cause error) {
 				t.Fatal(err)
 			}
 			defer lock.Close()
-			c := &chain{backupClient: client, dir: dir, lock: lock}
+			c := &chain{backupClient: client, dir: dir, lock: lock, health: new(health)}
 			expired, latest := filepath.Join(dir, backup.FileName(1, true)), filepath.Join(dir, backup.FileName(2, true))
-			w := &fullResult{err: cause}
 			err = errors.Join(os.WriteFile(expired, oldBackup(t, "own"), 0o600), os.WriteFile(latest, oldBackup(t, "own"), 0o600),
-				c.loadHistory([]backup.File{{Path: latest, IsFull: true}}), c.prune(t.Context(), client, w))
+				c.loadHistory([]backup.File{{Path: latest, IsFull: true}}))
 			if err != nil {
 				t.Fatal(err)
 			}
+			err = failFull(t, c, cause)
 			if isPruned := isMissing(c.store, expired); isPruned != (name == "own") {
 				t.Errorf("expired backup pruned = %t, want true only for the same cluster", isPruned)
 			}
-			if errors.Is(w.err, errOtherHistory) != (name == "other") {
-				t.Errorf("backup error = %v, want errOtherHistory only for another cluster", w.err)
+			if errors.Is(err, errOtherHistory) != (name == "other") {
+				t.Errorf("backup error = %v, want errOtherHistory only for another cluster", err)
 			}
 		})
 	}
@@ -80,7 +103,8 @@ func recentChain(t *testing.T, log io.Writer, keep *time.Duration) *chain {
 	t.Helper()
 	c := &chain{backupClient: quietClient(log), dir: t.TempDir(), health: new(health), full: &backup.Summary{Bytes: 1000}}
 	for i, age := range []time.Duration{30, 23, 1} {
-		c.full.Header = backup.Header{Cluster: "own", Taken: time.Now().Add(-age * time.Hour)}
+		// Each has another suspicion, so none is redundant.
+		c.full.Header = backup.Header{Cluster: "own", Suspect: []string{"a", "b", ""}[i], Taken: time.Now().Add(-age * time.Hour)}
 		err := backup.CreateFile(filepath.Join(c.dir, backup.FileName(uint64(i+1), true)), c.full.Header,
 			func(*backup.Writer, string) error { return nil })
 		if err != nil {
@@ -111,8 +135,10 @@ func oldestNumber(t *testing.T, c *chain) uint64 {
 
 func TestDefaultRetentionIsOneDay(t *testing.T) {
 	c := recentChain(t, io.Discard, nil)
-	if err := c.prune(t.Context(), nil, &fullResult{number: 3, Summary: c.full}); err != nil || oldestNumber(t, c) != 1 {
-		t.Errorf("the backup from which yesterday is restored was deleted, or pruning failed: %v", err)
+	c.requestCleanup(&fullResult{number: 3, Summary: c.full})
+	runCleanup(t, c)
+	if oldestNumber(t, c) != 1 {
+		t.Error("the backup from which yesterday is restored was deleted")
 	}
 	if !isMissing(c.store, filepath.Join(c.dir, keepName)) {
 		t.Error("the default was saved, so a restart would never shorten it")
@@ -129,17 +155,18 @@ func TestLowSpaceShortensOnlyTheDefaultRetention(t *testing.T) {
 		keep   *time.Duration
 		oldest []uint64 // after each check
 	}{
-		"enough":            {vfs.Space{Free: 2000, Total: 20_000}, nil, []uint64{1}},
-		"below two backups": {vfs.Space{Free: 1999, Total: 5000}, nil, []uint64{2, 3, 3}},
-		"below a tenth":     {vfs.Space{Free: 9999, Total: 100_000}, nil, []uint64{2, 3, 3}},
-		"unknown":           {vfs.Space{}, nil, []uint64{1}},
-		"--keep":            {vfs.Space{Free: 0, Total: 5000}, new(24 * time.Hour), []uint64{1}},
+		"enough":              {vfs.Space{Free: 2000, Total: 20_000}, nil, []uint64{1}},
+		"below two backups":   {vfs.Space{Free: 1999, Total: 5000}, nil, []uint64{2, 3, 3}},
+		"full of other files": {vfs.Space{Free: 2000, Total: 1 << 40}, nil, []uint64{1}},
+		"unknown":             {vfs.Space{}, nil, []uint64{1}},
+		"--keep":              {vfs.Space{Free: 0, Total: 5000}, new(24 * time.Hour), []uint64{1}},
 	} {
 		spaceOf = func(string) (vfs.Space, bool) { return test.space, test.space.Total > 0 }
 		var log strings.Builder
 		c := recentChain(t, &log, test.keep)
 		for _, want := range test.oldest {
 			c.checkSpace()
+			runCleanup(t, c)
 			got, reported := oldestNumber(t, c), strings.Count(log.String(), "deleted the history")
 			if got != want || reported != int(want-1) {
 				t.Errorf("%s: the oldest file is %d, want %d; log: %s", name, got, want, &log)
@@ -161,7 +188,8 @@ func TestFailedWriteShortensTheDefaultRetention(t *testing.T) {
 		c := recentChain(t, io.Discard, nil)
 		c.Transport, c.source = remote.PlainTransport(), admin.Member{ID: 1, Admin: member.Listener.Addr().String()}
 
-		err := errors.Join(c.checkHistory(&c.full.Header), c.prune(t.Context(), c.backupClient, &fullResult{err: cause}))
+		err := c.checkHistory(&c.full.Header)
+		_ = failFull(t, c, cause)
 		if got := oldestNumber(t, c); got != want || err != nil {
 			t.Errorf("with the %s cluster, the oldest file is %d, %v; want %d", cluster, got, err, want)
 		}

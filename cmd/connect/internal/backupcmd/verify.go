@@ -135,7 +135,8 @@ type Verified struct {
 	files        []string
 	Full, last   *backup.Summary
 	history      backup.History
-	logBytes     int64
+	logBytes     int64 // the size of the log files
+	logDataBytes int64 // the uncompressed size of their data
 	Ends         backup.Ends
 	taken        map[uint64]time.Time // per group, the start time of the last file that brought it up to date
 	digests      []byte               // concatenated digests of all files
@@ -207,6 +208,7 @@ func (v *Verified) add(s *backup.Summary, allowsGaps bool) error {
 		v.Full = s
 	} else {
 		v.logBytes += s.Bytes
+		v.logDataBytes += s.DataBytes()
 	}
 	if err := v.history.Add(&s.Header); err != nil {
 		return err

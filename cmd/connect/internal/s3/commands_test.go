@@ -186,6 +186,7 @@ func (s *store) testKilledFollower(t *testing.T) {
 		isHanging.Store(true)
 		return hang
 	})
+	c.do("INCR changed", 1) // or the full backup is skipped
 	killed := c.follow(dir, "--whole=1s")
 	await(t, "the upload hangs", isHanging.Load)
 	s.proxy(t, unreliable())
@@ -228,12 +229,21 @@ func (s *store) testPausedFollower(t *testing.T) {
 		return forward
 	})
 	paused := c.follow(dir, "--whole=1s", "--keep=0")
+	changes := 0
+	change := func() { // or full backups are skipped
+		changes++
+		c.do("INCR changes", changes)
+	}
 	await(t, "the first full backup is pruned", func() bool {
+		change()
 		files, err := backup.List(s, dir)
 		return err == nil && files[0].Number > 1
 	})
 	isDelaying.Store(true)
-	await(t, "a full backup is delayed", isDelayed.Load)
+	await(t, "a full backup is delayed", func() bool {
+		change()
+		return isDelayed.Load()
+	})
 	must(t, paused.Pause())
 	before, err := backup.List(s, dir)
 	must(t, err)
