@@ -128,7 +128,7 @@ func TestFollowTakesAFullBackupIfTheLogIsUnreadable(t *testing.T) {
 }
 
 // A current member without new entries sends no group, but it has compared its log with the backup too.
-func TestFollowTakesAFullBackupOfAnIdleCluster(t *testing.T) {
+func TestShorterPeriodForcesAFullBackupOfAnIdleCluster(t *testing.T) {
 	t.Parallel()
 	f, dir, content := newFake(t, 1, 1), t.TempDir(), restorableContent(t)
 	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
@@ -143,6 +143,7 @@ func TestFollowTakesAFullBackupOfAnIdleCluster(t *testing.T) {
 		return true
 	})
 
-	startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--admin", f.address(1)))
+	must(os.WriteFile(filepath.Join(dir, "keep"), []byte("7d"), 0o600))
+	startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--keep", "1d", "--admin", f.address(1)))
 	awaitFile(t, dir, backup.FileName(2, true))
 }

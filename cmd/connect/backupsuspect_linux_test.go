@@ -51,5 +51,6 @@ func TestSuspectBackupNamesTheLastCleanOne(t *testing.T) {
 	dir := t.TempDir()
 	first := filepath.Join(dir, backup.FileName(1, true))
 	must(os.WriteFile(first, content, 0o600))
-	check(dir, first, connectUntilSaid(t, "SUSPECT", "backup", "--follow", dir, "--keep", "0", "--whole", "1ms", "--admin", f.address(1)))
+	must(os.WriteFile(filepath.Join(dir, "keep"), []byte("7d"), 0o600)) // a shorter period forces a full backup
+	check(dir, first, connectUntilSaid(t, "SUSPECT", "backup", "--follow", dir, "--keep", "0", "--admin", f.address(1)))
 }

@@ -125,7 +125,7 @@ func writeLog(dir string, number, previous, group, index uint64) {
 	must(err)
 	g := backup.Group{ID: group, After: backup.Position{Index: index - 1, Term: 2}, Position: backup.Position{Index: index, Term: 2}}
 	must(errors.Join(w.Begin(g), w.Entry(2, nil), w.Close()))
-	_, err = backup.Amend(&stored, &sent, previous, "", nil)
+	_, err = backup.Save(&stored, &sent, previous, "", nil)
 	must(errors.Join(err, os.WriteFile(filepath.Join(dir, backup.FileName(number, false)), stored.Bytes(), 0o600)))
 }
 

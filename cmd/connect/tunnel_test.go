@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -122,8 +123,14 @@ func TestStatusSeesBothClusters(t *testing.T) {
 func TestBackupSavesOnlyTheNamedCluster(t *testing.T) {
 	t.Parallel()
 	own, other := twoClusters(t, laterGeneration)
-	content := smallBackup(t)
-	own.set(func() { own.backup = func(_ uint64, w io.Writer) { _, _ = w.Write(content) } })
+	var index atomic.Uint64 // it rises, or the second full backup would be skipped
+	send := func(member uint64, w io.Writer) {
+		if b, err := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member}); err == nil {
+			g := backup.Group{ID: 2, Position: backup.Position{Index: index.Add(1), Term: 1}}
+			_, _ = b.Begin(g), b.Close() // the command may have exited
+		}
+	}
+	own.set(func() { own.backup = send })
 	other.set(func() { other.backup = func(uint64, io.Writer) { t.Error("the other cluster was asked for a backup") } })
 
 	expect(t, 0, "backup", "--output", "saved", "--admin", own.address(1))
