@@ -75,13 +75,14 @@ func TestRelease015CompressedBackup(t *testing.T) {
 func TestDamageOfACompressedBackup(t *testing.T) {
 	_, file := save(t, 15, 0, rows[:1000])
 	intact, _ := backup.Verify(bytes.NewReader(file), nil)
-	isReported := func(err error) bool {
+	const magicFrameBytes = 25
+	isReported := func(at int, err error) bool {
 		_, isCorrupted := errors.AsType[*backup.CorruptionError](err)
-		return isCorrupted || errors.Is(err, backup.ErrUnknownFormat)
+		return isCorrupted || at < magicFrameBytes && errors.Is(err, backup.ErrUnknownFormat)
 	}
 
 	for at := range file {
-		if _, err := backup.Verify(bytes.NewReader(file[:at]), nil); !isReported(err) {
+		if _, err := backup.Verify(bytes.NewReader(file[:at]), nil); !isReported(at, err) {
 			t.Errorf("truncated to %d bytes: %v", at, err)
 		}
 
@@ -89,7 +90,7 @@ func TestDamageOfACompressedBackup(t *testing.T) {
 		flipped := slices.Clone(file)
 		flipped[at] ^= 1 << (at % 8)
 		s, err := backup.Verify(bytes.NewReader(flipped), nil)
-		if isIntact := err == nil && s.Digest == intact.Digest; !isIntact && !isReported(err) {
+		if isIntact := err == nil && s.Digest == intact.Digest; !isIntact && !isReported(at, err) {
 			t.Errorf("a flipped bit in byte %d: %v", at, err)
 		}
 
