@@ -310,3 +310,38 @@ func TestFindMove(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamesWithoutAJSONNamePass(t *testing.T) {
+	type (
+		Before struct{ N int }
+		After  struct{ N int }
+		Other  struct{ M int }
+		hidden struct {
+			Hash string `json:"-"`
+		}
+		renamedHidden struct {
+			Secret string `json:"-"`
+		}
+		tagged struct {
+			After `json:"after"`
+		}
+	)
+	for name, c := range map[string]struct {
+		stored, current any
+		isRejected      bool
+	}{
+		"hidden":                {hidden{}, renamedHidden{}, false},
+		"hidden, from 0.14":     {struct{ Pass string }{}, hidden{}, false},
+		"no longer hidden":      {hidden{}, struct{ Pass string }{}, false},
+		"embedded":              {struct{ Before }{}, struct{ After }{}, false},
+		"embedded, other field": {struct{ Before }{}, struct{ Other }{}, true},
+		"embedded with a name":  {struct{ Item Before }{}, tagged{}, true},
+	} {
+		stored, _ := typeAndCopy(t, c.stored)
+		current, _ := typeAndCopy(t, c.current)
+		got := value.CompareStored(stored.StoredLayout(), current.StoredLayout()).Differences
+		if (len(got) > 0) != c.isRejected {
+			t.Errorf("%s: got %d differences, want a rejection: %v", name, len(got), c.isRejected)
+		}
+	}
+}
