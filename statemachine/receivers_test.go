@@ -64,6 +64,22 @@ func (embedsPlain) Add(statemachine.Meta, int) (int, error)   { return 0, nil }
 func (embedsMap) add(statemachine.Meta, int) (int, error)     { return 0, nil }
 func (*HiddenMethod) add(statemachine.Meta, int) (int, error) { return 0, nil }
 
+// onlyMaps shares its data with its copies, and mapAndCount does not.
+type (
+	onlyMaps     struct{ Inner struct{ Votes map[int]int } }
+	restoredMaps struct{ Votes map[int]int }
+	mapAndCount  struct {
+		Votes map[int]int
+		Count int
+	}
+)
+
+func (onlyMaps) Apply(statemachine.Meta, int) (int, error)     { return 0, nil }
+func (mapAndCount) Apply(statemachine.Meta, int) (int, error)  { return 0, nil }
+func (restoredMaps) Apply(statemachine.Meta, int) (int, error) { return 0, nil }
+func (restoredMaps) Snapshot(io.Writer) error                  { return nil }
+func (restoredMaps) Restore(io.Reader) error                   { return nil }
+
 func declarationError[S any](declarations ...statemachine.On[*S]) error {
 	_, err := statemachine.NewMachine(func() *S { return new(S) }, declarations...)
 	return err
@@ -89,6 +105,9 @@ func TestMethodsThatChangeACopyAreRejected(t *testing.T) {
 		{"add", declarationError(statemachine.Write("add", (*embedsMap).add))},
 		{"Apply", methodsError(new(mixedReceivers))},
 		{"Apply", methodsError(new(appliedCopy))},
+		{"Apply", methodsError(new(onlyMaps))},
+		{"Apply", methodsError(&mapAndCount{Votes: map[int]int{}})},
+		{"Restore", methodsError(&restoredMaps{map[int]int{}})},
 		{"Restore", methodsError(new(restoredCopy))},
 		{"Restore", methodsError(restoredCopy{})},
 	} {
@@ -110,6 +129,7 @@ func TestHarmlessValueReceiversAreAccepted(t *testing.T) {
 		"promoted to a pointer":       methodsError(new(promotedMethods)),
 		"promoted to a value":         methodsError(promotedMethods{}),
 		"a map":                       methodsError(new(mapReceiver)),
+		"only Go maps":                methodsError(&onlyMaps{restoredMaps{map[int]int{}}}),
 		"no fields":                   methodsError(new(emptyReceiver)),
 	} {
 		if err != nil {

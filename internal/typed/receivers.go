@@ -11,7 +11,8 @@ import (
 
 // CheckReceivers returns an error if a method that must change the state is declared on a struct
 // value, and so changes a copy. Those are Restore, Apply if usesApply is set, and the writes among
-// the declarations. It accepts a struct of size zero, and methods that may be promoted.
+// the declarations. It accepts a struct of size zero, methods that may be promoted, and the writes of
+// a state whose copy shares all its data. Restore must replace that data, so it has no such exception.
 func CheckReceivers(state any, usesApply bool, declarations []*Declaration) error {
 	t := reflect.TypeOf(state)
 	if t.Kind() == reflect.Pointer {
@@ -26,22 +27,39 @@ func CheckReceivers(state any, usesApply bool, declarations []*Declaration) erro
 	if apply, exists := t.MethodByName("Apply"); exists && usesApply {
 		methods = append(methods, apply.Func)
 	}
-	if restore, _ := t.MethodByName("Restore"); t.Implements(reflect.TypeFor[restorer]()) {
-		methods = append(methods, restore.Func)
-	}
 	for _, d := range declarations {
 		if f := reflect.ValueOf(d.Func); !d.IsRead && f.IsValid() && !f.IsNil() {
 			methods = append(methods, f)
 		}
 	}
+	if hasOnlyGoMaps(reflect.Indirect(reflect.ValueOf(state))) {
+		methods = nil
+	}
+	if restore, _ := t.MethodByName("Restore"); t.Implements(reflect.TypeFor[restorer]()) {
+		methods = append(methods, restore.Func)
+	}
 
 	for _, method := range methods {
 		if name := valueMethodName(t, method); name != "" {
-			return fmt.Errorf("the method %s of %v has a value receiver, so it changes a copy of the state, "+
-				"and the change is lost: declare it on *%s", name, t, t.Name())
+			return fmt.Errorf("the method %s of %v has a value receiver, so it gets a copy of the state, and an "+
+				"assignment to a field would be lost: declare it on *%s (only writes may have a value receiver, "+
+				"if all fields are Go maps that the constructor makes)", name, t, t.Name())
 		}
 	}
 	return nil
+}
+
+// hasOnlyGoMaps reports whether v consists of Go maps that are not nil.
+func hasOnlyGoMaps(v reflect.Value) bool {
+	if v.Kind() != reflect.Struct {
+		return v.Kind() == reflect.Map && !v.IsNil()
+	}
+	for i := range v.NumField() {
+		if !hasOnlyGoMaps(v.Field(i)) {
+			return false
+		}
+	}
+	return true
 }
 
 type restorer interface{ Restore(io.Reader) error }

@@ -12,7 +12,7 @@ import (
 
 // lostToReceiver returns an error if a write has the state as a value receiver, and changes an exported field of it.
 // An unexported one may be meant to hold a value during the call. statemachine.NewMachine has already rejected all such writes,
-// unless the state has an embedded field.
+// unless the state has an embedded field, or only Go maps.
 func (s *subject) lostToReceiver(d *typed.Declaration) error {
 	if s.stateType.Kind() != reflect.Pointer || s.stateType.Elem().Kind() != reflect.Struct {
 		return nil
