@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -306,5 +307,33 @@ func TestNodeForwardsTheCallsOfAnOutvotedShardReplica(t *testing.T) {
 			t.Errorf("write = %d, want 4", total)
 		}
 		waitReady(t, c.configs[2])
+	})
+}
+
+func TestOutvotedMemberSendsNoSnapshotForARepair(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := newShop(t, 0, 2, 5, 2)
+		for range 3 {
+			c.sell(0)
+			time.Sleep(verdictTime)
+			for _, s := range c.servers {
+				if _, err := s.Node().Group(1).Snapshot(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		c.expectTotals(6, rejected, 6)
+
+		closeServer(t, c.servers[0])
+		files, _ := filepath.Glob(filepath.Join(c.configs[0].Node.Data, "snap", "*.snap"))
+		for _, file := range files {
+			if err := os.Remove(file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.servers[0] = c.serve(0, priced(2))
+		awaitReady(t, c.servers[0])
+		c.expectTotals(6, 0, 6)
 	})
 }

@@ -8,6 +8,7 @@ import "fmt"
 //   - It fails their reads, except stale ones, with which an operator compares the replicas. A dispatcher sends reads to the leader.
 //   - It forwards writes as usual, because their results come from the leader.
 //   - As the leader, it proposes nothing, drops the results of its entries, and transfers leadership.
+//   - It sends no snapshot to a peer that asks for one to repair its own (serveSnapshot).
 //   - It declines transfers, and campaigns only after an election timeout without a leader (skipsElection). It must campaign then,
 //     because it may have the only complete log. The transfer that follows brings another voter's log up to date.
 //
