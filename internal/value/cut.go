@@ -7,8 +7,11 @@ import "slices"
 type Structure [][]int
 
 // Structure returns the structure of the type.
-func (t *Type) Structure() (s Structure) {
-	for _, part := range t.Layout() {
+func (t *Type) Structure() Structure { return t.Layout().Structure() }
+
+// Structure returns the structure of the type that l describes.
+func (l Layout) Structure() (s Structure) {
+	for _, part := range l {
 		s = append(s, part.Of)
 	}
 	return s

@@ -129,7 +129,7 @@ func TestEncodedSum(t *testing.T) {
 	of, _ := value.Of(reflect.TypeFor[response]())
 	sum := func(a response) uint64 {
 		encoded, _ := of.Append(nil, reflect.ValueOf(&a).Elem())
-		return value.EncodedSum(encoded)
+		return value.EncodedSum(encoded, value.BytesSum)
 	}
 	if sum(response{}) != sum(response{List: []string{}, By: map[string]float64{}}) {
 		t.Error("nil and empty have different sums")

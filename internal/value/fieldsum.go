@@ -45,6 +45,27 @@ func (t *Type) CompareField(v reflect.Value, budget, position int, earlier Field
 	return false, isComparable
 }
 
+// StructureOf returns the structure of the state that had these results of FieldSums.
+func StructureOf(sums []FieldSum) Structure {
+	if isStruct := len(sums) != 1 || sums[0].Name != ""; !isStruct {
+		return sums[0].Structure
+	}
+
+	whole := Structure{nil}
+	for _, f := range sums {
+		start := len(whole)
+		whole[0] = append(whole[0], start)
+		for _, of := range f.Structure {
+			var moved []int
+			for _, part := range of {
+				moved = append(moved, start+part)
+			}
+			whole = append(whole, moved)
+		}
+	}
+	return whole
+}
+
 // stateFields returns the fields of a state. A type that is not a struct has one field without a name.
 func (t *Type) stateFields() []field {
 	if t.kind != kindStruct {

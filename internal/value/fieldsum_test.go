@@ -3,6 +3,7 @@ package value_test
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/internal/value"
@@ -75,6 +76,55 @@ func TestCompareFieldAcrossReleases(t *testing.T) {
 		}
 		if got != c.want || earlier.Partial {
 			t.Errorf("%s: got %s for %+v, want %s", name, got, earlier, c.want)
+		}
+	}
+}
+
+func TestAddedFieldsThatChange(t *testing.T) {
+	type (
+		oldRow struct{ N int }
+		newRow struct {
+			N    int
+			Tags map[string]bool
+		}
+		oldState struct {
+			Name   string
+			Rows   []*oldRow
+			Inline oldRow
+		}
+		newState struct {
+			Name   string
+			Rows   []*newRow
+			Inline newRow
+			Limit  int
+			Seen   map[string]int
+		}
+	)
+	old, oldValue := typeAndCopy(t, oldState{})
+	structures := []value.Structure{old.Structure(), value.StructureOf(old.FieldSums(oldValue, 100))}
+	tags := map[string]bool{"a": true}
+
+	for name, c := range map[string]struct {
+		change func(*newState)
+		want   string
+	}{
+		"old fields":     {func(s *newState) { s.Name, s.Inline.N, s.Rows = "a", 1, append(s.Rows, &newRow{N: 1}) }, ""},
+		"deleted row":    {func(s *newState) { s.Rows = nil }, ""},
+		"empty maps":     {func(s *newState) { s.Seen, s.Rows[0].Tags = map[string]int{}, map[string]bool{} }, ""},
+		"zero in a map":  {func(s *newState) { s.Seen = map[string]int{"": 0} }, "Seen"},
+		"initial value":  {func(s *newState) { s.Limit = 0 }, "Limit"},
+		"field of a row": {func(s *newState) { s.Rows[0].Tags = tags }, "Tags"},
+		"inline struct":  {func(s *newState) { s.Inline.Tags = tags }, "Tags"},
+	} {
+		for _, earlier := range structures {
+			of, state := typeAndCopy(t, newState{Rows: []*newRow{{}}, Limit: 100})
+			before := of.AddedFields(state, 1000, earlier)
+			c.change(state.Addr().Interface().(*newState))
+
+			got := strings.Join(of.AddedFields(state, 1000, earlier).ChangedSince(before), " ")
+			if got[strings.LastIndex(got, ".")+1:] != c.want || strings.Contains(got, " ") {
+				t.Errorf("%s: got %q, want %q", name, got, c.want)
+			}
 		}
 	}
 }
