@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -98,7 +99,7 @@ func TestEditedWriteStopsBeforeItsStateIsStored(t *testing.T) {
 
 				d.cfg.Snapshot.Entries = 1
 				failure := d.deploys(2, scoreService(scoreWrite(wrong, "")))
-				for _, want := range []string{`["points"]`, "declare a service version", "two snapshots", "CONNECT_ACCEPT_BINARY=0000000000000002"} {
+				for _, want := range []string{`["points"]`, "new service version", "CONNECT_ACCEPT_BINARY=0000000000000002"} {
 					if !strings.Contains(failure, want) {
 						d.Errorf("got %q, want %q in it", failure, want)
 					}
@@ -111,16 +112,21 @@ func TestEditedWriteStopsBeforeItsStateIsStored(t *testing.T) {
 	}
 }
 
-func TestRewordedResultNeedsCompleteChecksums(t *testing.T) {
-	for rows, isRejected := range map[int]bool{100: false, 5000: true} {
-		t.Run(fmt.Sprint(rows), func(t *testing.T) {
+func TestChangedNumberInAResultNeedsCompleteChecksums(t *testing.T) {
+	for _, c := range []struct {
+		rows          int
+		before, after string
+		isRejected    bool
+	}{{100, "1", "2", false}, {5000, "1", "2", true}, {5000, "shiped", "shipped", false}} {
+		t.Run(fmt.Sprint(c.rows, c.before), func(t *testing.T) {
+			rows, isRejected := c.rows, c.isRejected
 			onDirectory(t, func(d directory) {
-				write := scoreWrite("a", "shiped")
+				write := scoreWrite("a", c.before)
 				keepOutcomes, loseLastFlush := d.preserve("outcomes")
 				d.deploys(1, scoreService(write), sent(write, rows), keepOutcomes)
 				loseLastFlush()
 
-				failure := d.deploys(2, scoreService(scoreWrite("a", "shipped")))
+				failure := d.deploys(2, scoreService(scoreWrite("a", c.after)))
 				if strings.Contains(failure, "another result") != isRejected || (failure != "") != isRejected {
 					d.Errorf("got %q, want a stop: %v", failure, isRejected)
 				}
@@ -210,4 +216,78 @@ func TestFieldThatDiffersBetweenMembersStopsNoBinary(t *testing.T) {
 			t.Error(failure)
 		}
 	})
+}
+
+type (
+	plainJob   struct{ Name string }
+	stampedJob struct {
+		Name string
+		At   time.Time
+	}
+	// plainJobs and extendedJobs are two releases of a state.
+	plainJobs struct {
+		statemachine.Map[int, plainJob]
+	}
+	extendedJobs struct {
+		statemachine.Table[int, stampedJob]
+		Indexes statemachine.Indexes
+		Expiry  statemachine.Timers[int]
+		Mails   statemachine.Outbox[int]
+		Events  statemachine.Feed[int]
+		Limit   int
+	}
+)
+
+// extendedJobService returns a service whose write stamps the jobs from a version on.
+func extendedJobService(since int) server.Service {
+	type state = *extendedJobs
+	push := statemachine.Write("push", func(s state, m statemachine.Meta, name string) (bool, error) {
+		job := stampedJob{Name: name}
+		if m.Version >= since {
+			job.At = m.Time
+		}
+		return true, s.Put(s.Len(), job)
+	})
+	byName := statemachine.Index("name", func(s state) *statemachine.Table[int, stampedJob] { return &s.Table },
+		func(j stampedJob) statemachine.Key { return statemachine.NewKey(j.Name) })
+	expire := statemachine.Timer("expire", func(s state) *statemachine.Timers[int] { return &s.Expiry }, func(state, statemachine.Meta, int) {})
+	mail := statemachine.Effect("mail", func(s state) *statemachine.Outbox[int] { return &s.Mails },
+		func(state, statemachine.Meta, int, int, error) {})
+	send := func(context.Context, statemachine.Caller, string, int) (int, error) { return 0, nil }
+	return server.Typed(func() state { return &extendedJobs{Limit: 100} }, push, byName.Since(2), expire, mail.Bind(send))
+}
+
+func TestOldWriteThatFillsANewFieldStops(t *testing.T) {
+	push := statemachine.Write("push", func(s *plainJobs, _ statemachine.Meta, name string) (bool, error) {
+		s.Set(s.Len(), plainJob{name})
+		return true, nil
+	})
+	snapshot := func(t *testing.T, s *server.Server) {
+		if _, err := s.Node().Group(1).Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, storage := range []string{"memory", "disk"} {
+		t.Run(storage, func(t *testing.T) {
+			onDirectory(t, func(d directory) {
+				d.cfg.State.Storage = storage
+				keepState, loseCommits := d.preserve("state/1/maps.db")
+				if storage == "memory" {
+					keepState, loseCommits = snapshot, func() {}
+				}
+				keepOutcomes, loseLastFlush := d.preserve("outcomes")
+				first := server.Typed(func() *plainJobs { return new(plainJobs) }, push)
+				d.deploys(1, first, sent(push, "a"), keepState, sent(push, "b"), keepOutcomes)
+				loseLastFlush()
+				loseCommits()
+
+				if failure := d.deploys(2, extendedJobService(1)); !strings.Contains(failure, `[].At"]`) {
+					d.Errorf("got %q, want a stop at the new field", failure)
+				}
+				if failure := d.deploys(3, extendedJobService(2), sent(push, "c")); failure != "" {
+					d.Error(failure)
+				}
+			})
+		})
+	}
 }

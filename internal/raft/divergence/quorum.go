@@ -38,6 +38,15 @@ func (g *Group) judgeLocked() {
 	}))
 }
 
+// quorumRunsThisBinaryLocked reports whether a quorum of voters is known to have the local Checksums.Build.
+func (g *Group) quorumRunsThisBinaryLocked() bool {
+	return drive.IsQuorum(g.drive.Applier.Membership().ConfState, func(id uint64) bool {
+		c := g.comparisonLocked(id)
+		hasSameBinary := c.comparedUpTo != 0 && !c.otherBinary
+		return id == c.pair.self || hasSameBinary
+	})
+}
+
 // agreed returns the value for Checksums.Agreed.
 func (g *Group) agreed() map[uint64]uint64 {
 	indexes := map[uint64]uint64{}

@@ -1,6 +1,7 @@
 package outcomes
 
 import (
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -44,7 +45,17 @@ func TestReplayOfStatesAndResults(t *testing.T) {
 			{1, "+ +", one, killed, 0}, {2, "+ +", ten, killed, 2},
 		},
 		"changed by a tick": {{1, "+ .", one, stopped, 0}, {2, "+ .", ten, stopped, 2}},
-		"reworded":          {{1, "+ +", one, killed, 0}, {2, "7 +", one, killed, 0}},
+		"new wording": {
+			{1, "a +", large, killed, 0}, {2, "b + b", large, killed, 0},
+			{1, "a + a", large, killed, 0}, {3, "a + a a", large, killed, 0}, {4, "a + a 7", large, killed, 4},
+		},
+		"new wording and state":  {{1, "a", one, killed, 0}, {2, "b", ten, killed, 1}},
+		"new wording and number": {{1, "a+", large, killed, 0}, {2, "b7", large, killed, 1}},
+		"rollback of a used binary": {
+			{1, "+", one, stopped, 0}, {9, "+ +", ten, stopped, 0},
+			{1, "+ +", one, stopped, 2}, {1, "+ +", one, stopped, 2}, {9, "+ +", ten, stopped, 0},
+		},
+		"reworded": {{1, "+ +", one, killed, 0}, {2, "7 +", one, killed, 0}},
 		"reworded, sampled": {
 			{1, "+ +", large, killed, 0}, {2, "7 +", large, killed, 1},
 			{2, "+ +", large, killed, 0},
@@ -249,29 +260,20 @@ type goldenState struct {
 	Stamp int64
 }
 
-// In the golden file, binary 1 has found that Stamp is not deterministic.
+func newGoldenState(l level, stamp int64) *goldenState {
+	s := &goldenState{Count: map[string]float64{"a": 1.5}, Stamp: stamp}
+	s.Rows.Set("a", goldenRow{l, []string{"x"}})
+	return s
+}
+
+// In the golden file, binary 1 has found that Stamp is not deterministic. Never regenerate it.
 func TestGoldenCheckpoint(t *testing.T) {
-	const golden = "testdata/release-0.14/outcomes"
-	state := func(l level, stamp int64) *goldenState {
-		s := &goldenState{Count: map[string]float64{"a": 1.5}, Stamp: stamp}
-		s.Rows.Set("a", goldenRow{l, []string{"x"}})
-		return s
-	}
 	n := &fakeNode{dir: t.TempDir(), history: 1_800_000_000}
 	path := filepath.Join(n.dir, fileName)
-	if *update {
-		for stamp := range int64(2) {
-			n.state = state(1, stamp)
-			n.expect(t, 1, "+ -7", 0)
-		}
-		content, err := os.ReadFile(path)
-		must(t, err)
-		must(t, os.WriteFile(golden, content, 0o644))
-	}
-
 	n.last.Store(2)
-	content, err := os.ReadFile(golden)
+	content, err := os.ReadFile("testdata/release-0.14/outcomes")
 	must(t, err)
+	state := newGoldenState
 	for _, run := range []struct {
 		state   *goldenState
 		log     string
@@ -280,6 +282,80 @@ func TestGoldenCheckpoint(t *testing.T) {
 		must(t, os.WriteFile(path, content, 0o600))
 		n.state = run.state
 		n.expect(t, 2, run.log, run.stopsAt)
+	}
+	if strings.Contains(n.stop.Message, "zone") || !strings.Contains(n.stop.Message, "deploy the previous source") {
+		t.Errorf("got %q, want advice for a record without wording and zone data", n.stop.Message)
+	}
+}
+
+// The golden file adds the checksums without wording, the zone data and the standing.
+func TestGoldenFileOfRelease015(t *testing.T) {
+	const golden = "testdata/release-0.15/outcomes"
+	n := &fakeNode{dir: t.TempDir(), history: 1_800_000_000}
+	path := filepath.Join(n.dir, fileName)
+	useZoneData(t, "2025b")
+	if *update {
+		n.expect(t, 1, "a", 0)
+		r := n.open(2)
+		h := r.NewHook(1)
+		n.apply(h, "a +")
+		h.SetStanding(false, false)
+		r.Close()
+		content, err := os.ReadFile(path)
+		must(t, errors.Join(err, os.MkdirAll(filepath.Dir(golden), 0o755), os.WriteFile(golden, content, 0o644)))
+	}
+
+	n.last.Store(2)
+	content, err := os.ReadFile(golden)
+	must(t, err)
+	for _, run := range []struct {
+		binary  uint64
+		log     string
+		stopsAt uint64
+	}{{3, "b +", 0}, {3, "b 7", 2}, {2, "a 7", 0}, {1, "a 7", 0}} {
+		must(t, os.WriteFile(path, content, 0o600))
+		n.expect(t, run.binary, run.log, run.stopsAt)
+	}
+}
+
+func TestReplayCompletesTheRecordOfRelease014(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir()}
+	n.expect(t, 1, "a", 0)
+	path := filepath.Join(n.dir, fileName)
+	content, err := os.ReadFile(path)
+	must(t, err)
+	records, err := decode(content, n.Logs())
+	must(t, err)
+	records[1].entries[0].withoutWording = 0
+	must(t, os.WriteFile(path, encode(records, retainedBytesMax), 0o600))
+
+	n.expect(t, 2, "b", 1)
+	n.expect(t, 3, "a", 0)
+	n.expect(t, 2, "b", 0)
+}
+
+func TestNewFieldIsFilledOnlyByTheWholeLog(t *testing.T) {
+	type counted struct {
+		Votes  int
+		Stamp  int64
+		Rows   []int
+		Pushed int
+	}
+	for snapshot, stopsAt := range map[uint64]uint64{0: 0, 5: 7} {
+		n := &fakeNode{dir: t.TempDir(), state: new(tally)}
+		n.expect(t, 1, strings.Repeat("+ ", 7), 0)
+
+		state := new(counted)
+		r := n.open(2)
+		h := r.NewHook(1)
+		n.state = state
+		n.applied.Store(snapshot)
+		n.apply(h, strings.Repeat("+ ", int(6-snapshot)))
+		state.Pushed++
+		if got := n.apply(h, "+"); got != stopsAt {
+			t.Errorf("from snapshot %d: stopped at index %d, want %d: %v", snapshot, got, stopsAt, n.stop)
+		}
+		r.Close()
 	}
 }
 

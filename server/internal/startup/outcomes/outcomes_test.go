@@ -31,6 +31,8 @@ var (
 	writes = map[rune][2][]byte{
 		'+': {add, {0}},
 		'7': {add, {0, 7}},
+		'a': {add, {0, 0x61, 'a'}},
+		'b': {add, {0, 0x61, 'b'}},
 		'-': {add, failure},
 		'.': {typed.Tick(), nil},
 		'S': {transaction, txn.AppendResponses(nil, []txn.Response{{Bytes: []byte{0}}})},
@@ -47,11 +49,12 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// fakeNode runs group 1.
+// fakeNode runs group 1, and shardGroup if hasShard is set. Both have the same indexes.
 type fakeNode struct {
 	dir                  string
 	history              int64 // the time of all entries
 	first, last, applied atomic.Uint64
+	hasShard             bool
 	// state is a pointer to the state, which no command changes, or nil if that has no checksums.
 	state any
 	// delay is how long Sample takes, and samples counts its calls.
@@ -75,7 +78,11 @@ func (n *fakeNode) Sample(sum value.DigestFunc) value.Digest {
 	return sum(t, reflect.ValueOf(n.state).Elem())
 }
 
-func (n *fakeNode) Applied(group uint64) (uint64, bool) { return n.applied.Load(), group == 1 }
+const shardGroup = 3
+
+func (n *fakeNode) Applied(group uint64) (uint64, bool) {
+	return n.applied.Load(), group == 1 || n.hasShard && group == shardGroup
+}
 
 func (n *fakeNode) Inspect(_ uint64, f func()) {
 	n.stage.Lock()
@@ -84,7 +91,8 @@ func (n *fakeNode) Inspect(_ uint64, f func()) {
 }
 
 func (n *fakeNode) Logs() map[uint64]Range {
-	return map[uint64]Range{1: {n.first.Load(), n.last.Load()}}
+	log := Range{n.first.Load(), n.last.Load()}
+	return map[uint64]Range{1: log, shardGroup: log}
 }
 
 func (n *fakeNode) open(binary uint64) *Recorder {
@@ -147,11 +155,13 @@ func TestReplay(t *testing.T) {
 		"stricter, twice":    {{1, "+ ++ +", 0}, {2, "+ +- +", 2}, {2, "+ +- +", 2}, {3, "+ ++ -", 3}},
 		"more lenient":       {{1, "-++++++++-", 0}, {2, "-+++++++++", 1}},
 		"restart":            {{1, "+", 0}, {1, "-", 0}},
-		"rollback":           {{1, "+", 0}, {2, "+ -", 0}, {1, "+ +", 0}, {3, "+ +", 0}, {4, "+ -", 2}},
-		"rollback when idle": {{1, ".", 0}, {2, ". -", 0}, {1, ". +", 0}},
+		"rollback":           {{1, "+", 0}, {2, "+ -", 0}, {1, "+ +", 2}, {2, "+ -", 0}, {1, "+ -", 0}},
+		"rollback when idle": {{1, ".", 0}, {2, ". -", 0}, {1, ". +", 2}},
 		"interrupted replay": {{1, "+ +", 0}, {2, "+", 0}, {2, "+ -", 2}},
 		"fixed panic":        {{1, "+ +!", 0}, {2, "+ +-", 0}},
-		"override":           {{1, "+", 0}, {9, "-", 0}, {2, "-", 0}, {1, "+", 0}},
+		"override":           {{1, "+", 0}, {9, "-", 0}, {2, "-", 0}, {1, "+", 1}},
+		"undone override":    {{1, "+", 0}, {9, "-", 0}, {9, "-", 0}, {1, "+", 0}},
+		"used override":      {{1, "+", 0}, {9, "- .", 0}, {9, "- .", 0}, {1, "+ .", 1}},
 		"unknown binary":     {{1, "+", 0}, {0, "-", 0}},
 		"transactions":       {{1, "S W", 0}, {2, "F", 1}, {2, "W", 1}, {2, "S S", 2}, {2, "S W", 0}},
 		"dropped responses":  {{1, "?- F+", 0}, {2, "F- ?+", 0}},
@@ -179,7 +189,7 @@ func TestChangedResultsOfAnAcceptedBinaryWarn(t *testing.T) {
 		{"the results have changed places", 2, ". 7+ 7", 1},
 		{"a restart is not compared with the results of binary 1", 2, ". 7+ 7", 0},
 		{"a restart changes a result", 2, ". 7+ +", 1},
-		{"a rollback changes an outcome", 1, ". +7 -", 1},
+		{"a restart changes an outcome", 2, ". 7+ -", 1},
 	} {
 		r := n.open(run.binary)
 		stoppedAt := n.apply(r.NewHook(1), run.log)
@@ -192,8 +202,8 @@ func TestChangedResultsOfAnAcceptedBinaryWarn(t *testing.T) {
 
 // Release 0.9 reads the checksum of the responses as an entry with index 0, which it skips like any other entry outside its log.
 func TestResponsesAreAnEntryOfRelease09(t *testing.T) {
-	const want = "\x00\x04\x03\x02\x01\x00" + "\x05\x09\x00\x00\x00\x01\x80"
-	if got := appendEntry(nil, 5, 9, 0x01020304, []byte{0x80}); string(got) != want {
+	const want = "\x00\x04\x03\x02\x01\x02\x07\x06" + "\x05\x09\x00\x00\x00\x01\x80"
+	if got := appendEntry(nil, entry{5, 9, 0x01020304, 0x0607, "\x80"}); string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -239,8 +249,8 @@ func TestBackgroundFlushAndCompaction(t *testing.T) {
 			time.Sleep(flushInterval + checkpointDelay)
 			synctest.Wait()
 		}
-		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 200 || len(r.hooks) != 1 {
-			t.Errorf("got %d bytes, %d hooks, %v, %v; want at most 200 bytes, 1 hook, 1 entry", r.size, len(r.hooks), records, err)
+		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 300 || len(r.hooks) != 1 {
+			t.Errorf("got %d bytes, %d hooks, %v, %v; want at most 300 bytes, 1 hook, 1 entry", r.size, len(r.hooks), records, err)
 		}
 	})
 }
