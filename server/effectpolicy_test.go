@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -310,4 +312,55 @@ func TestInvalidEffectPolicies(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func TestAbandonmentWaitsForEveryMember(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var log attemptLog
+		aged := log.service(orderedEffect().Backoff(time.Second, time.Second).MaxAge(time.Second).Cancelable())
+		c := servertest.Start(t, log.service(orderedEffect())(), 3)
+		upgrade := func(members ...int) {
+			for _, i := range members {
+				c.Kill(i)
+				c.RestartWith(i, aged())
+			}
+			time.Sleep(5 * time.Second)
+		}
+		expectRetries := func() {
+			t.Helper()
+			if err := c.Servers[0].Node().Group(1).TransferLeadership(t.Context(), 1); err != nil {
+				t.Fatal(err)
+			}
+			attempts := len(log.containing("fail"))
+			time.Sleep(5 * time.Second)
+			items, err := c.Servers[0].EffectRunner().List(t.Context(), 1, "deliver", 0, 1)
+			if len(items) != 1 || len(log.containing("fail")) < attempts+3 {
+				t.Fatalf("List = %+v, %v; want one item that is retried", items, err)
+			}
+			if err := c.Servers[0].EffectRunner().Cancel(t.Context(), 1, items[0].Key); !strings.Contains(fmt.Sprint(err), "every member") {
+				t.Errorf("Cancel = %v, want a rejection", err)
+			}
+		}
+
+		sendParcels(t, c.Servers[0], "a//fail")
+		upgrade(0)
+		if got, err := os.ReadFile(filepath.Join(c.Dirs[0], "cannot-abandon")); string(got) != "deliver\n" {
+			t.Errorf("the stored list is %q, %v; its format must not change", got, err)
+		}
+		expectRetries()
+
+		// The members that are up have not heard from the old one since they started.
+		c.Kill(2)
+		upgrade(0, 1)
+		expectRetries()
+
+		upgrade(2)
+		awaitResults(t, c.Servers[0], "a//fail abandoned")
+
+		c.Kill(2)
+		upgrade(0, 1)
+		sendParcels(t, c.Servers[0], "b//fail")
+		awaitResults(t, c.Servers[0], "a//fail abandoned", "b//fail abandoned")
+	})
 }

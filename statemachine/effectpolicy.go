@@ -41,13 +41,13 @@ func (e *EffectOf[S, A, R]) Backoff(first, limit time.Duration) *EffectOf[S, A, 
 // MaxAge stops retrying an item when age has passed since [Outbox.Add], and passes [ErrAbandoned] to the result handler. A leader
 // abandons an item only after it has attempted the item itself. The default, 0, retries indefinitely.
 //
-// Deploy a handler that recognizes ErrAbandoned to all nodes before you add this option. Call MaxAge before Bind. It returns e.
+// If you add the option to a deployed effect, it applies once every member has it. Call MaxAge before Bind. It returns e.
 func (e *EffectOf[S, A, R]) MaxAge(age time.Duration) *EffectOf[S, A, R] {
 	e.policy().MaxAge = age
 	return e
 }
 
-// Cancelable lets operators cancel items, which passes [ErrAbandoned] to the result handler. Deploy it like [EffectOf.MaxAge].
+// Cancelable lets operators cancel items, which passes [ErrAbandoned] to the result handler. It is rolled out like [EffectOf.MaxAge].
 // Call Cancelable before Bind. It returns e.
 func (e *EffectOf[S, A, R]) Cancelable() *EffectOf[S, A, R] {
 	e.policy().IsCancelable = true

@@ -30,7 +30,7 @@ func (w *worker) afterFailure(t *task, err error) *progress {
 	}
 	if w.MaxAge > 0 && !t.isExpiring { // a failure to abandon the item gets the full backoff
 		age := ageOf(w.group, time.Unix(0, t.id))
-		if left := w.MaxAge - age; left <= delay {
+		if left := w.MaxAge - age; left <= delay && w.runner.support.has(w.declaration.Name) {
 			// Abandoning the item makes no call, so it need not wait for other retries.
 			delay, p.class, p.isExpiring = left, firstAttempt, true
 		}
@@ -42,6 +42,11 @@ func (w *worker) afterFailure(t *task, err error) *progress {
 // abandon passes the command that gives an item the result statemachine.ErrAbandoned to propose, and reports the item as failed.
 // It returns ErrNotPending if another command removes the item first.
 func (w *worker) abandon(ctx context.Context, item typed.Item, reason string, propose func(result []byte) error) error {
+	if !w.runner.support.has(w.declaration.Name) {
+		return invalidf("effect %s cannot abandon items until every member is connected, and runs a binary "+
+			"that declares it with MaxAge or Cancelable", w.declaration.Name)
+	}
+
 	key, failure := item.Key, fmt.Errorf("%w: %s", statemachine.ErrAbandoned, reason)
 	request, err := w.Result(key, nil, failure)
 	if err != nil {
