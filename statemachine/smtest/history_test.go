@@ -266,3 +266,49 @@ func storing[V any]() (server.Service, smtest.Draw) {
 	touch := statemachine.Write("touch", func(*state, statemachine.Meta, int) (int, error) { return 0, nil })
 	return server.Typed(func() *state { return new(state) }, touch), func(*rand.Rand) (statemachine.Request, error) { return touch.With(0) }
 }
+
+// pushes returns a service with one write, which calls change.
+func pushes[S any](change func(*S, statemachine.Meta), more ...statemachine.On[*S]) (server.Service, smtest.Draw) {
+	push := statemachine.Write("push", func(s *S, m statemachine.Meta, _ int) (bool, error) {
+		change(s, m)
+		return true, nil
+	})
+	draw := func(r *rand.Rand) (statemachine.Request, error) { return push.With(r.IntN(10)) }
+	return server.Typed(func() *S { return new(S) }, append(more, push)...), draw
+}
+
+func TestHistoryRejectsAnOldCommandThatFillsANewField(t *testing.T) {
+	t.Chdir(t.TempDir())
+	type (
+		before struct{ Jobs int }
+		after  struct {
+			Jobs, Pushed int
+			Seen         map[int]bool
+		}
+	)
+	service, draw := pushes(func(s *before, _ statemachine.Meta) { s.Jobs++ })
+	wantHistory(t, service, draw, "Commit the file")
+
+	undeclared, draw := pushes(func(s *after, _ statemachine.Meta) { s.Jobs++; s.Pushed++ })
+	wantHistory(t, undeclared, draw, "fills the new fields", ".Pushed", "Upgrade(2, …)")
+
+	// This run adds the fields to types.json, which must not hide a later edit.
+	service, _ = pushes(func(s *after, _ statemachine.Meta) { s.Jobs++; s.Seen = map[int]bool{} })
+	wantHistory(t, service, draw)
+	wantHistory(t, undeclared, draw, "fills the new fields")
+
+	service, _ = pushes(func(s *after, m statemachine.Meta) {
+		s.Jobs++
+		s.Pushed += m.Version - 1
+	}, statemachine.Upgrade[*after](2, nil))
+	wantHistory(t, service, draw, "v2.jsonl. Commit the file")
+	wantHistory(t, service, draw)
+
+	// The behavior was never deployed, so the user deletes its files.
+	dir := "testdata/" + t.Name()
+	if err := errors.Join(os.Remove(dir+"/v1.jsonl"), os.Remove(dir+"/v2.jsonl")); err != nil {
+		t.Fatal(err)
+	}
+	wantHistory(t, undeclared, draw, "Commit the file")
+	wantHistory(t, undeclared, draw)
+}
