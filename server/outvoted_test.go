@@ -326,6 +326,7 @@ func TestOutvotedMemberSendsNoSnapshotForARepair(t *testing.T) {
 		c.expectTotals(6, rejected, 6)
 
 		closeServer(t, c.servers[0])
+		closeServer(t, c.servers[2])
 		files, _ := filepath.Glob(filepath.Join(c.configs[0].Node.Data, "snap", "*.snap"))
 		for _, file := range files {
 			if err := os.Remove(file); err != nil {
@@ -333,7 +334,10 @@ func TestOutvotedMemberSendsNoSnapshotForARepair(t *testing.T) {
 			}
 		}
 		c.servers[0] = c.serve(0, priced(2))
+		time.Sleep(verdictTime) // only the outvoted member could respond
+		c.servers[2] = c.serve(2, priced(2))
 		awaitReady(t, c.servers[0])
+		awaitReady(t, c.servers[2])
 		c.expectTotals(6, 0, 6)
 	})
 }
