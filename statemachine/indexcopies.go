@@ -22,14 +22,15 @@ import (
 //   - from an element of another Map that it has accessed, or from a field of the state,
 //   - or through a pointer of a row that the command has stored successfully.
 //
-// The second case excludes a pointer to the row itself, unless the command has accessed the element
-// later than the row. A command often finds its row through such an element.
+// The second case excludes a pointer to the row itself, except in an element that the command has
+// accessed later than the row. A command often finds its row through such a pointer.
 type rowCopies struct {
 	state *value.Outline
 	graph undo.Graph
 	// latest has the record with the copy of each row. It has left the ring only if the row is outdated.
 	latest map[rowID]*savedRow
-	// others holds the first loggedRows accesses to other Maps, and otherCount counts all.
+	// others holds the first loggedRows accesses to other Maps, and otherCount counts all. Beyond that
+	// limit, all memory behind a row's pointers counts as shared.
 	others     []otherElement
 	otherCount int
 }
@@ -61,7 +62,11 @@ func (c *rowCopies) save(r *savedRow, row unsafe.Pointer) {
 	}
 }
 
+// addOther records an access. elem is nil for one whose element must not be kept in memory.
 func (c *rowCopies) addOther(field *value.MapField, elem unsafe.Pointer) {
+	if elem == nil {
+		c.otherCount += loggedRows
+	}
 	if c.otherCount++; c.otherCount <= loggedRows {
 		c.others = append(c.others, otherElement{field, elem})
 	}
@@ -69,11 +74,11 @@ func (c *rowCopies) addOther(field *value.MapField, elem unsafe.Pointer) {
 
 // release frees the copy of a record that leaves the ring.
 func (c *rowCopies) release(r *savedRow) {
-	if r.copies != nil {
+	if len(c.latest) > 0 && c.latest[r.id] == r {
 		delete(c.latest, r.id)
-		c.graph.Release(r.copies)
-		r.copies = nil
 	}
+	c.graph.Release(r.copies)
+	r.copies = nil
 }
 
 // forget ends a command that has made this many accesses. Its records must still be released.
@@ -107,7 +112,6 @@ func (c *rowCopies) restore(accessed []*savedRow) {
 	}
 
 	ranks, isUndone := c.findShared(accessed, outdated), map[*undo.Change]bool{}
-	var undone []*undo.Change
 	for _, r := range outdated {
 		var shared []*undo.Change
 		for _, change := range r.changes {
@@ -117,14 +121,17 @@ func (c *rowCopies) restore(accessed []*savedRow) {
 				shared = append(shared, change)
 			}
 		}
-		for _, change := range r.undoNeeded(shared) {
-			undone, isUndone[change] = append(undone, change), true
-		}
-	}
 
-	// A successful Put has accepted a key in shared memory if its row now differs.
-	if len(undone) > 0 && slices.ContainsFunc(stored, (*savedRow).isOutdated) {
-		redoAll(undone)
+		// A successful Put has accepted a key behind a pointer if its own row now differs.
+		needed := r.undoNeeded(shared)
+		isIndirect := func(change *undo.Change) bool { return !change.IsIn(r.copies) }
+		if slices.ContainsFunc(needed, isIndirect) && slices.ContainsFunc(stored, (*savedRow).isOutdated) {
+			redoAll(needed)
+			continue
+		}
+		for _, change := range needed {
+			isUndone[change] = true
+		}
 	}
 }
 
@@ -133,11 +140,13 @@ func (c *rowCopies) restore(accessed []*savedRow) {
 // and the fields of the state below.
 func (c *rowCopies) findShared(accessed []*savedRow, outdated []outdatedRow) map[unsafe.Pointer]int {
 	var types []reflect.Type
+	hasIndirect := false
 	for _, r := range outdated {
 		for _, change := range r.changes {
 			if _, of := change.Target(); of != nil && !slices.Contains(types, of) {
 				types = append(types, of)
 			}
+			hasIndirect = hasIndirect || !change.IsIn(r.copies)
 		}
 	}
 
@@ -153,7 +162,9 @@ func (c *rowCopies) findShared(accessed []*savedRow, outdated []outdatedRow) map
 	for i, other := range slices.Backward(c.others) {
 		reach.AddElement(other.field, other.elem, i+1)
 	}
-	reach.AddFields(c.state, 0)
+	if hasIndirect {
+		reach.AddFields(c.state, 0)
+	}
 	return reach.Ranks
 }
 

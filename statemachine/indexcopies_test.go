@@ -3,6 +3,7 @@ package statemachine_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/connectraft/connect/internal/test/heaptest"
@@ -100,7 +101,7 @@ func TestRefusedPutKeepsAcceptedChanges(t *testing.T) {
 		"DeleteFunc of another Map": {func(s *harbor) error {
 			defer s.Crews.DeleteFunc(func(_ string, c *crew) bool { c.Paid += 100; return true })
 			return s.refuseBob()
-		}, "bob bob  red 100"},
+		}, "bob bob + red 100"},
 		"another Map, after many accesses": {func(s *harbor) error {
 			err := s.refuseBob()
 			s.Crews.Set("other", new(crew))
@@ -129,6 +130,21 @@ func TestRefusedPutKeepsAcceptedChanges(t *testing.T) {
 			ann.Crew.Name = "blue"
 			return s.Sailors.Put("ann", ann)
 		}, "bob bob  red 100"},
+		"an unrelated conflict": {func(s *harbor) error {
+			joe := s.Sailors.At("joe")
+			other := &sailor{Email: "zoe", Crew: joe.Crew}
+			_ = s.Sailors.Put("zoe", other)
+			joe.Crew.Name = "red"
+			s.Sailors.At("eve") // shares bob
+			return errors.Join(s.Sailors.Put("zoe", other), s.Sailors.Put("joe", joe), s.refuseBob())
+		}, "bob bob+ + red 0"},
+		"after many deletes": {func(s *harbor) error {
+			for id := range 10_000 {
+				s.Sailors.Delete(fmt.Sprint(id))
+			}
+			s.Sailors.At("bob")
+			return s.refuseBob()
+		}, "bob bob  red 0"},
 		"another Put has accepted that key": {func(s *harbor) error {
 			ann, bob := s.Sailors.At("ann"), s.Sailors.At("bob")
 			ann.Crew.Name = "blue"
@@ -165,10 +181,11 @@ func TestCopiesDoNotGrowWithWhatRowsReach(t *testing.T) {
 	m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
 	m.write(func(s *harbor) {
 		small, large := &crew{Members: map[int]bool{}}, &crew{Members: map[int]bool{}}
+		diary := &biography{Entries: make([]int, 40_000)}
 		for id := range rows {
 			small.Members[id%64], large.Members[id] = true, true
 			r := &sailor{Email: fmt.Sprint(id), Crew: []*crew{small, large}[id%2]}
-			r.Biography = &biography{Entries: make([]int, 1025)}
+			r.Biography = diary
 			_ = s.Sailors.Put(r.Email, r) // the addresses differ
 		}
 	})
@@ -282,6 +299,71 @@ func TestCopyOfATableDoesNotChangeItsIndex(t *testing.T) {
 		m.write(write)
 		if err := m.Machine.(interface{ VerifyIndexes() error }).VerifyIndexes(); err != nil {
 			t.Errorf("write %d: %v", i, err)
+		}
+	}
+}
+
+func TestRowOfAReplacedTableIsRestored(t *testing.T) {
+	for _, isOnDisk := range []bool{false, true} {
+		m := newScripted(t, typed.ReferencesFormat, isOnDisk, sailorByEmail, crewByName)
+		m.write(func(s *harbor) {
+			var rows statemachine.Table[string, *sailor]
+			_, _ = rows.Put("ann", newHarborSailor("a")), rows.Put("bob", newHarborSailor("b"))
+			s.Sailors = rows
+
+			bob := s.Sailors.At("bob")
+			bob.Email = "a"
+			if err := s.Sailors.Put("bob", bob); !errors.Is(err, statemachine.ErrDuplicate) {
+				t.Errorf("on disk: %t: Put returned %v", isOnDisk, err)
+			}
+		})
+		m.write(func(s *harbor) {
+			if email := s.Sailors.At("bob").Email; email != "b" {
+				t.Errorf("on disk: %t: the address is %q, want b", isOnDisk, email)
+			}
+		})
+	}
+}
+
+func TestPutIntoACopiedTableLeavesTheOriginal(t *testing.T) {
+	type (
+		table = statemachine.Table[int, string]
+		state struct {
+			A, B    table
+			Indexes statemachine.Indexes
+		}
+	)
+	key := func(row string) statemachine.Key { return statemachine.NewKey(row) }
+	inA := statemachine.Index("a", func(s *state) *table { return &s.A }, key).Unique()
+	inB := statemachine.Index("b", func(s *state) *table { return &s.B }, key).Unique()
+
+	for _, isOnDisk := range []bool{false, true} {
+		m := newScripted(t, typed.ReferencesFormat, isOnDisk, inA, inB)
+		m.write(func(s *state) { _ = s.A.Put(1, "x") })
+		m.write(func(s *state) { s.B = s.A; _ = s.B.Put(2, "y") })
+		m.write(func(s *state) {
+			if s.A.Len() != 1 || s.B.Len() != 2 || s.B.Put(3, "x") == nil {
+				t.Errorf("on disk: %t: the tables have %d and %d rows, want 1 and 2", isOnDisk, s.A.Len(), s.B.Len())
+			}
+		})
+	}
+}
+
+// The restored pointer brings back an array that Insert has overwritten only if it had the capacity.
+func TestRestoredTargetIsIndependentOfCapacity(t *testing.T) {
+	const length = 2000
+	for _, capacity := range []int{length, 2 * length} {
+		m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
+		m.write(fillHarbor)
+		m.write(func(s *harbor) { s.Sailors.At("bob").Biography.Entries = make([]int, length, capacity) })
+		m.write(func(s *harbor) {
+			bob := s.Sailors.At("bob")
+			bob.Biography = &biography{Entries: slices.Insert(bob.Biography.Entries, 0, 1)}
+			_ = s.refuseBob()
+		})
+
+		if got := stateIn[harbor](m.Machine).Sailors.At("bob").Biography.Entries; !slices.Equal(got, make([]int, length)) {
+			t.Errorf("capacity %d: got %d entries from %d", capacity, len(got), got[0])
 		}
 	}
 }

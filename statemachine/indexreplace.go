@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"fmt"
+	"reflect"
 	"runtime"
 	"slices"
 	"sync"
@@ -35,6 +36,9 @@ func indexesOf(link **tableIndexes, rows *mapState) *tableIndexes {
 		t = nil
 	}
 	if t != nil && t.link == link {
+		return t
+	}
+	if l := rows.link; l != nil && l.state == rows && l.uniqueIndex == nil { // saves the search
 		return t
 	}
 
@@ -79,6 +83,7 @@ func (s *indexSet) rebuild(i int) *tableIndexes {
 	previous, t := s.tables[i], new(*s.tables[i])
 	s.relink(i, t)
 	t.field.separate()
+	t.separateOnDisk()
 	t.field.attach()
 	t.isRebuilt = true
 	if u := s.commands.undo; u != nil && u.isActive {
@@ -96,6 +101,29 @@ func (s *indexSet) rebuild(i int) *tableIndexes {
 		}
 	}
 	return t
+}
+
+// separateOnDisk loads the rows of a table that shares its storage with another field, whose indexes
+// would miss the following Puts. They return to disk after the command.
+func (t *tableIndexes) separateOnDisk() {
+	own := t.field.state
+	isAlias := func(l *fieldLink) bool { return l != t.field && l.state.disk == own.disk }
+	if own.disk == nil || !slices.ContainsFunc(t.field.machine.links, isAlias) {
+		return
+	}
+
+	var entries []any
+	entry, _, _ := t.rows.newEntry()
+	own.link = nil
+	t.rows.scanInto(entry, nil, nil, scanOptions{}, func() bool {
+		entries = append(entries, copyOf(reflect.ValueOf(entry).Elem()).Addr().Interface())
+		return true
+	})
+
+	t.rows.Clear()
+	for _, entry := range entries {
+		t.rows.setEntry(entry, true)
+	}
 }
 
 // linkReplaced is called after each command.

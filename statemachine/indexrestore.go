@@ -86,11 +86,13 @@ func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 	l.rows.mu.Unlock() // each Map would compile a deferred call
 }
 
-// saveOther records an access to a Map without a unique index.
+// saveOther records an access to a Map, unless that has a unique index; see rowCopies.addOther.
 func (log *rowLog) saveOther(l *fieldLink, elem unsafe.Pointer) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
-	log.copies.addOther(l.field, elem)
+	if l.uniqueIndex == nil && l.machine.commands.format >= typed.ReferencesFormat {
+		log.copies.addOther(l.field, elem)
+	}
 }
 
 // next returns the empty record of a new access.

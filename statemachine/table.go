@@ -26,11 +26,11 @@ type Table[K cmp.Ordered, V any] struct {
 // that, a command copies each row that it obtains. These parts keep their changes:
 //
 //   - Shared memory, such as a team that the row points to, except the fields that its index keys depend
-//     on. Memory is shared if the command can also reach it from another row or element that it has
-//     accessed, or from a field of the state. After a successful Put, all targets of the row's pointers
-//     count as shared.
-//   - A field of the row or of a pointer's target that contains a Map, or was a slice with more than 1,024
-//     elements or a Go map with more than 64.
+//     on. Memory is shared if, when the command ends, it is also reachable from another row or element
+//     that the command has accessed, or from a field of the state. After a successful Put of the row,
+//     all targets of its pointers count as shared.
+//   - A field of the row that contains a Map, or was a slice with more than 1,024 elements or a Go map with
+//     more than 64. At a deeper level, only such a Go map whose elements have no references.
 //   - Rows from Scan, and rows that were obtained over 10,000 accesses before the refusal or the change.
 func (t *Table[K, V]) Put(key K, row V) error {
 	if indexes := indexesOfTable(t); indexes != nil {
@@ -64,29 +64,29 @@ func (t *Table[K, V]) DeleteFunc(del func(key K, row V) bool) {
 }
 
 // Get returns the row stored under key, and reports whether key is present.
-func (t *Table[K, V]) Get(key K) (V, bool) { return t.rows.Get(key) }
+func (t *Table[K, V]) Get(key K) (V, bool) { return indexedRows(t).Get(key) }
 
 // At returns the row stored under key, or the zero value if key is absent.
-func (t *Table[K, V]) At(key K) V { return t.rows.At(key) }
+func (t *Table[K, V]) At(key K) V { return indexedRows(t).At(key) }
 
 // Len returns the number of rows.
 func (t *Table[K, V]) Len() int { return t.rows.Len() }
 
 // All is like [Map.All].
-func (t *Table[K, V]) All() iter.Seq2[K, V] { return t.rows.All() }
+func (t *Table[K, V]) All() iter.Seq2[K, V] { return indexedRows(t).All() }
 
 // From is like [Map.From].
-func (t *Table[K, V]) From(first K) iter.Seq2[K, V] { return t.rows.From(first) }
+func (t *Table[K, V]) From(first K) iter.Seq2[K, V] { return indexedRows(t).From(first) }
 
 // Range is like [Map.Range].
-func (t *Table[K, V]) Range(from, to K) iter.Seq2[K, V] { return t.rows.Range(from, to) }
+func (t *Table[K, V]) Range(from, to K) iter.Seq2[K, V] { return indexedRows(t).Range(from, to) }
 
 // Backward is like [Map.Backward].
-func (t *Table[K, V]) Backward() iter.Seq2[K, V] { return t.rows.Backward() }
+func (t *Table[K, V]) Backward() iter.Seq2[K, V] { return indexedRows(t).Backward() }
 
 // RangeBackward is like [Map.RangeBackward].
 func (t *Table[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
-	return t.rows.RangeBackward(from, to)
+	return indexedRows(t).RangeBackward(from, to)
 }
 
 // Scan is like [Map.Scan].
@@ -106,6 +106,13 @@ func (t *Table[K, V]) UnmarshalJSON(src []byte) error {
 
 func indexesOfTable[K cmp.Ordered, V any](t *Table[K, V]) *tableIndexes {
 	return indexesOf(&t.indexes, &t.rows.mapState)
+}
+
+// indexedRows returns the rows of a table, after indexing them if it was replaced. The caller may then
+// change a row in place.
+func indexedRows[K cmp.Ordered, V any](t *Table[K, V]) *Map[K, V] {
+	indexesOfTable(t)
+	return &t.rows
 }
 
 // anyTable is a Table with any key and row types.

@@ -54,8 +54,8 @@ func (g *Graph) Changes(root *Node) []*Change {
 func (n *Node) findChanges() []*Change {
 	switch {
 	case n.hasChanges:
-	case n.of != nil && n.of.Kind() == reflect.Pointer && isSplittable(n.of.Elem()):
-		n.addFields(n.of.Elem())
+	case n.of != nil && n.of.Kind() == reflect.Pointer:
+		n.addFields(n.of.Elem(), 0)
 	default:
 		n.addIfChanged(n.copies.memory.images)
 	}
@@ -63,20 +63,24 @@ func (n *Node) findChanges() []*Change {
 	return slices.Clip(n.changes)
 }
 
-// addFields adds the changes in the struct that a pointer refers to.
-func (n *Node) addFields(t reflect.Type) {
-	images := n.copies.memory.images
-	for f := range t.Fields() {
-		at, saved := unsafe.Add(n.target.at, f.Offset), unsafe.Add(images[0].saved.UnsafePointer(), f.Offset)
-		layout := &Layout{of: f.Type, size: f.Type.Size()}
-		part := []image{{block: block{at, 1, layout}, saved: reflect.NewAt(f.Type, saved)}}
-		for _, i := range images[1:] {
-			if i.origin-f.Offset < layout.size {
-				part = append(part, i)
-			}
+// addFields adds the changes in the variable at an offset of a pointer's target.
+func (n *Node) addFields(t reflect.Type, offset uintptr) {
+	if isSplittable(t) {
+		for f := range t.Fields() {
+			n.addFields(f.Type, offset+f.Offset)
 		}
-		n.addIfChanged(part)
+		return
 	}
+
+	images := n.copies.memory.images
+	at, saved := unsafe.Add(n.target.at, offset), unsafe.Add(images[0].saved.UnsafePointer(), offset)
+	part := []image{{block: block{at, 1, &Layout{of: t, size: t.Size()}}, saved: reflect.NewAt(t, saved)}}
+	for _, i := range images[1:] {
+		if i.origin-offset < t.Size() {
+			part = append(part, i)
+		}
+	}
+	n.addIfChanged(part)
 }
 
 func (n *Node) addIfChanged(part []image) {

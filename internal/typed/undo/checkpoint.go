@@ -29,24 +29,11 @@ type Checkpoint struct {
 // Save copies what the variable at refers to. c must be empty.
 func (c *Checkpoint) Save(l *Layout, at unsafe.Pointer) {
 	if l.hasTarget(at) {
-		c.saveTarget(&l.references[0], at)
-	} else {
-		c.saveFields(l, at)
+		r, target := &l.references[0], *(*unsafe.Pointer)(at)
+		c.memory.copyBlock(r, at, block{target, 1, r.elem})
+		l, at = r.elem, target
 	}
-}
 
-// hasTarget reports whether the variable at is a pointer to mutable memory.
-func (l *Layout) hasTarget(at unsafe.Pointer) bool {
-	return l.of.Kind() == reflect.Pointer && !l.IsPlain() && *(*unsafe.Pointer)(at) != nil
-}
-
-func (c *Checkpoint) saveTarget(r *reference, variable unsafe.Pointer) {
-	target := *(*unsafe.Pointer)(variable)
-	c.memory.copyBlock(r, variable, block{target, 1, r.elem})
-	c.saveFields(r.elem, target)
-}
-
-func (c *Checkpoint) saveFields(l *Layout, at unsafe.Pointer) {
 	for _, r := range l.maps {
 		c.omitted = append(c.omitted, reflect.NewAt(r.of, unsafe.Add(at, r.offset)).Elem())
 	}
@@ -55,10 +42,14 @@ func (c *Checkpoint) saveFields(l *Layout, at unsafe.Pointer) {
 		if field := unsafe.Add(at, r.offset); r.elem.reachesMap || r.isLong(field) {
 			c.omitted = append(c.omitted, reflect.NewAt(r.of, field).Elem())
 		} else {
-			c.memory.origin = r.offset
-			c.memory.saveReference(r, field)
+			c.memory.saveField(r, at)
 		}
 	}
+}
+
+// hasTarget reports whether the variable at is a pointer to mutable memory.
+func (l *Layout) hasTarget(at unsafe.Pointer) bool {
+	return l.of.Kind() == reflect.Pointer && !l.IsPlain() && *(*unsafe.Pointer)(at) != nil
 }
 
 func (r *reference) isLong(variable unsafe.Pointer) bool {

@@ -9,7 +9,8 @@ import (
 // map. A slice is copied with its parent, because capacities decide which slices share an array, and
 // they differ between replicas. The zero value is empty.
 //
-// Each pointer target omits the fields that a [Checkpoint] would omit.
+// It omits what a [Checkpoint] omits, and the contents of each long Go map with plain elements. Those
+// do not depend on any capacity, so a restored parent may bring them back.
 type Graph struct {
 	nodes map[target]*Node
 	free  []*Node
@@ -96,16 +97,18 @@ func (g *Graph) addChild(r *reference, variable unsafe.Pointer, b block) (isChil
 	if r.kind == reflect.Slice {
 		return false
 	}
+	if r.elem.IsPlain() && r.isLong(variable) {
+		return true
+	}
 
 	parent, key := g.parent, target{b.at, b.elem.size}
 	n := g.nodes[key]
 	if n == nil {
 		n = g.newNode()
 		n.target, n.of, g.nodes[key], g.parent = key, r.of, n, n
-		if r.kind == reflect.Map {
-			n.copies.memory.copyBlock(r, variable, b)
-		} else {
-			n.copies.saveTarget(r, variable)
+		n.copies.memory.copyBlock(r, variable, b)
+		for i := 0; r.kind == reflect.Pointer && i < len(b.elem.references); i++ {
+			n.copies.memory.saveField(&b.elem.references[i], b.at)
 		}
 		g.parent = parent
 	}
