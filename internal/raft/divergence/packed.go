@@ -11,6 +11,8 @@ import (
 // objects. So they are sent in Checksums.Packed, each as
 //
 //	uvarint First - previous First │ uvarint Last - First │ uvarint Nth << 1 | Replayed │ u32 Sum, little endian
+//
+// Checksums.WithoutWording has a u16 for each, in the same order. Release 0.14 omits and ignores it.
 
 // packed returns a copy of c with Responses encoded in Packed.
 func (c Checksums) packed() *Checksums {
@@ -24,6 +26,7 @@ func (c Checksums) packed() *Checksums {
 		c.Packed = binary.AppendUvarint(c.Packed, r.Last-r.First)
 		c.Packed = binary.AppendUvarint(c.Packed, nth)
 		c.Packed = binary.LittleEndian.AppendUint32(c.Packed, r.Sum)
+		c.WithoutWording = binary.LittleEndian.AppendUint16(c.WithoutWording, r.WithoutWording)
 		previous = r.First
 	}
 	c.Responses = nil
@@ -41,6 +44,10 @@ func (c *Checksums) unpack() error {
 		}
 		c.Responses = append(c.Responses, responseSum{First: first, Last: last, Nth: uint32(nth >> 1), Sum: sum, Replayed: nth&1 != 0})
 	}
-	c.Packed = nil
+
+	for i := range min(len(c.Responses), len(c.WithoutWording)/2) {
+		c.Responses[i].WithoutWording = binary.LittleEndian.Uint16(c.WithoutWording[2*i:])
+	}
+	c.Packed, c.WithoutWording = nil, nil
 	return nil
 }
