@@ -5,6 +5,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/connectraft/connect/internal/typed/tree"
@@ -29,10 +30,10 @@ type rowCopies struct {
 	graph undo.Graph
 	// latest has the record with the copy of each row. It has left the ring only if the row is outdated.
 	latest map[rowID]*savedRow
-	// others holds the first loggedRows accesses to other Maps, and otherCount counts all. Beyond that
-	// limit, all memory behind a row's pointers counts as shared.
-	others     []otherElement
-	otherCount int
+	// others holds the first loggedRows accesses to other Maps. hasUnknownOthers is set if there were
+	// more, or a DeleteFunc. All memory behind a row's pointers then counts as shared.
+	others           []otherElement
+	hasUnknownOthers atomic.Bool
 }
 
 // otherElement points to a copy of an element that may share memory with rows.
@@ -48,7 +49,7 @@ func (c *rowCopies) save(r *savedRow, row unsafe.Pointer) {
 		c.latest = map[rowID]*savedRow{}
 	}
 	earlier := c.latest[r.id]
-	c.latest[r.id], r.othersBefore = r, c.otherCount
+	c.latest[r.id], r.othersBefore = r, len(c.others)
 
 	if earlier != nil && !r.isUpdate {
 		r.copies, r.number, r.othersBefore = earlier.copies, earlier.number, earlier.othersBefore
@@ -59,16 +60,6 @@ func (c *rowCopies) save(r *savedRow, row unsafe.Pointer) {
 	}
 	if r.copies == nil && !r.isDeleted {
 		r.copies = c.graph.Save(r.link.elem, row, r.isUpdate)
-	}
-}
-
-// addOther records an access. elem is nil for one whose element must not be kept in memory.
-func (c *rowCopies) addOther(field *value.MapField, elem unsafe.Pointer) {
-	if elem == nil {
-		c.otherCount += loggedRows
-	}
-	if c.otherCount++; c.otherCount <= loggedRows {
-		c.others = append(c.others, otherElement{field, elem})
 	}
 }
 
@@ -87,7 +78,8 @@ func (c *rowCopies) forget(accesses int) {
 		c.latest = nil
 	}
 	clear(c.latest)
-	c.others, c.otherCount = undo.Truncate(c.others), 0
+	c.others = undo.Truncate(c.others)
+	c.hasUnknownOthers.Store(false)
 }
 
 // outdatedRow is a row that no longer matches its index entries.
@@ -174,7 +166,7 @@ func (c *rowCopies) isShared(change *undo.Change, r *savedRow, ranks map[unsafe.
 	}
 	target, _ := change.Target()
 	_, isReached := ranks[target]
-	return !change.IsIn(r.copies) && (isReached || c.otherCount > loggedRows)
+	return !change.IsIn(r.copies) && (isReached || c.hasUnknownOthers.Load())
 }
 
 // undoNeeded undoes and returns those changes without which the row matches its index entries. It

@@ -54,8 +54,8 @@ type savedRow struct {
 	// isUpdate is set for Put and Delete, which supersede the earlier accesses.
 	isUpdate, isDeleted bool
 
-	// copies replaces checkpoint in the latest record of a row; see rowCopies. othersBefore is the value
-	// of rowCopies.otherCount when it was made.
+	// copies replaces checkpoint in the latest record of a row; see rowCopies. othersBefore is the
+	// length of rowCopies.others when it was made.
 	copies       *undo.Node
 	othersBefore int
 }
@@ -65,7 +65,7 @@ func newestFirst(a, b *savedRow) int { return b.number - a.number }
 // saveRow records that a command obtains or stores *row, or deletes key if row is nil.
 func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 	if l.uniqueIndex == nil {
-		if row != nil {
+		if row != nil && l.rows.needsOther(l) {
 			l.rows.saveOther(l, unsafe.Pointer(new(*row)))
 		}
 		return
@@ -86,12 +86,20 @@ func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 	l.rows.mu.Unlock() // each Map would compile a deferred call
 }
 
-// saveOther records an access to a Map, unless that has a unique index; see rowCopies.addOther.
+// needsOther reports whether an access to a Map must be passed to saveOther.
+func (log *rowLog) needsOther(l *fieldLink) bool {
+	isCurrent := l.machine.commands.format >= typed.ReferencesFormat
+	return l.uniqueIndex == nil && isCurrent && !log.copies.hasUnknownOthers.Load()
+}
+
+// saveOther records an access to a Map without a unique index.
 func (log *rowLog) saveOther(l *fieldLink, elem unsafe.Pointer) {
 	log.mu.Lock()
 	defer log.mu.Unlock()
-	if l.uniqueIndex == nil && l.machine.commands.format >= typed.ReferencesFormat {
-		log.copies.addOther(l.field, elem)
+	if c := &log.copies; len(c.others) < loggedRows {
+		c.others = append(c.others, otherElement{l.field, elem})
+	} else {
+		c.hasUnknownOthers.Store(true)
 	}
 }
 

@@ -2,6 +2,7 @@ package undo
 
 import (
 	"reflect"
+	"slices"
 	"unsafe"
 )
 
@@ -135,7 +136,8 @@ func (g *Graph) Release(n *Node) {
 	if n == nil {
 		return
 	}
-	for _, child := range n.children {
+	// In this order, a Save of a similar value gets each node for the same type, and reuses its copies.
+	for _, child := range slices.Backward(n.children) {
 		if child.parents--; child.parents == 0 {
 			delete(g.nodes, child.target)
 			g.Release(child)
