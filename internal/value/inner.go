@@ -10,6 +10,8 @@ import (
 // after o.Modified = &o.Created. That owner is the state, or the target of another pointer. An element
 // of a slice is no owner, because its capacity decides whether append has moved it.
 //
+// Unlike sharing, inner pointers are also preserved in the rows on disk.
+//
 // The note of an inner pointer is a byte string. It has a uvarint for each field or element on the
 // path from the owner to the target. These are positions, so a struct may gain fields.
 
@@ -98,30 +100,31 @@ func (e *encoder) noteInner(t *Type, at unsafe.Pointer) {
 
 // decodeOwner decodes the new target of a pointer.
 func (t *Type) decodeOwner(d *decoder, at unsafe.Pointer) {
-	if d.links == nil || !t.hasTargets {
+	if !d.isState || !t.hasTargets {
 		t.decode(d, at)
 		return
 	}
 
-	outer := d.links.owner
-	d.links.owner = owner{of: t, at: at}
+	outer := d.owner
+	d.owner = owner{of: t, at: at}
 	t.decode(d, at)
-	d.links.owner = outer
+	d.owner = outer
 }
 
-// decodeInner decodes the pointer that follows a note with a path. The result is a copy in a row on
-// disk, and if the types have changed.
+// decodeInner decodes the pointer that follows a note with a path. The result is a copy if the types
+// have changed.
 func (t *Type) decodeInner(d *decoder, at unsafe.Pointer, path []byte) {
-	if t.isLinked(d) && d.links.owner.contains(at) {
-		if target := d.links.owner.follow(path, t.class); target != nil {
+	mayFollow := !d.ignoresPaths && t.class != nil && d.recording == nil // a recorded entry needs its checks
+	if mayFollow && d.owner.contains(at) {
+		if target := d.owner.follow(path, t.class); target != nil {
 			d.consume(nil)
 			*t.target(at) = target
 			return
 		}
 	}
 
-	links := d.links
-	d.links = nil // the paths in the copy start at the original's owner
+	outer := d.ignoresPaths
+	d.ignoresPaths = true // the paths in the copy start at the original's owner
 	t.decode(d, at)
-	d.links = links
+	d.ignoresPaths = outer
 }

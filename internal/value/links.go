@@ -16,8 +16,6 @@ type links struct {
 	// others holds the targets of labels, and of offsets that are not in targets: the first occurrence
 	// may be in a row on disk, in a skipped field, or in a field whose type has changed.
 	others map[link]*[notesPerLink]unsafe.Pointer
-
-	owner owner
 }
 
 type target struct {
@@ -33,11 +31,10 @@ type link struct {
 
 const notesPerLink = 16
 
-func (t *Type) newLinks(state unsafe.Pointer) *links {
+func (t *Type) newLinks() *links {
 	return &links{
 		targets: make([]list[target], len(t.classes)),
 		others:  map[link]*[notesPerLink]unsafe.Pointer{},
-		owner:   owner{of: t, at: state, isState: true},
 	}
 }
 
@@ -63,7 +60,7 @@ func (t *Type) decodeShared(d *decoder, at unsafe.Pointer, note int) {
 	}
 
 	// A Sorted map has these notes if it was a Go map when the state was written.
-	mustCopy := t.kind == kindSorted && t.isLinked(d) && (!isLabel || d.links.owner.isFieldOfState(at))
+	mustCopy := t.kind == kindSorted && (!isLabel || d.owner.isFieldOfState(at))
 	if mustCopy || !t.isLinked(d) {
 		t.decode(d, at)
 		return

@@ -78,9 +78,7 @@ func (t *Type) decodeNoted(d *decoder, at unsafe.Pointer) {
 		d.recording.truncate(d, recorded) // a row on disk is a copy
 		t.decodeShared(d, at, first)
 	case d.isNext(majorBytes) && t.kind == kindPointer:
-		path := bytes.Clone(d.stringBytes(t))
-		d.recording.truncate(d, recorded)
-		t.decodeInner(d, at, path)
+		t.decodeInner(d, at, bytes.Clone(d.stringBytes(t)))
 	case d.isNext(majorBytes):
 		fields := bytes.Clone(d.stringBytes(t))
 		t.decode(d, at)

@@ -132,9 +132,10 @@ func (e *encoder) visitVariable(t *Type, at unsafe.Pointer) {
 	m := t.markOf(at, e.field)
 	switch {
 	case m.target == 0 || m.length == 0:
-	case t.kind == kindSorted && (e.owner.isFieldOfState(at) || t.isEmpty(at, e)):
 	case e.isInner(t, at):
 		e.noteInner(t, at)
+	case e.sharing == nil:
+	case t.kind == kindSorted && (e.owner.isFieldOfState(at) || t.isEmpty(at, e)):
 	default:
 		e.visit(m)
 	}
