@@ -14,7 +14,8 @@ import (
 
 // checkCommandTypes examines the arguments and the response of a command. Their types follow that of
 // the state in typeArgs.
-func (p *program) checkCommandTypes(typeArgs *types.TypeList) {
+func (p *program) checkCommandTypes(declaration ast.Node, typeArgs *types.TypeList) {
+	p.checkPromotedValidate(declaration, typeArgs.At(1))
 	p.checkJSONNames(typeArgs.At(1), map[types.Type]bool{})
 	p.checkJSONNames(typeArgs.At(2), map[types.Type]bool{})
 }

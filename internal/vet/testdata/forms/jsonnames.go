@@ -46,3 +46,27 @@ type File struct {
 var _ = sm.Read("lookup", func(*Catalog, Lookup) (Listing[int], error) { return Listing[int]{}, nil })
 
 var _ = sm.ReadFeed("changes", func(c *Catalog) *sm.Feed[Change] { return &c.Changes })
+
+type Genre string
+
+func (Genre) Validate() error { return nil }
+
+type (
+	promoted struct {
+		sm.Paging
+		Genres []Genre
+	}
+	onlyPromoted struct {
+		Genre
+		Page *sm.Paging
+	}
+	declared promoted
+)
+
+func (declared) Validate() error { return nil }
+
+var (
+	_ = sm.Read("promoted", func(*Catalog, promoted) (int, error) { return 0, nil }) // want warning Genres is never called
+	_ = sm.Read("only", func(*Catalog, onlyPromoted) (int, error) { return 0, nil })
+	_ = sm.Read("declared", func(*Catalog, declared) (int, error) { return 0, nil })
+)
