@@ -45,7 +45,7 @@ func TestBackupRole(t *testing.T) {
 			{"GET", admin + "/v1/status", 200, 200},
 			{"GET", admin + "/status", 200, 200},
 			{"GET", admin + "/metrics", 403, 200},
-			{"GET", admin + "/v1/members", 403, 200},
+			{"GET", admin + "/v1/members", 200, 200},
 			{"GET", admin + "/debug/pprof/cmdline", 403, 403},
 			{"POST", admin + "/v1/state", 403, 403},
 			{"POST", admin + "/v1/drain", 403, 403},
