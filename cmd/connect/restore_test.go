@@ -152,6 +152,9 @@ func TestRestoreAndEmptyMoveOldDataAside(t *testing.T) {
 		t.Errorf("second restore of one generation: %s", r.stderr)
 	}
 	restore(2, file+".missing", "2")
+	if r := expect(t, 2, "restore", file, "--config", config, "--move-aside"); !strings.Contains(r.stderr, "--id") {
+		t.Errorf("without an ID: %s", r.stderr)
+	}
 	if generationOf(data) != first {
 		t.Fatal("a failed command has changed the directory")
 	}
