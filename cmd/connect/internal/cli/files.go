@@ -38,7 +38,7 @@ func PrintDataDir(stderr io.Writer, member uint64, dir string) {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		dir = absolute
 	}
-	_, _ = fmt.Fprintf(stderr, "member %d must use the data directory %q: check its -data flag before you start it\n", member, dir)
+	_, _ = fmt.Fprintf(stderr, "member %d must use the data directory %q: check its -data flag or node.data before you start it\n", member, dir)
 }
 
 // ReplaceFile writes a file atomically and durably.
