@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -49,11 +50,20 @@ type fullBackup struct {
 type candidate struct{ previous, full, next fullBackup }
 
 // candidateAt returns the candidate for fulls[i], and whether the headers allow its removal. The log
-// does not lead from a clean state to a suspect one or back, so the backups at such a change remain.
+// does not lead from a clean state to a suspect one or back, so the backups at such a change remain. So does
+// the first of each binary, which may be unable to replay the log of an earlier one.
 func candidateAt(fulls []fullBackup, i int) (candidate, bool) {
 	c := candidate{fulls[i-1], fulls[i], fulls[i+1]}
 	isReadable := c.previous.Header != nil && c.full.Header != nil && c.next.Header != nil
-	return c, isReadable && c.full.Suspect == c.previous.Suspect && c.full.Suspect == c.next.Suspect
+	if !isReadable || !c.full.hasBinaryOf(c.previous) {
+		return c, false
+	}
+	return c, c.full.Suspect == c.previous.Suspect && c.full.Suspect == c.next.Suspect
+}
+
+// hasBinaryOf reports whether nothing in the headers shows that two backups are from different binaries.
+func (f fullBackup) hasBinaryOf(other fullBackup) bool {
+	return f.Binary == other.Binary && f.Program == other.Program && bytes.Equal(f.Types, other.Types)
 }
 
 // distance returns the time between the full backups that remain without the candidate.
@@ -66,8 +76,7 @@ func (t *Thinner) startsPeriod(c candidate) bool {
 	return !c.full.Taken.Truncate(period).Equal(c.previous.Taken.Truncate(period))
 }
 
-// Thin removes the redundant full backups, except the latest few and the first of each day. It also keeps
-// the first of each binary, which may be unable to replay the log of an earlier one.
+// Thin removes the redundant full backups, except the latest few and the first of each day.
 func (t *Thinner) Thin(ctx context.Context) error {
 	files, fulls, err := t.list()
 	if err != nil {
@@ -76,7 +85,7 @@ func (t *Thinner) Thin(ctx context.Context) error {
 
 	for i := 1; i < len(fulls)-latestKept; i++ {
 		c, isAllowed := candidateAt(fulls, i)
-		if !isAllowed || t.startsPeriod(c) || c.full.Program != c.previous.Program {
+		if !isAllowed || t.startsPeriod(c) {
 			continue
 		}
 

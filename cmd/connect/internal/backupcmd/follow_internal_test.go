@@ -57,7 +57,7 @@ type model struct {
 	state     checksum
 	stage     *apply.State
 	writes    []write // from index 2 on
-	program   string
+	binary    uint64
 	compacted uint64       // the log up to this index is unavailable
 	isHanging bool         // requests block
 	log       bytes.Buffer // the output of the backup
@@ -122,7 +122,7 @@ func (m *model) writeFor(period time.Duration) (most int) {
 
 // send writes the state, or the log after have.
 func (m *model) send(out io.Writer, now time.Time, have []admin.Have) error {
-	w, err := backup.NewWriter(out, backup.Header{Cluster: "own", Member: 1, Taken: now, Format: 15, Program: m.program})
+	w, err := backup.NewWriter(out, backup.Header{Cluster: "own", Member: 1, Taken: now, Format: 15, Binary: m.binary})
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func TestFirstFullBackupOfABinaryRemains(t *testing.T) {
 		m := newModel(t)
 		stop := m.follow(7 * day)
 		m.writeFor(150 * time.Minute)
-		m.locked(func() { m.program = "v2" })
+		m.locked(func() { m.binary = 2 })
 		m.writeFor(5 * time.Hour)
 		stop()
 
@@ -304,6 +304,24 @@ func TestLowSpaceDeletesRedundantBackups(t *testing.T) {
 			t.Errorf("full backups = %v, want the first and the latest: %s", m.fulls(), m.output())
 		}
 		m.checkRestore(start.Add(150 * time.Minute))
+	})
+}
+
+func TestLowSpaceKeepsTheFirstFullBackupOfABinary(t *testing.T) {
+	spaceOf = func(string) (vfs.Space, bool) { return vfs.Space{Total: 1 << 30}, true }
+	t.Cleanup(func() { spaceOf = vfs.SpaceOf })
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t)
+		stop := m.follow(7 * day)
+		m.writeFor(90 * time.Minute)
+		m.locked(func() { m.binary = 2 })
+		m.writeFor(3 * time.Hour)
+		time.Sleep(3 * time.Hour)
+		stop()
+
+		if len(m.fulls()) != 3 {
+			t.Errorf("full backups = %v, want the first of each binary and the latest", m.fulls())
+		}
 	})
 }
 
