@@ -57,7 +57,7 @@ func (c *chain) finishCleanup(ctx context.Context, r cleanupResult) error {
 	switch {
 	case r.isUnusable:
 		c.logFailure(ctx, "taking a full backup, because the latest one is unusable: %v", r.err)
-		c.needsFull, c.hasGap = true, true
+		c.needsFull, c.hasGap, c.isFullUnusable = true, true, true
 	case errors.Is(r.err, backup.ErrUnavailable):
 		c.logFailure(ctx, "failed to delete old files, will retry: %v", r.err)
 	case errors.Is(r.err, os.ErrNotExist), errors.Is(r.err, errUnconfirmedLock):

@@ -175,6 +175,21 @@ func TestLowSpaceShortensOnlyTheDefaultRetention(t *testing.T) {
 	}
 }
 
+func TestCorruptedLatestBackupPreservesTheHistory(t *testing.T) {
+	spaceOf = func(string) (vfs.Space, bool) { return vfs.Space{Total: 5000}, true }
+	t.Cleanup(func() { spaceOf = vfs.SpaceOf })
+	c := recentChain(t, io.Discard, nil)
+	if err := c.finishCleanup(t.Context(), cleanupResult{err: io.ErrUnexpectedEOF, isUnusable: true}); err != nil {
+		t.Fatal(err)
+	}
+
+	c.checkSpace()
+	runCleanup(t, c)
+	if got := oldestNumber(t, c); got != 1 {
+		t.Errorf("the oldest file is %d, want 1", got)
+	}
+}
+
 // An exhausted quota does not show in the free space.
 func TestFailedWriteShortensTheDefaultRetention(t *testing.T) {
 	cause := syscall.EDQUOT
