@@ -121,6 +121,10 @@ func duplicate(dir, to string, names []string) (old string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err
 	}
+	if parent := filepath.Dir(dir); to == "" && isTemporary(parent) && !isTemporary(dir) {
+		return "", fmt.Errorf("%s is in memory or part of a container, so the old data would be lost there", parent)
+	}
+
 	if to == "" {
 		prefix := filepath.Base(dir) + ".old-" + time.Now().Format(time.DateOnly) + "-"
 		to, err = os.MkdirTemp(filepath.Dir(dir), prefix)

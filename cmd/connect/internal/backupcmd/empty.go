@@ -19,7 +19,7 @@ func NewEmpty() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		Long: `Move the contents of a data directory into a new directory, by default DIR.old-DATE-NUMBER, and print its path.
 Nothing is deleted. DIR and its subdirectory wal stay in place, so both can be mount points or links. Files on
-another volume are copied, which needs space at the destination. In a container, choose one on a volume.
+another volume are copied, which needs space at the destination. In a container, it must be on a volume.
 
 The command fails while the node runs. If it is interrupted, repeat it, and keep all directories that it has created.
 
