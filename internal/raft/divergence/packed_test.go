@@ -53,7 +53,7 @@ func TestRewordedResponseOfAnotherBinaryIsTolerated(t *testing.T) {
 		"another outcome": {checksums(2, ":1\r\n"), true},
 	} {
 		var c comparison
-		if c.update(checksums(1, "+full\r\n"), test.other, time.Now()); c.diverged() != test.diverges {
+		if c.update(checksums(1, "+full\r\n"), test.other, time.Now()); c.diverged() != test.diverges || c.isReworded == test.diverges {
 			t.Errorf("%s: diverged = %t", name, c.diverged())
 		}
 	}

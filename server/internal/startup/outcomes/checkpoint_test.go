@@ -403,6 +403,23 @@ func BenchmarkRESPWrite(b *testing.B) {
 	}
 }
 
+func TestRewordedResultWarnsUnlessTheWholeStateIsCompared(t *testing.T) {
+	for want, state := range []tally{{Votes: 1}, large} {
+		n := &fakeNode{dir: t.TempDir(), state: &state}
+		r := n.open(1)
+		n.apply(r.NewHook(1), "a")
+		r.Stop()
+		r.flush(false) // as before a crash, with the smaller budget
+
+		r = n.open(2)
+		stoppedAt := n.apply(r.NewHook(1), "b")
+		r.Close()
+		if got := r.Warnings.All(); len(got) != want || stoppedAt != 0 {
+			t.Errorf("got %q and a stop at %d, want %d warnings and no stop", got, stoppedAt, want)
+		}
+	}
+}
+
 func TestChangedResultWithTheSameStateWarnsOnlyAfterARestart(t *testing.T) {
 	n := &fakeNode{dir: t.TempDir(), state: &tally{Votes: 1}}
 	for i, run := range []struct {
