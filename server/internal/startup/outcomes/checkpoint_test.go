@@ -405,18 +405,20 @@ func BenchmarkRESPWrite(b *testing.B) {
 
 func TestRewordedResultWarnsUnlessTheWholeStateIsCompared(t *testing.T) {
 	for want, state := range []tally{{Votes: 1}, large} {
-		n := &fakeNode{dir: t.TempDir(), state: &state}
-		r := n.open(1)
-		n.apply(r.NewHook(1), "a")
-		r.Stop()
-		r.flush(false) // as before a crash, with the smaller budget
+		synctest.Test(t, func(t *testing.T) {
+			n := &fakeNode{dir: t.TempDir(), state: &state}
+			r := n.open(1)
+			n.apply(r.NewHook(1), "a")
+			awaitFlush()
+			r.Stop() // as in a crash, which leaves the checkpoint of the smaller budget
 
-		r = n.open(2)
-		stoppedAt := n.apply(r.NewHook(1), "b")
-		r.Close()
-		if got := r.Warnings.All(); len(got) != want || stoppedAt != 0 {
-			t.Errorf("got %q and a stop at %d, want %d warnings and no stop", got, stoppedAt, want)
-		}
+			r = n.open(2)
+			stoppedAt := n.apply(r.NewHook(1), "b")
+			r.Close()
+			if got := r.Warnings.All(); len(got) != want || stoppedAt != 0 {
+				t.Errorf("got %q and a stop at %d, want %d warnings and no stop", got, stoppedAt, want)
+			}
+		})
 	}
 }
 
