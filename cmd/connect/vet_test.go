@@ -32,7 +32,7 @@ func TestVetAdvice(t *testing.T) {
 	for advice, want := range map[string]int{"": cli.ExitOK, "fail": cli.ExitFailed} {
 		t.Setenv("CONNECT_ADVICE", advice)
 		var out strings.Builder
-		code := run(t.Context(), []string{"vet", "../../internal/vet/testdata/paging"}, &out, &out)
+		code := run(t.Context(), []string{"vet", "../../internal/vet/testdata/advice"}, &out, &out)
 		if code != want || strings.HasPrefix(out.String(), "warning: ") != (want == cli.ExitOK) {
 			t.Errorf("CONNECT_ADVICE=%s: got exit code %d and %q, want %d", advice, code, &out, want)
 		}
