@@ -71,7 +71,7 @@
 // These run in the repository's root, and have no published figures:
 //
 //	go test ./internal/test/processes -run XXX -bench Once                  # exactly-once writes against AtMostOnce
-//	go test ./internal/raft/apply -run XXX -bench SessionTable              # memory per session
+//	go test ./internal/engine/raft/apply -run XXX -bench SessionTable              # memory per session
 //	go test ./node -run XXX -bench IdleGroups                               # CPU time and memory of idle groups
 //	go test ./server -run XXX -bench Feed -benchtime 5x                     # catch-up, and writes with 1,000 consumers
 //	go test ./server -run XXX -bench Tenant -benchtime 20x                  # an effect's delay while another tenant's endpoints hang

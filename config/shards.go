@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 )
 
 // Shards configures sharding, which partitions the keys of a typed service across Raft groups. Count and Replicas are fixed when

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/tomlfile"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/memnet"
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 // hookedDisk calls a function before each fsync of a WAL segment's data.

@@ -13,8 +13,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"

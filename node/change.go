@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 )
 
 // Change describes a membership change. To replace a node, add the new node and remove the old node in the same

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/clocks"
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/clocks"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 )
 
 // machineClocks returns a function that reads this machine's clocks with one time.Now. That is enough to

@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/divergence"
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/check/divergence"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )

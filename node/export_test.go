@@ -15,11 +15,11 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/clocks"
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/engine/clocks"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
+	"github.com/connectraft/connect/internal/engine/rollout"
 	"github.com/connectraft/connect/transport"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // A file that is deleted while it is open can still be written and synced, so a node whose data directory is deleted gets no

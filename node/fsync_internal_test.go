@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/test/fsynctest"
 )
 

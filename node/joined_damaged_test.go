@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/clusterid"
+	"github.com/connectraft/connect/internal/engine/identity/clusterid"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/wal"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 )
 
 // A created group bootstraps with the voters of group 1. It then gets group 1's learners in an

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/clusterid"
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/engine/identity/clusterid"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 )
 
 // Membership is a group's configuration at one log index.

@@ -9,10 +9,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/cluster/membership"
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/cluster/membership"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 )
 
 // serveChange proposes one configuration change on the leader, and waits until it is applied locally.
@@ -133,7 +133,7 @@ func (g *Group) progressOf(p replica.Progress, last uint64,
 
 // queryApplied adds the apply lag of joining members to their progress. The match index is not sufficient, because a member
 // acknowledges entries while it is still restoring a snapshot. During the restore it would fail the liveness check that
-// precedes a promotion (internal/raft/replica/poll.go).
+// precedes a promotion (internal/engine/raft/replica/poll.go).
 func (g *Group) queryApplied(ctx context.Context, members []membership.Progress, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()

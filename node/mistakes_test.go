@@ -15,11 +15,11 @@ import (
 )
 
 // The mistakes that drivers of raft are known for, over real files and sockets. Where the core
-// alone can make one, the test is in internal/raft/replica/mistakes_test.go; these are elsewhere:
+// alone can make one, the test is in internal/engine/raft/replica/mistakes_test.go; these are elsewhere:
 //
 //	 4  a refused change taken for accepted: TestChangesThatCannotBe and its neighbours
-//	 6  read rounds after a change of leader: internal/raft/replica
-//	 7  raft's lease: internal/raft/replica, and TestNodeThatIsAloneDoesNotClaimToBeRecent
+//	 6  read rounds after a change of leader: internal/engine/raft/replica
+//	 7  raft's lease: internal/engine/raft/replica, and TestNodeThatIsAloneDoesNotClaimToBeRecent
 //	12  a received snapshot removed while it waits: TestMistake12SnapshotRemovedWhileItWaits
 //	13  a peer that blocks the loop: TestHungPeerCostsItsQueueAndNothingElse of transport
 //	15  an old id with an empty disk: TestWipedNodeIsReplacedUnderAnotherId

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 )
 
 // notices exchanges one opaque value per node for package server. Unlike the log, it needs no

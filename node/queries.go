@@ -3,7 +3,7 @@ package node
 import (
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 )
 
 // queriesAtOnce bounds the reads of a group that run beside each other on a state on disk. Most of them are short, so this is how

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/snap"
 )
 

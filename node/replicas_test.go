@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 )
 
 // requests is a table of drive.Requests that any goroutine may use.

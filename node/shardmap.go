@@ -3,8 +3,8 @@ package node
 import (
 	"slices"
 
-	"github.com/connectraft/connect/internal/cluster/shards"
-	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/engine/cluster/placement"
+	"github.com/connectraft/connect/internal/engine/cluster/shards"
 )
 
 // ShardMap returns this node's view of where the shards are. It is empty if the cluster is not sharded.

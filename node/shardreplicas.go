@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // shardHost implements shards.Host. Each operation has its own goroutine, because a state machine may block it.

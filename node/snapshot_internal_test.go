@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 )
 
 // A caller waits for a local snapshot. A failed transfer to a peer does not affect the call, but a failure of the group does.

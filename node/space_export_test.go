@@ -4,8 +4,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/connectraft/connect/internal/raft/diskspace"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/engine/diskspace"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // SimulateDiskSize simulates a dedicated disk of size() bytes for the data directory. Writes beyond that size do not fail.

@@ -1,6 +1,6 @@
 package node
 
-import "github.com/connectraft/connect/internal/raft/drive"
+import "github.com/connectraft/connect/internal/engine/raft/drive"
 
 // PersistedIndex returns the index of the last commit of the group's on-disk state.
 func PersistedIndex(g *Group) uint64 { return g.drive.Applier.PersistedIndex() }

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	sm "github.com/connectraft/connect/statemachine"

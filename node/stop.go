@@ -3,7 +3,7 @@ package node
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 )
 
 // removeGroup stops a group for good and deletes its log and its snapshots, while the other groups go

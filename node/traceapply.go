@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 )
 
 // traceCommands wraps done, the callback for an entry that this node has proposed, so that it also

@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -41,7 +41,7 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
 	const message = "waiting until the member's previous replica"
-	if source, err := os.ReadFile("../internal/cluster/rejoin/group.go"); !strings.Contains(string(source), message) {
+	if source, err := os.ReadFile("../internal/engine/cluster/rejoin/group.go"); !strings.Contains(string(source), message) {
 		t.Errorf("cluster.sh looks for %q, which a node no longer reports (%v)", message, err)
 	}
 	const script = `source cluster.sh help >/dev/null

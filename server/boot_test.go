@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

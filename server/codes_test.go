@@ -10,8 +10,8 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/nettest"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

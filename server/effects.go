@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/background/effects"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"

@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )

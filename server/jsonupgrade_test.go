@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/check/typecheck"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 )
@@ -25,7 +25,7 @@ type (
 // runsOn013 leaves the record as release 0.13 does, whose Program is the bare digest.
 func (d directory) runsOn013() {
 	d.Helper()
-	record, err := stored.Read(d.cfg.Node.Data)
+	record, err := typecheck.Read(d.cfg.Node.Data)
 	d.must(err)
 	if record.Program == record.Digest() {
 		d.Fatal("release 0.13 would find its own digest, and keep this record")

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/memnet"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/engine/peerrpc"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/server"
 )

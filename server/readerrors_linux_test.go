@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/nettest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/server"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 

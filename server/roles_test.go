@@ -11,8 +11,8 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/internal/test/nettest"
-	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

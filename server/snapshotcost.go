@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -8,8 +8,8 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/split"
-	"github.com/connectraft/connect/internal/shard"
 )
 
 // splitBackup implements the flag -split, and returns the exit code. files holds the arguments after the flags.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/engine/identity/clusterid"
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/raft/clusterid"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 )

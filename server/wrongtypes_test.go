@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/check/typecheck"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -77,11 +77,11 @@ func TestRenameAfterAnotherJSONName(t *testing.T) {
 func TestRenameIsAcceptedWithoutRecordedJSONNames(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putArgs](), putOne)
-		record, err := stored.Read(d.cfg.Node.Data)
+		record, err := typecheck.Read(d.cfg.Node.Data)
 		d.must(err)
 		record.Program = record.RemoveJSONNames().Digest()
 		line, _ := json.Marshal(record)
-		d.must(os.WriteFile(d.record(), stored.WithChecksum(line), 0o600))
+		d.must(os.WriteFile(d.record(), typecheck.WithChecksum(line), 0o600))
 
 		d.runs(racks[rack, putReplaced]())
 		d.rejects(racks[rack, putArgs](), "Owner was replaced by Value")

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // Resumer is an optional interface of the body given to [Store.Receive]. It lets the sender skip the bytes that

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fsynctest"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 // A crash must not bring back a snapshot that was partly truncated.

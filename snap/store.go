@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // Options configures a [Store]. The zero value is ready to use.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/tree"
+	"github.com/connectraft/connect/internal/state/tree"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // SetAudit is for package smtest.

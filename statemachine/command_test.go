@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

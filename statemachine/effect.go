@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // EffectOf is a call to another system, with arguments of type A and results of type R, in a service whose state has type S.

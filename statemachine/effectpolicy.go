@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // ErrAbandoned is passed to the result handler for an item that reached its [EffectOf.MaxAge] or was canceled by an operator. Test

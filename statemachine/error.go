@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/connectraft/connect/internal/applyerror"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/applyerror"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Error is an application error that remote callers can recognize: its code travels with the response, and errors.Is

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/diskstate"
+	"github.com/connectraft/connect/internal/state/typed"
 	sm "github.com/connectraft/connect/statemachine"
 )
 

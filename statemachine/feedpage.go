@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/feed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/feed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // ErrTrimmed means that a topic no longer retains all the events after a cursor.

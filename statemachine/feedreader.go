@@ -7,8 +7,8 @@ import (
 	"iter"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/typed/feed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/feed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // FeedReader serves a [Feed] to clients. It is a read whose key is the topic, so [Command.Call] returns one page.

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/connectraft/connect/internal/typed/tree"
-	"github.com/connectraft/connect/internal/typed/undo"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/tree"
+	"github.com/connectraft/connect/internal/state/undo"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // rowCopies holds the copies of a rowLog from typed.ReferencesFormat, and restores rows from them.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/heaptest"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Indexes stores the entries of all indexes of a state; see [Index]. A state with indexes needs exactly one such field, which its

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/tree"
-	"github.com/connectraft/connect/internal/typed/undo"
+	"github.com/connectraft/connect/internal/state/tree"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/undo"
 )
 
 // loggedRows is the number of latest accesses that a rowLog holds, so that a loop over a large table

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Other packages find these interfaces by type assertion.

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/backing"
+	"github.com/connectraft/connect/internal/state/backing"
 )
 
 // Key is a composite key for a [Map]. Keys sort by their first part, then by their second part, and so on. A key sorts

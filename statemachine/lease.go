@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // leaseDurationMin is the shortest duration of which a fifth is the 0.6 s that Grace never absorbs.

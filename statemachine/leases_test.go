@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/smtest"
 )

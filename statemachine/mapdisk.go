@@ -4,9 +4,9 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/backing"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/backing"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // This file implements the interfaces of package backing, through which package diskstate stores the Maps of a state on disk.

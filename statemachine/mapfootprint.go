@@ -1,6 +1,6 @@
 package statemachine
 
-import "github.com/connectraft/connect/internal/typed/footprint"
+import "github.com/connectraft/connect/internal/state/footprint"
 
 // While reads are followed, the Maps of a state report the looks of those reads and the changes of commands to package footprint.
 

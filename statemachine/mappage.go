@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/connectraft/connect/internal/typed/backing"
+	"github.com/connectraft/connect/internal/state/backing"
 )
 
 // KeyValue is a row of a [Page] of a [Map] or a [Table].

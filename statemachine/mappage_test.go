@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/footprint"
-	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/state/diskstate"
+	"github.com/connectraft/connect/internal/state/footprint"
+	"github.com/connectraft/connect/internal/state/txn"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

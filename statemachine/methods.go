@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Methods declares the Apply and Query methods of an [Applier] as the commands "apply" and "query", which server.New serves.

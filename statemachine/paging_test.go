@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/statemachine"
 )
 

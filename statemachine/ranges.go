@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"unsafe"
 
-	"github.com/connectraft/connect/internal/typed/tree"
+	"github.com/connectraft/connect/internal/state/tree"
 )
 
 // First returns the first row of an iteration over a [Map], a [Table] or an index, and reports

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/state/footprint"
+	"github.com/connectraft/connect/internal/state/typed"
 	sm "github.com/connectraft/connect/statemachine"
 )
 

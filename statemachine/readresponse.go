@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // maxReadBufferBytes limits the capacity of the buffers in readBuffers.

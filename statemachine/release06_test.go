@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

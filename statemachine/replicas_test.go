@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

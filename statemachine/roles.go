@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/input"
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // Requires restricts the command to clients that have the given built-in or custom role, or the role "admin". A write still

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Rule is a declaration that changes how commands are applied. Pass it to the service along with the commands.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/state/diskstate"
+	"github.com/connectraft/connect/internal/state/footprint"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

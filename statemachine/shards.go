@@ -7,8 +7,8 @@ import (
 	"iter"
 	"math"
 
-	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Key names the argument fields that determine which shard runs the command. Without fields, the whole argument is the key.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Timer declares the handler of a [Timers] field. Pass the result to the service along with its commands; clients cannot

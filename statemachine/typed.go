@@ -4,10 +4,10 @@ import (
 	"errors"
 	"io"
 
-	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/engine/applyerror"
+	"github.com/connectraft/connect/internal/state/txn"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // ErrNoQuery is the response to a read if the machine does not implement [Querier].

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/backing"
-	"github.com/connectraft/connect/internal/typed/undo"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/backing"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/undo"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // largeUndoBytes is the size of the copies for one write above which the server logs a warning.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/applyerror"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/applyerror"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

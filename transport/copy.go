@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 )
 
 // A copy of a node's data directory has the id and the incarnation of the original. If it runs at another address, its

@@ -10,8 +10,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/security/certs"
 )
 

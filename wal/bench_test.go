@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
 )

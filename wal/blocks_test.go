@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
 )
 
 // A partial write to an uncached block makes the file system read that block. The log's first write to a block must therefore

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // segmentFile is a file with the name of a segment, and what recovery knows about it.

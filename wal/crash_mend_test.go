@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 

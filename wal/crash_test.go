@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
 // Deleted must report an idle group whose second entry was in a deleted segment, although its first entry was moved to the log's end.

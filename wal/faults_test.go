@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

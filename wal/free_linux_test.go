@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fsynctest"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // InspectOptions configures [Inspect]. Dir is required.

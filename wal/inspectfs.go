@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // readOnlyFS opens every file read-only, whatever the flags say, and refuses every operation that changes a

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

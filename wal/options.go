@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // Identity identifies the node that owns a log. It is stored in every segment and superblock.

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

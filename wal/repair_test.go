@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/internal/test/crashfs"
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // resume makes the recovered log ready for appends. After a clean shutdown, appends continue in the newest segment.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // reserveNext returns a prepared segment with room for its preamble and need more bytes. It first syncs the

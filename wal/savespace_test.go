@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 

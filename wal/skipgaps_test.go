@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // The superblock records how far the log was durable at some moment, so that recovery notices a lost end. There

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // refreshSuperblock requests a synced superblock if one is due, or else an unsynced one. It does nothing unless

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // Sync is the latency of writing and fsyncing 4 KiB in a preallocated file. It is a lower bound for a durable write.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // SyncLoop is the least that a log must do for writes that arrive at a fixed rate: it appends all waiting writes to a preallocated

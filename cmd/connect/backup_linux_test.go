@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )

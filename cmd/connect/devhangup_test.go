@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/proctest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

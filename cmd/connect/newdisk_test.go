@@ -17,13 +17,13 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/example/seats/seats"
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/wal"
 )

@@ -14,9 +14,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"

@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 

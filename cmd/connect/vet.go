@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
-	"github.com/connectraft/connect/internal/vet"
+	"github.com/connectraft/connect/internal/check/vet"
 )
 
 func newVet() *cobra.Command {

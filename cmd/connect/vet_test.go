@@ -18,7 +18,7 @@ func TestVet(t *testing.T) {
 	}{
 		{"../../example/seats", cli.ExitOK, ""},
 		{"./missing", cli.ExitUsage, "missing"},
-		{"../../internal/vet/testdata/till", cli.ExitFailed, "shop.go:"},
+		{"../../internal/check/vet/testdata/till", cli.ExitFailed, "shop.go:"},
 	} {
 		var out strings.Builder
 		if code := run(t.Context(), []string{"vet", c.pattern}, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
@@ -32,7 +32,7 @@ func TestVetAdvice(t *testing.T) {
 	for advice, want := range map[string]int{"": cli.ExitOK, "fail": cli.ExitFailed} {
 		t.Setenv("CONNECT_ADVICE", advice)
 		var out strings.Builder
-		code := run(t.Context(), []string{"vet", "../../internal/vet/testdata/advice"}, &out, &out)
+		code := run(t.Context(), []string{"vet", "../../internal/check/vet/testdata/advice"}, &out, &out)
 		if code != want || strings.HasPrefix(out.String(), "warning: ") != (want == cli.ExitOK) {
 			t.Errorf("CONNECT_ADVICE=%s: got exit code %d and %q, want %d", advice, code, &out, want)
 		}
@@ -43,7 +43,7 @@ func TestVetAcceptsMapOrderEvenIfAdviceFails(t *testing.T) {
 	fulltest.Only(t)
 	t.Setenv("CONNECT_ADVICE", "fail")
 	var out strings.Builder
-	code := run(t.Context(), []string{"vet", "--strict", "../../internal/vet/testdata/orderfree"}, &out, &out)
+	code := run(t.Context(), []string{"vet", "--strict", "../../internal/check/vet/testdata/orderfree"}, &out, &out)
 	if code != cli.ExitOK || !strings.HasPrefix(out.String(), "warning: ") {
 		t.Errorf("got exit code %d and %q, want only warnings", code, &out)
 	}

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 	"go.etcd.io/raft/v3/raftpb"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/bank/bank"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )

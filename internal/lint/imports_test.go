@@ -11,16 +11,16 @@ import (
 // layers lists directories from the bottom layer to the top. A package belongs to the nearest listed directory. Except in its
 // tests, it may import only from its own layer and lower ones.
 var layers = [][]string{
-	{"internal/storage/datadir", "internal/system"},
-	{"internal/applyerror", "internal/shard", "internal/typed", "internal/value", "internal/vfs"},
-	{"internal/raft/clusterid", "internal/raft/generation", "internal/raft/replicaid", "internal/security/certs"},
-	{"internal/storage", "snap", "statemachine", "transport", "wal"},
-	{"internal/raft"},
-	{"internal/cluster"},
+	{"internal/system"},
+	{"internal/engine/applyerror", "internal/engine/shard", "internal/engine/firstbyte", "internal/state"},
+	{"internal/engine/identity/clusterid", "internal/engine/identity/generation", "internal/engine/identity/replicaid", "internal/security/certs"},
+	{"internal/state/boltfile", "internal/state/diskstate", "snap", "statemachine", "transport", "wal"},
+	{"internal/check/divergence", "internal/engine", "internal/engine/cluster/placement"},
+	{"internal/engine/cluster", "internal/engine/sim"},
 	{"node/internal"},
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},
-	{"internal/operate", "internal/vet", "node/backup"},
+	{"internal/operate", "internal/check", "node/backup"},
 	{"server/internal/commands", "server/internal/request"},
 	{"server/internal"},
 	{"server"},
@@ -71,7 +71,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 				t.Errorf("%s imports %s, which is in a higher layer", s.path, to)
 			case within(s.dir, "example") && within(to, "internal"):
 				t.Errorf("%s imports %s: examples use only the public API", s.path, to)
-			case within(s.dir, "internal/raft", "internal/cluster") && within(to, "internal/security"):
+			case within(s.dir, "internal/engine") && within(to, "internal/security"):
 				t.Errorf("%s imports %s: the Raft core leaves TLS to the transport", s.path, to)
 			}
 		}

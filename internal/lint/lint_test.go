@@ -124,11 +124,11 @@ func sources(t *testing.T) []source {
 func TestNothingHappensByItself(t *testing.T) {
 	impure := []string{"io/fs", "log", "math/rand", "math/rand/v2", "net", "os", "crypto/rand", "sync", "syscall"}
 	core := append([]string{"context", "log/slog", "sync/atomic"}, impure...)
-	banned := map[string][]string{"internal/raft/replica": core, "internal/raft/apply": core, "internal/raft/drive": impure}
+	banned := map[string][]string{"internal/engine/raft/replica": core, "internal/engine/raft/apply": core, "internal/engine/raft/drive": impure}
 	clocks := []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTicker",
 		"NewTimer"}
 	for _, s := range sources(t) {
-		if within(s.dir, "internal/cluster") {
+		if within(s.dir, "internal/engine/cluster") {
 			banned[s.dir] = impure
 		}
 		if s.test || banned[s.dir] == nil {
@@ -189,7 +189,7 @@ func TestNoInitAndNoTestHelpersInProduction(t *testing.T) {
 		if s.test || s.dir == envtest { // only tests link it, and it must run before their package variables are set
 			continue
 		}
-		if slices.Contains(s.imports(), "testing") && !strings.HasSuffix(s.dir, "test") && s.dir != "internal/test/sim" {
+		if slices.Contains(s.imports(), "testing") && !strings.HasSuffix(s.dir, "test") && s.dir != "internal/engine/sim" {
 			t.Errorf("%s imports testing: helpers of tests live in *_test.go or in a package ...test",
 				s.path)
 		}

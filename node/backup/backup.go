@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	format "github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )

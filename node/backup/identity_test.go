@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/operate/restore"
-	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"

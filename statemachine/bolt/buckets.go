@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/state/boltfile"
 )
 
 // Ascend yields the keys and values of b in ascending order, for all keys >= from. If from is empty, iteration starts

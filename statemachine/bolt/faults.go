@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/state/boltfile"
 )
 
 // faultGuard protects a call that touches bbolt's memory-mapped pages. While it is active, an unreadable page makes

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/state/boltfile"
 	"github.com/connectraft/connect/statemachine"
 )
 

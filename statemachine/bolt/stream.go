@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/state/boltfile"
 )
 
 // The tags of a snapshot stream; see the package comment.

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/check/vet"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
 

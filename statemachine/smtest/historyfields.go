@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // fieldsBudget is the number of values that are searched in each field of the state after a command.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // A write that changes a copy is deterministic, so no comparison of states finds it. The code here looks for such lines.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Exempt relaxes the checks for the named commands in this test and its subtests. The test no longer fails if these

@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/check/vet"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/vet"
 )
 
 // Some inputs are the same for all copies in a process: its id, its time zone, its environment, and the package-level variables

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/test/sim"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/sim"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -8,8 +8,8 @@ import (
 	"math/rand/v2"
 	"os"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
-	"github.com/connectraft/connect/internal/typed/backing"
+	"github.com/connectraft/connect/internal/state/backing"
+	"github.com/connectraft/connect/internal/state/diskstate"
 )
 
 // diskStepMax is the maximum number of requests between two events of checkDiskStorage.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/check/vet"
+	"github.com/connectraft/connect/internal/state/backing"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/waittest"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/backing"
-	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

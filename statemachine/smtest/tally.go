@@ -12,8 +12,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )

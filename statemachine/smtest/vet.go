@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/connectraft/connect/internal/check/vet"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/vet"
 )
 
 // Vet statically analyzes every package of the module or workspace, as connect vet --strict does. It fails the

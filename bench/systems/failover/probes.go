@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/client"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 )
 
 // Probes implements [trial.Cluster]. Go clients are configured with all addresses, and connect to the leader first. Other clients

@@ -157,7 +157,7 @@ func (c *connectCluster) prepareSnapshot(ctx context.Context, member int) error 
 	}
 
 	settings := config.Default().Raft
-	shortPause := time.Duration(settings.ElectionTicks) * settings.Tick / 4 // see internal/raft/drive/blockingsnapshot.go
+	shortPause := time.Duration(settings.ElectionTicks) * settings.Tick / 4 // see internal/engine/raft/drive/blockingsnapshot.go
 	c.hasLongPause = groups[follower].Standstill >= shortPause.Seconds()
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/bench/machine"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/raft/diskspace"
+	"github.com/connectraft/connect/internal/engine/diskspace"
 	"github.com/connectraft/connect/internal/test/harness"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 )
 
 // TwoClusters means that the nodes belong to different clusters with the same cluster ID.

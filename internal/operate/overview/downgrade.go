@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/engine/rollout"
 )
 
 // Downgrade returns a line on whether Connect can still be downgraded. It returns "" if no member

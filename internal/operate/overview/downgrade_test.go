@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/rollout"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 func TestDowngrade(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/errcode"
 )
 

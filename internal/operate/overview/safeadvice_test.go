@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/drive"
 )
 
 // With unreachable members or several simultaneous faults, otherwise correct advice can lose data or the quorum.

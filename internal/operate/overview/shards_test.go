@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/engine/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )

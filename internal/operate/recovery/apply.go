@@ -11,11 +11,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/offline"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 )
 
 func systemEntry(command []byte) *pb.Entry {

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/connectraft/connect/internal/operate/offline"
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/storage/diskstate"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/state/diskstate"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

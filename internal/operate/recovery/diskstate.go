@@ -8,9 +8,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/storage/boltfile"
-	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/boltfile"
+	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 )

@@ -3,8 +3,8 @@ package recovery
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/wal"
 )

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // badSectorFS fails each read that includes the second block of a file.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
 // survivor returns a stopped member whose logs of groups 1, 2, … end at the given positions.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 )
 
 // loadStateOnDisk opens a copy of the state that the machine keeps on disk. It reports false if the machine keeps none,

@@ -5,7 +5,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/operate/restore"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 )
 
 // The golden files are the superblocks and a backup of a restored cluster. Never regenerate them.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/cluster/placement"
 	"github.com/connectraft/connect/internal/operate/restore"
-	"github.com/connectraft/connect/internal/raft/placement"
 )
 
 // The generation is derived from Placement, so different shard configurations must produce different placements.

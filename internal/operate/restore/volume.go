@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/datadir"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // The WAL directory may already exist as a mount point or a symlink to another volume. A rename cannot replace it, so the WAL is

@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/restore"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 )
 
 // The log is on a separate volume. A symlink stands in for the mount point, which would need root.

@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/state/txn"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Command is a write in the log.

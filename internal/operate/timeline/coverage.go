@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 // Range is an inclusive range of restorable times.

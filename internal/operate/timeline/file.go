@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/replica"
 )
 
 // All int64 times in this package are Unix nanoseconds.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
 )
 
 const never = math.MaxInt64

@@ -13,7 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/tomlfile"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // File is a file of users that is being changed. Comments and other text between the users are preserved.

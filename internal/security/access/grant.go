@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Grant is the result of a client's login. The zero value is an unauthenticated client. Only one goroutine may use it.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/test/memnet"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // captured returns the matches of the pattern's first group in the texts, sorted and deduplicated.
@@ -28,7 +28,7 @@ func TestEveryClientErrorIsDocumented(t *testing.T) {
 	page := string(text)
 
 	// The server writes an error as a string that starts with its code. HTTP routes match the same pattern.
-	code := slices.Concat(productSources(t, repository+"/server"), productSources(t, repository+"/internal/shard"), productSources(t, repository+"/internal/typed"))
+	code := slices.Concat(productSources(t, repository+"/server"), productSources(t, repository+"/internal/engine/shard"), productSources(t, repository+"/internal/state/typed"))
 	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, code...)
 	// The HTTP port also passes a code as a separate argument, after the status.
 	sent = append(sent, captured(`http\.Status\w+, "([A-Z]{3,})"`, code...)...)

@@ -3,8 +3,8 @@
 // A mutant replaces text in a copy of a file. If you change that text, update the mutant, or even the default tests fail. These
 // commands run the mutants:
 //
-//	go test ./internal/raft/replica -run Mutants -v -replica.mutants
-//	go test ./internal/test/sim -run Mutants -v -sim.mutants
+//	go test ./internal/engine/raft/replica -run Mutants -v -replica.mutants
+//	go test ./internal/engine/sim -run Mutants -v -sim.mutants
 package mutanttest
 
 import (

@@ -124,7 +124,7 @@ func goWrites(tb testing.TB, n *proctest.Node) func(context.Context) bool {
 
 // TestSilentLeaderIsReplaced has the leader stand still while the clients of the other nodes write. They get
 // answers although it never goes on. The failover study in bench measures how soon, and TestSilentLeaderIsReplacedSoon in
-// internal/raft/replica bounds the election in virtual time.
+// internal/engine/raft/replica bounds the election in virtual time.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()

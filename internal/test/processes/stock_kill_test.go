@@ -17,11 +17,11 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
 )

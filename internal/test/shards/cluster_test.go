@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/nettest"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"

@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -54,7 +54,9 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 	t.Parallel()
 	changes := regexp.MustCompile(`(?m)^[^/\n]*"[^"\n]*(connect (member|recover|restore)|--attempt|or replace it).*`)
 	for _, pattern := range []string{"docs/monitoring/alerts.yml", "node/*.go", "node/internal/*/*.go", "transport/*.go",
-		"internal/raft/*/*.go", "server/*.go", "server/internal/*/*/*.go", "server/internal/*/*/*/*.go"} {
+		"internal/engine/*/*.go", "internal/engine/raft/*/*.go", "internal/engine/identity/*/*.go",
+		"internal/check/divergence/*.go", "internal/check/replaycheck/*.go",
+		"server/*.go", "server/internal/*/*/*.go", "server/internal/*/*/*/*.go"} {
 		files, err := filepath.Glob("../../../" + pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %d files, %v", pattern, len(files), err)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/test/relay"
 )
 

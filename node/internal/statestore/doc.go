@@ -1,6 +1,6 @@
 // Package statestore manages the directories of on-disk states: it opens, commits, replaces, receives, compacts and scrubs them.
 // Package drive decides when a state is committed or rebuilt, package diskstate defines the file of on-disk Maps, and package node
-// sends that file to peers. The simulator replaces this package with internal/test/sim/durable.go, so it does not test this code.
+// sends that file to peers. The simulator replaces this package with internal/engine/sim/durable.go, so it does not test this code.
 //
 //   - A [Manager], one per node, has the memory budget of background commits, and the compaction and scrub loops.
 //   - A [Store], one per group with an on-disk state, has the group's state directory.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/state/txn"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Frees reports whether an encoded write is accepted at the memory limit. That applies to writes declared with Frees, to

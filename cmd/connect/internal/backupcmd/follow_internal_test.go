@@ -22,15 +22,15 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/restore"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // If a backup replaces a better one, the previous file gets a second name with a suffix. Each reason

@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // oldBackup returns a full backup of a cluster, taken long ago. It omits group 1, whose state would need a valid catalog.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/s3"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // storeOf returns the store that contains path.

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
+	"github.com/connectraft/connect/internal/engine/identity/clusterid"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/raft/clusterid"
-	"github.com/connectraft/connect/internal/raft/generation"
 )
 
 // comparison is the result of comparing a backup with the surviving members.

@@ -11,12 +11,12 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/engine/identity/clusterid"
+	"github.com/connectraft/connect/internal/engine/identity/generation"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/recovery"
-	"github.com/connectraft/connect/internal/raft/clusterid"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/shard"
 )
 
 // shardRecovery implements connect recover for a sharded cluster. It writes a backup and does not modify any data directory.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/backupcmd"
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/operate/timeline"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/operate/offline"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/generation"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/wal"
 )
 

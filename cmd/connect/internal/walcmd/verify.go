@@ -5,7 +5,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

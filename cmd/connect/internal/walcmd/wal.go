@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
-	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/system/escape"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/state/boltfile"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 

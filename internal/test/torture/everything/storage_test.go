@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/system/private"
 )
 

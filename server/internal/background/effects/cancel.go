@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/listing"
+	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
 )
 

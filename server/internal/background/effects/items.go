@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // tasksMax limits the memory of a queue. It exceeds the size of a full outbox. Further items wait until earlier ones complete.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // takeAll calls take twice, to include the attempts that the first call grants.

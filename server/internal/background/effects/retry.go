@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

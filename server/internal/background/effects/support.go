@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 

@@ -9,8 +9,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/spans"
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // linksMax limits the links of one outbox. The oldest are dropped first.

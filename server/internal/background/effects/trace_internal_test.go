@@ -5,7 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/state/typed"
 )
 
 func TestLinksAreBounded(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 )
 
 // lacksSpace reports whether the index builds of a group must pause. They do as soon as writes are rejected, so that they neither

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/raft/replicaid"
-	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/listing"
+	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/background/effects"
 )
 

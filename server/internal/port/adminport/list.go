@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/state/listing"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed/listing"
 	"github.com/connectraft/connect/node"
 )
 

@@ -9,8 +9,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/connectraft/connect/internal/engine/cluster/placement"
+	"github.com/connectraft/connect/internal/engine/identity/replicaid"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/raft/placement"
-	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"

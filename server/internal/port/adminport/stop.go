@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/engine/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/node"

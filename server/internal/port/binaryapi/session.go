@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/idempotency"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/watch"

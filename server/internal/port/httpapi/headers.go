@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/feed"
+	"github.com/connectraft/connect/internal/state/feed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/state/typed"
 	_ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
-	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/engine/idempotency"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
 )

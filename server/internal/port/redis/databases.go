@@ -9,8 +9,8 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/engine/peerrpc"
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"

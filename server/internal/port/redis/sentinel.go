@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 

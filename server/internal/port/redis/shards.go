@@ -3,7 +3,7 @@ package redis
 import (
 	"errors"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
 )
 

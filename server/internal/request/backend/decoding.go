@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )

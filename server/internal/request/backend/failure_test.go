@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )

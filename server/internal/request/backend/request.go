@@ -7,10 +7,10 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/engine/idempotency"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/spans"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"

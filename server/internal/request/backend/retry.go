@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/engine/idempotency"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 

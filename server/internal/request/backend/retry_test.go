@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"

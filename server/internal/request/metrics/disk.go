@@ -2,7 +2,7 @@ package metrics
 
 import (
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 )
 
 // DiskOf returns the total and free space of the file system that contains dir, or -1 for both if they are unknown.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/firstbyte"
-	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/engine/firstbyte"
+	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/footprint"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 

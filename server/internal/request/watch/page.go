@@ -8,8 +8,8 @@ import (
 	"time"
 	"weak"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/feed"
+	"github.com/connectraft/connect/internal/state/feed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

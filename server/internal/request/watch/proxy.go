@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/node"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )

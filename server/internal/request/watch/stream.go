@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 

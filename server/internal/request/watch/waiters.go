@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 

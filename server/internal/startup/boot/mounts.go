@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/storage/datadir"
+	"github.com/connectraft/connect/internal/system/datadir"
 )
 
 var errNotMounted = errors.New("not mounted")

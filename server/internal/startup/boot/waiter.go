@@ -16,7 +16,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
-	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/wal"
 )

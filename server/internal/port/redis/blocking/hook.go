@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/firstbyte"
+	"github.com/connectraft/connect/internal/engine/firstbyte"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/connectraft/connect/internal/typed/txn"
+	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/engine/peerrpc"
 	"github.com/connectraft/connect/internal/system/codec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/connectraft/connect/internal/typed/firstbyte"
+	"github.com/connectraft/connect/internal/engine/firstbyte"
 )
 
 // Source receives the messages and key changes of one group's state machine. It runs in the apply stage.

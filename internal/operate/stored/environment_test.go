@@ -1,3 +1,0 @@
-package stored
-
-import _ "github.com/connectraft/connect/internal/test/envtest" // clears the user's settings
