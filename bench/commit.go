@@ -76,6 +76,9 @@ func export(ctx context.Context, commit, directory string) error {
 			return err
 		}
 	}
+	if err := addMissingPackages(directory); err != nil {
+		return err
+	}
 	// The load generator needs the client side of package resp. The rest of that package is under test.
 	const respClient = "internal/protocol/resp/client.go"
 	source, err := os.ReadFile(filepath.Join("..", respClient))
@@ -83,4 +86,25 @@ func export(ctx context.Context, commit, directory string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(directory, respClient), source, 0o644)
+}
+
+// addMissingPackages copies those packages of internal/system from the working tree that an exported commit lacks. The
+// harness may import them, but the commit's product cannot.
+func addMissingPackages(directory string) error {
+	const area = "internal/system"
+	entries, err := os.ReadDir(filepath.Join("..", area))
+	if err != nil {
+		return err
+	}
+
+	for _, entry := range entries {
+		target := filepath.Join(directory, area, entry.Name())
+		if _, err := os.Stat(target); err == nil || !entry.IsDir() {
+			continue
+		}
+		if err := os.CopyFS(target, os.DirFS(filepath.Join("..", area, entry.Name()))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
