@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -34,7 +35,7 @@ func newTable(fault func(g *table, request wire.Frame, reply *wire.Frame)) *tabl
 	if fault != nil {
 		g.fault = func(request wire.Frame, reply *wire.Frame) { fault(g, request, reply) }
 	}
-	g.stage = apply.New(&g.machine)
+	g.stage = apply.New(adapter.New(&g.machine))
 	g.dropSessions()
 	return g
 }

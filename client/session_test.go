@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -313,7 +314,7 @@ func (m *echoes) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
 func TestSessionWithTheIDOfAForgottenOne(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		machine := &echoes{}
-		stage := apply.New(machine)
+		stage := apply.New(adapter.New(machine))
 		stage.Init(apply.Position{Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 		enter := func(c replica.Command) (reply wire.Frame) {
 			var scratch []byte

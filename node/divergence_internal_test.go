@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/check/divergence"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -19,7 +20,7 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 		n := openAlone(t)
 		g := n.newGroup(6, blank{}, nil)
 		setVoters := func(version uint64, voters ...uint64) {
-			members := apply.New(blank{})
+			members := apply.New(adapter.New(blank{}))
 			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
 			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
 			g.onMembershipChange(members.Membership(), false)

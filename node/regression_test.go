@@ -16,6 +16,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -153,7 +154,7 @@ func TestMistake12SnapshotRemovedWhileItWaits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := apply.New(&scripted{}).Snapshot(w); err != nil {
+		if err := apply.New(adapter.New(&scripted{})).Snapshot(w); err != nil {
 			t.Fatal(err)
 		}
 		m, err := w.Commit()

@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/spans"
 )
 
@@ -52,7 +52,7 @@ func (o *stateObserver) Query(query []byte) ([]byte, error) {
 	return o.State.Query(query)
 }
 
-func (o *stateObserver) Capture(reserve typed.Reserve) typed.View {
+func (o *stateObserver) Capture(reserve contract.Reserve) contract.View {
 	view := o.State.Capture(reserve)
 	write := view.Write
 	view.Write = func(w io.Writer) error { return o.writeSnapshot(write, w) }

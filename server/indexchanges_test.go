@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
@@ -183,7 +183,7 @@ func TestKeyDoesNotStoreZeroErrorOfAtomicWrite(t *testing.T) {
 	if _, err := m.Apply(statemachine.Meta{Index: 1, Version: 1}, request.Command); err != nil {
 		t.Fatal(err)
 	}
-	if !m.(typed.Versioned).IsTemporary() {
+	if !m.(contract.Versioned).IsTemporary() {
 		t.Error("an idempotency key would store the error")
 	}
 }

@@ -1,6 +1,6 @@
 package statemachine
 
-import "errors"
+import "github.com/connectraft/connect/internal/engine/contract"
 
 // Durable is an optional interface for a [Machine] that stores its state on disk. Package bolt implements it with
 // bbolt, and another store can be used if it does not limit the size of a transaction. Below, "commit" means a commit
@@ -47,7 +47,7 @@ type Durable interface {
 }
 
 // Record is a key and a value that a [Durable] machine stores for Connect. Keys are short; a value may be several MiB.
-type Record struct{ Key, Value []byte }
+type Record = struct{ Key, Value []byte }
 
 // ErrCorrupt means that the on-disk state is unusable. [Durable.Open] returns an error that wraps it.
-var ErrCorrupt = errors.New("statemachine: on-disk state is corrupt")
+var ErrCorrupt = contract.ErrCorrupt

@@ -9,6 +9,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -179,7 +180,7 @@ func TestViewKeepsItsFormatLevel(t *testing.T) {
 	var want, got, exact bytes.Buffer
 	errBefore, write := m.Snapshot(&want), m.(statemachine.Freezer).Freeze()
 
-	typed.SetFormat(m, typed.ExactFormat)
+	typed.SetFormat(m, contract.ExactFormat)
 	if err := m.Snapshot(&exact); errBefore != nil || err != nil || exact.Len() <= want.Len() {
 		t.Fatalf("the snapshots have %d and %d bytes (%v, %v)", want.Len(), exact.Len(), errBefore, err)
 	}

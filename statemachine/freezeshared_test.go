@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -133,7 +133,7 @@ func (*pausing) Freeze() func(io.Writer) error { return nil }
 func TestStateCanOptOutOfFreezing(t *testing.T) {
 	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *pausing { return new(pausing) },
 		statemachine.Read("len", func(p *pausing, _ struct{}) (int, error) { return p.Lists.Len(), nil })))
-	if typed.FreezeOf(m) != nil {
+	if contract.FreezeOf(m) != nil {
 		t.Error("the state was frozen, although its method Freeze returns nil")
 	}
 }

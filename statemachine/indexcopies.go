@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/state/value"
 )
 
-// rowCopies holds the copies of a rowLog from typed.ReferencesFormat, and restores rows from them.
+// rowCopies holds the copies of a rowLog from contract.ReferencesFormat, and restores rows from them.
 //
 // A refused Put must not erase an accepted change, which the command may have made to any memory that
 // it can also reach without the refused row. So only a row's own memory is restored entirely. In shared

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/heaptest"
 	"github.com/connectraft/connect/statemachine"
@@ -151,7 +152,7 @@ func TestRefusedPutKeepsAcceptedChanges(t *testing.T) {
 			return errors.Join(s.Sailors.Put("bob", bob), s.Sailors.Put("ann", ann))
 		}, "bob bob  blue 0"},
 	} {
-		m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
+		m := newScripted(t, contract.ReferencesFormat, false, sailorByEmail, crewByName)
 		m.write(fillHarbor)
 
 		var err error
@@ -166,7 +167,7 @@ func TestRefusedPutKeepsAcceptedChanges(t *testing.T) {
 
 // A write often finds its row through another Map, and does not mean to keep half of a refused change.
 func TestRowThatWasFoundThroughAnotherMapIsRestored(t *testing.T) {
-	m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
+	m := newScripted(t, contract.ReferencesFormat, false, sailorByEmail, crewByName)
 	m.write(fillHarbor)
 	m.write(func(s *harbor) { _ = s.change("bob", s.Sailors.At(s.Sessions.At(1).Name), "ann") })
 
@@ -178,7 +179,7 @@ func TestRowThatWasFoundThroughAnotherMapIsRestored(t *testing.T) {
 
 func TestCopiesDoNotGrowWithWhatRowsReach(t *testing.T) {
 	const rows, bytesPerRow = 2000, 1500
-	m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
+	m := newScripted(t, contract.ReferencesFormat, false, sailorByEmail, crewByName)
 	m.write(func(s *harbor) {
 		small, large := &crew{Members: map[int]bool{}}, &crew{Members: map[int]bool{}}
 		diary := &biography{Entries: make([]int, 40_000)}
@@ -231,7 +232,7 @@ func TestReplacedTableKeepsItsUniqueIndex(t *testing.T) {
 	} {
 		for _, isOnDisk := range []bool{false, true} {
 			for _, isSameWrite := range []bool{false, true} {
-				m := newScripted(t, typed.ReferencesFormat, isOnDisk, sailorByEmail, crewByName)
+				m := newScripted(t, contract.ReferencesFormat, isOnDisk, sailorByEmail, crewByName)
 				m.write(fillHarbor)
 				if !isSameWrite {
 					m.write(replace)
@@ -266,7 +267,7 @@ func TestAtomicReplacementWithDuplicatesFails(t *testing.T) {
 
 	for _, isOnDisk := range []bool{false, true} {
 		for _, isInPlace := range []bool{false, true} {
-			m := newScripted(t, typed.ReferencesFormat, isOnDisk, byEmail, reload, statemachine.Atomic[*league]())
+			m := newScripted(t, contract.ReferencesFormat, isOnDisk, byEmail, reload, statemachine.Atomic[*league]())
 			m.write(func(s *league) { _ = s.Players.Put(7, &player{Email: "a"}) })
 			response := applyAtSecond(t, m.Machine, 2, 1, must[statemachine.Request](t)(reload.With(isInPlace)).Command)
 
@@ -289,7 +290,7 @@ func TestCopyOfATableDoesNotChangeItsIndex(t *testing.T) {
 	}
 	byEmail := statemachine.Index("email", func(s *state) *statemachine.Table[int, *player] { return &s.League.Players },
 		func(p *player) statemachine.Key { return statemachine.NewKey(p.Email) }).Unique()
-	m := newScripted(t, typed.ReferencesFormat, false, byEmail)
+	m := newScripted(t, contract.ReferencesFormat, false, byEmail)
 
 	for i, write := range []func(*state){
 		func(s *state) { _ = s.League.Players.Put(1, &player{Email: "a"}); s.Backup = s.League.Players },
@@ -305,7 +306,7 @@ func TestCopyOfATableDoesNotChangeItsIndex(t *testing.T) {
 
 func TestRowOfAReplacedTableIsRestored(t *testing.T) {
 	for _, isOnDisk := range []bool{false, true} {
-		m := newScripted(t, typed.ReferencesFormat, isOnDisk, sailorByEmail, crewByName)
+		m := newScripted(t, contract.ReferencesFormat, isOnDisk, sailorByEmail, crewByName)
 		m.write(func(s *harbor) {
 			var rows statemachine.Table[string, *sailor]
 			_, _ = rows.Put("ann", newHarborSailor("a")), rows.Put("bob", newHarborSailor("b"))
@@ -338,7 +339,7 @@ func TestPutIntoACopiedTableLeavesTheOriginal(t *testing.T) {
 	inB := statemachine.Index("b", func(s *state) *table { return &s.B }, key).Unique()
 
 	for _, isOnDisk := range []bool{false, true} {
-		m := newScripted(t, typed.ReferencesFormat, isOnDisk, inA, inB)
+		m := newScripted(t, contract.ReferencesFormat, isOnDisk, inA, inB)
 		m.write(func(s *state) { _ = s.A.Put(1, "x") })
 		m.write(func(s *state) { s.B = s.A; _ = s.B.Put(2, "y") })
 		m.write(func(s *state) {
@@ -353,7 +354,7 @@ func TestPutIntoACopiedTableLeavesTheOriginal(t *testing.T) {
 func TestRestoredTargetIsIndependentOfCapacity(t *testing.T) {
 	const length = 2000
 	for _, capacity := range []int{length, 2 * length} {
-		m := newScripted(t, typed.ReferencesFormat, false, sailorByEmail, crewByName)
+		m := newScripted(t, contract.ReferencesFormat, false, sailorByEmail, crewByName)
 		m.write(fillHarbor)
 		m.write(func(s *harbor) { s.Sailors.At("bob").Biography.Entries = make([]int, length, capacity) })
 		m.write(func(s *harbor) {

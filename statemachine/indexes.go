@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // Indexes stores the entries of all indexes of a state; see [Index]. A state with indexes needs exactly one such field, which its
@@ -203,7 +203,7 @@ func (x *boundIndex) scan(r indexRange, key any, visit func(position string) boo
 		isBackward: r.isBackward}
 
 	loop := new(indexLoop)
-	if r.isLoop && x.set.commands.format >= typed.CollectionsFormat {
+	if r.isLoop && x.set.commands.format >= contract.CollectionsFormat {
 		x.setRunning(loop, true)
 		defer x.setRunning(loop, false)
 	}

@@ -9,12 +9,12 @@ import (
 	"unsafe"
 	"weak"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // This file handles a Table with indexes that a command replaces as a whole.
 //
-// From typed.ReferencesFormat, a table with a unique index gets its indexes again at its next use, or
+// From contract.ReferencesFormat, a table with a unique index gets its indexes again at its next use, or
 // else when the command ends. Other tables get them in the following log entries.
 
 // uniqueTables finds the indexes of a replaced table. An assignment overwrites the whole Table, so only
@@ -62,7 +62,7 @@ func (t *tableIndexes) describes(rows *mapState) bool {
 func (t *tableIndexes) isReplaced() bool { return *t.link != t || !t.describes(t.field.state) }
 
 func (s *indexSet) rebuildsAtOnce(t *tableIndexes) bool {
-	return s.commands.format >= typed.ReferencesFormat && slices.ContainsFunc(t.all, (*boundIndex).isEnforced)
+	return s.commands.format >= contract.ReferencesFormat && slices.ContainsFunc(t.all, (*boundIndex).isEnforced)
 }
 
 func (x *boundIndex) isEnforced() bool { return x.index.isUnique && x.isActive() }

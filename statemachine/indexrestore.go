@@ -8,8 +8,8 @@ import (
 	"sync"
 	"unsafe"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/tree"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/undo"
 )
 
@@ -31,7 +31,7 @@ type rowLog struct {
 
 	isRefused bool
 	// outdated holds the rows that did not match their index entries when they left ring. It is
-	// used below typed.ReferencesFormat, where each access has its own copy.
+	// used below contract.ReferencesFormat, where each access has its own copy.
 	outdated map[rowID]*savedRow
 	// copies is used from that level, if sharesCopies is set.
 	copies       rowCopies
@@ -88,7 +88,7 @@ func saveRow[K cmp.Ordered, V any](l *fieldLink, key K, row *V, isUpdate bool) {
 
 // needsOther reports whether an access to a Map must be passed to saveOther.
 func (log *rowLog) needsOther(l *fieldLink) bool {
-	isCurrent := l.machine.commands.format >= typed.ReferencesFormat
+	isCurrent := l.machine.commands.format >= contract.ReferencesFormat
 	return l.uniqueIndex == nil && isCurrent && !log.copies.hasUnknownOthers.Load()
 }
 
@@ -105,7 +105,7 @@ func (log *rowLog) saveOther(l *fieldLink, elem unsafe.Pointer) {
 
 // next returns the empty record of a new access.
 func (log *rowLog) next(l *fieldLink, key any) *savedRow {
-	log.sharesCopies = l.machine.commands.format >= typed.ReferencesFormat
+	log.sharesCopies = l.machine.commands.format >= contract.ReferencesFormat
 	i := log.count % loggedRows
 	if i == len(log.ring) {
 		log.ring = append(log.ring, new(savedRow))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/test/fulltest"
@@ -169,7 +170,7 @@ func TestRefusedPutRestoresOutdatedRows(t *testing.T) {
 
 // atEachLevel runs a test at the levels that restore rows.
 func atEachLevel(t *testing.T, test func(t *testing.T, level int)) {
-	for level := typed.CollectionsFormat; level <= typed.NewestFormat; level++ {
+	for level := contract.CollectionsFormat; level <= contract.NewestFormat; level++ {
 		t.Run(fmt.Sprint(level), func(t *testing.T) { test(t, level) })
 	}
 }

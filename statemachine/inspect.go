@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/state/typed"
 )
@@ -15,7 +16,7 @@ var (
 	_    typed.Sampler       = (*machine)(nil)
 	_    shard.TopicRetainer = (*machine)(nil)
 	_    shard.WorkLister    = (*machine)(nil)
-	_    typed.Freezer       = Freezer(nil)
+	_    contract.Freezer    = Freezer(nil)
 	_, _ inMemory            = (*machine)(nil), (*wrapped[any, any])(nil)
 )
 
@@ -25,7 +26,7 @@ type inMemory interface {
 	Hasher
 	typed.StateHolder
 	typed.Scheduler
-	typed.RunningReporter
+	contract.RunningReporter
 	shard.StateHolder
 }
 

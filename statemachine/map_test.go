@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -84,7 +85,7 @@ func TestStateOfMapsIsFrozen(t *testing.T) {
 	if err := m.Snapshot(&before); err != nil {
 		t.Fatal(err)
 	}
-	write := typed.FreezeOf(m)
+	write := contract.FreezeOf(m)
 	if write == nil {
 		t.Fatal("the state cannot be frozen")
 	}
@@ -146,7 +147,7 @@ func TestStateThatEmbedsAMap(t *testing.T) {
 	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *state { return new(state) }, count))
 	must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, must[statemachine.Request](t)(count.With("a")).Command))
 	var frozen, restored bytes.Buffer
-	if err := typed.FreezeOf(m)(&frozen); err != nil {
+	if err := contract.FreezeOf(m)(&frozen); err != nil {
 		t.Fatal(err)
 	}
 	again := must[statemachine.Machine](t)(statemachine.NewMachine(func() *state { return new(state) }, count))

@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -43,6 +43,6 @@ func BenchmarkLargeMap(b *testing.B) {
 			}
 		})
 	}
-	run("snapshot", func() error { return typed.FreezeOf(m)(io.Discard) })
+	run("snapshot", func() error { return contract.FreezeOf(m)(io.Discard) })
 	run("restore", func() error { return m.Restore(bytes.NewReader(snapshot.Bytes())) })
 }

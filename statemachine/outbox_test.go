@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -55,7 +56,7 @@ func TestOutboxAppliesEachResultOnce(t *testing.T) {
 
 	// The snapshot has the pending first item, and a key counter that includes the completed second item.
 	var snapshot bytes.Buffer
-	write := typed.FreezeOf(m)
+	write := contract.FreezeOf(m)
 	apply(result("e-mail-7-500-0", 100, nil))
 	if err := errors.Join(write(&snapshot), m.Restore(&snapshot)); err != nil {
 		t.Fatal(err)

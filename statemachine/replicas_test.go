@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
@@ -166,7 +167,7 @@ func runReplicas[S any](t *testing.T, level int, leagueOf func(*S) *league,
 	for seed := range uint64(400) {
 		request, _ := write.With(seed)
 		meta := statemachine.Meta{Index: seed + 1, Time: time.Unix(1, 0), Version: 1}
-		finish := typed.FreezeOf(replicas[2])
+		finish := contract.FreezeOf(replicas[2])
 
 		var outputs [3]bytes.Buffer
 		for i, m := range replicas {
@@ -218,7 +219,7 @@ func checkLeague[S any](t *testing.T, m statemachine.Machine, leagueOf func(*S) 
 // The checksums at level 14 are those that release 0.14 computes.
 func TestReplicasAgreeOnRandomWrites(t *testing.T) {
 	t.Parallel()
-	for level := 14; level <= typed.NewestFormat; level++ {
+	for level := 14; level <= contract.NewestFormat; level++ {
 		got := []string{
 			runReplicas(t, level, func(s *stadium) *league { return &s.League }, (*stadium).step),
 			runReplicas(t, level, func(s *league) *league { return s }, (*league).step, statemachine.Atomic[*league]()),

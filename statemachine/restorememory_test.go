@@ -7,7 +7,7 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -45,7 +45,7 @@ func TestRestoreReleasesOldState(t *testing.T) {
 		t.Fatal(err)
 	}
 	var snapshot bytes.Buffer
-	if err := typed.FreezeOf(m)(&snapshot); err != nil {
+	if err := contract.FreezeOf(m)(&snapshot); err != nil {
 		t.Fatal(err)
 	}
 	err = m.Restore(collectingReader{&snapshot, func() {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 )
 
@@ -111,8 +112,8 @@ var ErrInactive = NewError(typed.InactiveCode, "the command needs a service vers
 
 // setVersion sets d.Since or d.Until.
 func setVersion(d *typed.Declaration, field *int, version int) {
-	if version < 2 || version > typed.VersionMax {
-		addError(d, fmt.Sprintf("invalid version %d: want 2 to %d", version, typed.VersionMax))
+	if version < 2 || version > contract.VersionMax {
+		addError(d, fmt.Sprintf("invalid version %d: want 2 to %d", version, contract.VersionMax))
 		return
 	}
 	*field = version

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
@@ -114,7 +115,7 @@ func transferSnapshot(t *testing.T, from, to statemachine.Machine) {
 func TestGraceStartsAtActivation(t *testing.T) {
 	m := newRuleMachine(t, leaseTimer, statemachine.Grace(leaseTimer, 10*time.Second).Since(2))
 	stateIn[leaseBook](m).Deadlines.Set("lease", time.Unix(10, 0))
-	applyAtSecond(t, m, 2, 2, typed.Upgrade(2))
+	applyAtSecond(t, m, 2, 2, contract.Upgrade(2))
 	applyAtSecond(t, m, 30, 2, typed.Tick())
 	if stateIn[leaseBook](m).Fired.Len() > 0 {
 		t.Error("the lease has expired at the end of an outage")
@@ -180,7 +181,7 @@ func TestIndexInvalidatesOnlyAffectedWatches(t *testing.T) {
 	}
 	addBob, _ := add.With("bob")
 	addAnn, _ := add.With("ann")
-	check(typed.Upgrade(2), statemachine.ErrIndexing, true)
+	check(contract.Upgrade(2), statemachine.ErrIndexing, true)
 	check(addBob.Command, nil, false)
 	check(addAnn.Command, nil, true)
 	check(addAnn.Command, nil, false) // a duplicate changes nothing
@@ -286,7 +287,7 @@ func TestSnapshotKeepsABuildPaused(t *testing.T) {
 	for id := range 40 { // more rows than are indexed during activation
 		_ = stateIn[roster](m).Names.Put(id, "ann") // the index is not unique
 	}
-	applyAtSecond(t, m, 1, 2, typed.Upgrade(2))
+	applyAtSecond(t, m, 1, 2, contract.Upgrade(2))
 	applyAtSecond(t, m, 2, 2, typed.IndexPausingTick())
 	transferSnapshot(t, m, restored)
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/applyerror"
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -39,7 +39,7 @@ func TestUpgradeRunsBeforeWakeAndItsErrorIsFatal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = m.Apply(statemachine.Meta{Index: 7, Time: time.Unix(2, 0), Version: 2}, typed.Upgrade(2))
+	_, err = m.Apply(statemachine.Meta{Index: 7, Time: time.Unix(2, 0), Version: 2}, contract.Upgrade(2))
 	const want = `fatal error in the state machine: command "upgrade to version 2", index 7: 0 wakes`
 	if got := fmt.Sprint(applyerror.OfError(err, 7)); got != want {
 		t.Fatalf("got %s, want %s", got, want)

@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/identity/generation"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -35,7 +36,7 @@ func restorable(t *testing.T, path string) {
 	t.Helper()
 	var file, state bytes.Buffer
 	at := backup.Position{Index: 9, Term: 2}
-	stage := apply.New(noopMachine{})
+	stage := apply.New(adapter.New(noopMachine{}))
 	stage.Init(apply.Position{Index: at.Index, Term: at.Term, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
 	w, err := backup.NewWriter(&file, backup.Header{Cluster: "test", Member: 7, Taken: time.Now()})
 	if err == nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
 
@@ -31,7 +32,7 @@ func followedFile(t *testing.T, dir string, number uint64, indexes map[uint64]ui
 			err = errors.Join(err, w.Begin(backup.Group{ID: group}))
 			continue
 		}
-		stage := apply.New(noopMachine{})
+		stage := apply.New(adapter.New(noopMachine{}))
 		stage.Init(apply.Position{Index: index, Term: 2, Members: &raftpb.ConfState{Voters: []uint64{7}}}, nil)
 		err = errors.Join(err, w.Begin(backup.Group{ID: group, Position: backup.Position{Index: index, Term: 2}}), stage.Snapshot(w))
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -106,7 +107,7 @@ func (r *replica) applyDuringBuild(i int) error {
 	}
 	request := r.requests[i]
 	// The handler of a timer or an effect cannot fail, so it may postpone its work.
-	mayPostpone := !typed.IsUpgrade(request.Command) && (r.wakesAt(r.times[i]) || r.isEvent(request))
+	mayPostpone := !contract.IsUpgrade(request.Command) && (r.wakesAt(r.times[i]) || r.isEvent(request))
 	if err := r.applyAudited(i); err != nil || mayPostpone {
 		return err
 	}

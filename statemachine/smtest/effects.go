@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/check/vet"
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
@@ -36,7 +36,7 @@ func (r *replica) watch(i int) []byte {
 	if isKnown {
 		return nil
 	}
-	if r.isLarge || r.wakesAt(r.times[i]) || apply.DurableOf(r.machine) != nil {
+	if r.isLarge || r.wakesAt(r.times[i]) || adapter.DurableOf(r.machine) != nil {
 		n.mayChange = true
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
@@ -69,7 +70,7 @@ func (s *subject) eventName(r statemachine.Request) string {
 		return d.Name
 	case typed.IsTick(r.Command):
 		return "(tick)"
-	case typed.IsUpgrade(r.Command):
+	case contract.IsUpgrade(r.Command):
 		name, _, _ := typed.Split(r.Command)
 		return string(name)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/check/vet"
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -290,7 +290,7 @@ func (r *replica) findChange(before []byte) (string, error) {
 
 // changeSince says how the state differs from an earlier snapshot.
 func (r *replica) changeSince(before []byte) string {
-	if after, err := r.write(); err == nil && apply.DurableOf(r.machine) == nil {
+	if after, err := r.write(); err == nil && adapter.DurableOf(r.machine) == nil {
 		if change, _ := r.compareSnapshots(after, before); change != "" && change != snapshotsDiffer {
 			return change + " before"
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
@@ -159,7 +160,7 @@ func (s *Service) Activate(version int) {
 	}
 	for s.meta.Version < version {
 		s.meta.Version++
-		_, err := s.apply(typed.Upgrade(s.meta.Version))
+		_, err := s.apply(contract.Upgrade(s.meta.Version))
 		s.must(err)
 	}
 }

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/sim"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -34,7 +35,7 @@ const (
 // If draw uses [Earlier], the clusters get random commands from those that the short Check has generated.
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
-	if m, err := service.NewMachine(); err == nil && apply.DurableOf(m) != nil {
+	if m, err := service.NewMachine(); err == nil && adapter.DurableOf(m) != nil {
 		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster, or Check for a statemachine.Store")
 	}
 	s := newServiceSubject(t, simulateSeeds, service, draw)
@@ -62,12 +63,16 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 		generated := slices.DeleteFunc(slices.Clone(c.requests), c.isEvent)
 		draw = func(r *rand.Rand) (statemachine.Request, error) { return generated[r.IntN(len(generated))], nil }
 	}
-	newMachine := func() (statemachine.Machine, error) {
+	newMachine := func() (contract.Machine, error) {
 		m, err := service.NewMachine()
 		setVersion(m, c.span.Newest)
-		return simulatedMachine{m, c}, err
+		return adapter.New(simulatedMachine{m, c}), err
 	}
-	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: draw}); err != nil {
+	drawCommand := func(r *rand.Rand) ([]byte, bool, error) {
+		request, err := draw(r)
+		return request.Command, request.IsRead, err
+	}
+	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: drawCommand}); err != nil {
 		return blameRead(t, c.inMemory, fmt.Errorf("cluster simulation failed: %w", err))
 	}
 	return nil

@@ -3,6 +3,7 @@ package smtest
 import (
 	"fmt"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -21,7 +22,7 @@ func checkUpgrades(r *replica) error {
 		}
 	}
 	for version := 2; version <= supported.Newest; version++ {
-		d := r.declaration(typed.UpgradeName(version))
+		d := r.declaration(contract.UpgradeName(version))
 		if d == nil { // replaced by Oldest
 			continue
 		}
@@ -30,7 +31,7 @@ func checkUpgrades(r *replica) error {
 			return err
 		}
 		meta := statemachine.Meta{Index: uint64(version), Time: startTime, Version: version, Group: testGroup}
-		if _, err := r.execute(statemachine.Request{Command: typed.Upgrade(version)}, meta); err != nil {
+		if _, err := r.execute(statemachine.Request{Command: contract.Upgrade(version)}, meta); err != nil {
 			return fmt.Errorf("the %s%s failed on the initial state: %w", d.Name, r.place(d.Func), err)
 		}
 		isChanged, err := r.differsFrom(before)

@@ -28,7 +28,7 @@ type Checksums struct {
 	Program uint64 `json:"program"`
 	// Build is a checksum of executable.ID and of the service, because one executable may choose among several.
 	Build uint64 `json:"build"`
-	// ZoneData is the result of typed.ReplayChecker.ZoneData. Release 0.14 omits it.
+	// ZoneData is the result of contract.ReplayChecker.ZoneData. Release 0.14 omits it.
 	ZoneData string `json:"zone_data,omitempty"`
 	// Applied is the applied index. The state has not changed from index Since to Applied. If Since is greater than Applied,
 	// neither replica checksums its current state.

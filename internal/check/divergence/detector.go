@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
@@ -225,7 +226,7 @@ func (g *Group) collect(after, rowSeed uint64, rowWork int, other *Checksums) *C
 	}
 	own := &Checksums{Program: g.program, Build: g.build, Applied: applied, Since: m.unchangedSince(applied),
 		Timers: m.pendingTimers(), OnDisk: g.drive.DiskState != nil, RowSeed: rowSeed}
-	if checker := typed.As[typed.ReplayChecker](m.Unwrap()); checker != nil {
+	if checker := typed.As[contract.ReplayChecker](m.Unwrap()); checker != nil {
 		own.ZoneData = checker.ZoneData()
 	}
 	wantsCurrent := other == nil || own.hasSameCommands(other)
@@ -351,7 +352,7 @@ func (g *Group) record(peer uint64, pair replicaPair, own, other *Checksums) {
 	compared := g.comparedWithAll()
 	g.host.Inspect(func() {
 		g.Machine.trim(compared)
-		checker := typed.As[typed.ReplayChecker](g.Machine.Unwrap())
+		checker := typed.As[contract.ReplayChecker](g.Machine.Unwrap())
 		if checker == nil {
 			return
 		}

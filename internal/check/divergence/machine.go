@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/engine/contract"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
@@ -121,7 +122,7 @@ type Machine struct {
 }
 
 var _ typed.Wrapper[statemachine.Machine] = (*Machine)(nil)
-var _ typed.Capturer = (*Machine)(nil)
+var _ contract.Capturer = (*Machine)(nil)
 
 // Apply applies a command to the wrapped state machine, and returns the response unchanged.
 func (m *Machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
@@ -225,7 +226,7 @@ func (m *Machine) sumState() stateSum {
 	if sum := m.hash(); sum != 0 {
 		return stateSum{Sums: []uint64{sum}, ByHash: true}
 	}
-	inner, ok := apply.Innermost(m.Machine).(typed.Machine)
+	inner, ok := adapter.Innermost(m.Machine).(typed.Machine)
 	if !ok {
 		return stateSum{}
 	}
@@ -314,14 +315,16 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 }
 
 // Capture forwards to the wrapped state machine.
-func (m *Machine) Capture(reserve typed.Reserve) typed.View { return typed.Capture(m.Machine, reserve) }
+func (m *Machine) Capture(reserve contract.Reserve) contract.View {
+	return contract.Capture(m.Machine, reserve)
+}
 
 // Unwrap returns the wrapped state machine.
 func (m *Machine) Unwrap() statemachine.Machine { return m.Machine }
 
 // stateTypeOf returns the type that holds a machine's state.
 func stateTypeOf(machine statemachine.Machine) reflect.Type {
-	machine = apply.Innermost(machine)
+	machine = adapter.Innermost(machine)
 	if m, ok := machine.(typed.StateHolder); ok {
 		return m.StateType()
 	}

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 )
@@ -39,7 +39,7 @@ type rowSample struct {
 func (m *Machine) rowsAt(applied, seed uint64, work int) rowSample {
 	var d value.Digest
 	if s := typed.As[typed.Sampler](m.Machine); s != nil {
-		start, isOnDisk := time.Now(), apply.DurableOf(m.Machine) != nil
+		start, isOnDisk := time.Now(), adapter.DurableOf(m.Machine) != nil
 		d = s.Sample(func(t *value.Type, state reflect.Value) value.Digest {
 			return t.Rows(state, seed, work, isOnDisk, m.peerStructures...)
 		})

@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // pendingTimers returns the value for Checksums.Timers.
 func (m *Machine) pendingTimers() map[string]bool {
-	if inner, ok := apply.Innermost(m.Machine).(typed.Machine); ok {
+	if inner, ok := adapter.Innermost(m.Machine).(typed.Machine); ok {
 		return inner.PendingTimers()
 	}
 	return nil

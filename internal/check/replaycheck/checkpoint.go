@@ -187,7 +187,7 @@ func (h *Hook) readState(read func(*value.Type, reflect.Value)) {
 	}
 }
 
-// MarkUnstable implements typed.ReplayChecker.
+// MarkUnstable implements contract.ReplayChecker.
 func (h *Hook) MarkUnstable(fields []string, hasResults bool) {
 	unstable, known := h.checkpoint.Unstable, len(h.checkpoint.Unstable)
 	for _, name := range fields {
@@ -201,7 +201,7 @@ func (h *Hook) MarkUnstable(fields []string, hasResults bool) {
 	}
 }
 
-// SetStanding implements typed.ReplayChecker.
+// SetStanding implements contract.ReplayChecker.
 func (h *Hook) SetStanding(hasQuorum, isOutvoted bool) {
 	h.standing.HadQuorum = h.standing.HadQuorum || hasQuorum
 	h.standing.IsOverruled = isOutvoted || !h.standing.HadQuorum
@@ -210,7 +210,7 @@ func (h *Hook) SetStanding(hasQuorum, isOutvoted bool) {
 	}
 }
 
-// ZoneData implements typed.ReplayChecker.
+// ZoneData implements contract.ReplayChecker.
 func (h *Hook) ZoneData() string { return h.recorder.zoneData }
 
 // saveCheckpoint adds a checkpoint of the current state to pending. Until the replay has passed, the file keeps the previous one.

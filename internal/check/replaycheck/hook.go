@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/applyerror"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
@@ -149,7 +150,7 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command, response []byte) erro
 		return h.observeTransaction(command, response)
 	}
 
-	failed := typed.IsError(response)
+	failed := contract.IsError(response)
 	name, _, _ := typed.Split(command) // the state machine has just parsed it
 	if form := h.recorder.Forms[string(name)]; form != 0 && !failed {
 		h.observeResult(form, response)
@@ -160,7 +161,7 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command, response []byte) erro
 	return nil
 }
 
-// AfterEntry implements typed.ReplayChecker.
+// AfterEntry implements contract.ReplayChecker.
 func (h *Hook) AfterEntry(index uint64, clock int64) error {
 	if h.isOpen {
 		h.finishEntry()
@@ -191,7 +192,7 @@ func (h *Hook) AfterEntry(index uint64, clock int64) error {
 	return nil
 }
 
-// CheckEnd implements typed.ReplayChecker.
+// CheckEnd implements contract.ReplayChecker.
 func (h *Hook) CheckEnd() uint64 {
 	if !h.enforces {
 		return 0
@@ -282,7 +283,7 @@ func (h *Hook) observeTransaction(command, response []byte) error {
 		}
 	}
 	for i, result := range results {
-		switch failed := typed.IsError(result.Bytes); {
+		switch failed := contract.IsError(result.Bytes); {
 		case result.Outcome == txn.TooLarge:
 			// The response was dropped, so the outcome is unknown. Neither record this entry nor check the rest of it.
 			h.isOpen, h.current.expected = false, entry{}

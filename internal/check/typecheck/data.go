@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/identity/clusterid"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
@@ -17,7 +18,6 @@ import (
 	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/snap"
-	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -89,7 +89,7 @@ func (d Data) restore(state *apply.State, group, index uint64) error {
 
 // stateReader is a stub state machine whose Restore passes the snapshot data to read.
 type stateReader struct {
-	statemachine.Machine
+	contract.Machine
 	read func(io.Reader)
 }
 

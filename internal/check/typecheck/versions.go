@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/state/typed"
@@ -33,7 +34,7 @@ func (c *check) checkVersions(ctx context.Context, running, next *Binary, data D
 		if version != 0 && !next.supports(version) && !reported[version] {
 			reported[version] = true
 			problems = append(problems, fmt.Sprintf("the program supports service %v, but version %d %s group %d",
-				typed.Versions{Oldest: next.OldestVersion, Newest: next.NewestVersion}, version, where, group))
+				contract.Versions{Oldest: next.OldestVersion, Newest: next.NewestVersion}, version, where, group))
 		}
 	}
 	return problems
@@ -59,7 +60,7 @@ func (c *check) checkInitialRules(ctx context.Context, data Data) error {
 			}
 		}))
 		if isUsed || !isUpgraded {
-			return errors.New(typed.ChangedRules(1, before, now))
+			return errors.New(contract.ChangedRules(1, before, now))
 		}
 	}
 	return nil
@@ -73,7 +74,7 @@ func checkActiveRules(running, next *Binary, data Data) (problems []string) {
 	}
 	for version := max(running.OldestVersion, next.OldestVersion); version <= min(active, next.NewestVersion); version++ {
 		if before, now := typed.RulesIn(running.Rules, version), typed.RulesIn(next.Rules, version); before != now {
-			problems = append(problems, typed.ChangedRules(version, before, now))
+			problems = append(problems, contract.ChangedRules(version, before, now))
 		}
 	}
 	return problems

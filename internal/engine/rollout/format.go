@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 const (
@@ -37,7 +37,7 @@ const (
 	// PreviousFormat is the level of PreviousRelease. No lower level is activated.
 	PreviousFormat = Format14
 	// NewestFormat is the level of this binary.
-	NewestFormat Format = typed.NewestFormat
+	NewestFormat Format = contract.NewestFormat
 )
 
 // String returns the oldest release that supports the level.

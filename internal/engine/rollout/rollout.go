@@ -7,13 +7,13 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // Link is shared by one server and its node.
 type Link struct {
 	// Supported holds the versions of this binary. The server sets it before node.Open.
-	Supported typed.Versions
+	Supported contract.Versions
 	// Rules is the result of typed.AllRules for this binary. The server sets it before node.Open.
 	Rules []string
 	// CannotAbandon names the effects without MaxAge and Cancelable. The server sets it before node.Open.
@@ -71,7 +71,7 @@ func (m Members) Common() int {
 	if len(m.Unknown) > 0 {
 		return 1
 	}
-	common := typed.VersionMax
+	common := contract.VersionMax
 	for _, version := range m.Newest {
 		common = min(common, version)
 	}

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
-	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // In some runs snapshots block the state machine. The apply stage then runs as a coroutine, which is suspended inside Snapshot
@@ -59,9 +59,9 @@ func (p *process) stopCoroutines() {
 }
 
 // Capture makes the write of a live view, during which nothing is applied, take virtual time.
-func (s *checkedStage) Capture(reserve typed.Reserve) typed.View {
+func (s *checkedStage) Capture(reserve contract.Reserve) contract.View {
 	view := s.State.Capture(reserve)
-	if write := view.Write; view.Kind == typed.Live {
+	if write := view.Write; view.Kind == contract.Live {
 		view.Write = func(w io.Writer) error {
 			if isResumed := s.g.pauseForSnapshot(); !isResumed {
 				return drive.ErrClosed

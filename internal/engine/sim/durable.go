@@ -7,8 +7,8 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // In some runs the state machines keep their state on disk. The state of the last commit survives every
@@ -37,7 +37,7 @@ type durableMachine struct {
 }
 
 var (
-	_ statemachine.Durable  = (*durableMachine)(nil)
+	_ contract.Durable      = (*durableMachine)(nil)
 	_ drive.BackgroundStore = (*stateStore)(nil)
 )
 
@@ -47,7 +47,7 @@ func (m *durableMachine) clone() machine {
 	return machine{cells: maps.Clone(m.cells), history: m.history, applied: m.applied, sum: m.sum}
 }
 
-func (m *durableMachine) Open(string) (records []statemachine.Record, err error) {
+func (m *durableMachine) Open(string) (records []contract.Record, err error) {
 	m.finishCommit()
 	*m.machine = *newMachine(nil)
 	saved := m.saved()
@@ -55,16 +55,16 @@ func (m *durableMachine) Open(string) (records []statemachine.Record, err error)
 		return nil, nil
 	}
 	if saved.corrupt {
-		return nil, fmt.Errorf("sim: %w", statemachine.ErrCorrupt)
+		return nil, fmt.Errorf("sim: %w", contract.ErrCorrupt)
 	}
 	*m.machine = (&durableMachine{machine: &saved.machine}).clone()
 	for key, value := range saved.records {
-		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
+		records = append(records, contract.Record{Key: []byte(key), Value: value})
 	}
 	return records, nil
 }
 
-func (m *durableMachine) Commit(changed []statemachine.Record) error {
+func (m *durableMachine) Commit(changed []contract.Record) error {
 	_, err := m.startCommit(changed)
 	m.finishCommit()
 	return err
@@ -79,7 +79,7 @@ func (m *durableMachine) finishCommit() (isDurable bool) {
 	return true
 }
 
-func (m *durableMachine) startCommit(changed []statemachine.Record) (write func(), err error) {
+func (m *durableMachine) startCommit(changed []contract.Record) (write func(), err error) {
 	m.finishCommit()
 	records := map[string][]byte{}
 	if saved := m.saved(); saved != nil {

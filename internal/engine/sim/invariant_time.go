@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // Replicated time (package clocks) never goes back, whatever the clocks of the hosts do. While the wrong
@@ -26,7 +26,7 @@ func (h *host) mayJump() bool {
 }
 
 // checkTime checks the time of a command that was just committed.
-func (o *groupOracle) checkTime(meta statemachine.Meta) {
+func (o *groupOracle) checkTime(meta contract.Meta) {
 	if meta.Time.Before(o.time) {
 		o.w.violated("time", "group %d: entry %d is of %v, one before it of %v", o.id, meta.Index,
 			meta.Time, o.time)

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // A command is u64 id │ u8 kind │ u8 key │ value. Ids are never used twice.
@@ -52,13 +52,13 @@ type machine struct {
 	slow    bool            // cannot be frozen
 }
 
-var _ statemachine.Machine = (*machine)(nil)
+var _ contract.Machine = (*machine)(nil)
 
 func newMachine(s *Subject) *machine { return &machine{cells: map[byte]cell{}, subject: s.machine()} }
 
 const valueBytesMax = 64
 
-func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+func (m *machine) Apply(meta contract.Meta, command []byte) ([]byte, error) {
 	if len(command) < commandMin {
 		return nil, fmt.Errorf("command of %d bytes", len(command))
 	}

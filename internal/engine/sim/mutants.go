@@ -8,8 +8,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -87,14 +87,14 @@ type mutatedMachine struct {
 	w *world
 }
 
-func (g *group) mutateMachine() statemachine.Machine {
+func (g *group) mutateMachine() contract.Machine {
 	if g.w.is(applyTwice) || g.w.is(partialSnapshot) {
 		return mutatedMachine{g.machine, g.w}
 	}
 	return g.machine
 }
 
-func (m mutatedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+func (m mutatedMachine) Apply(meta contract.Meta, command []byte) ([]byte, error) {
 	if m.w.is(applyTwice) && m.w.rng.process.IntN(20) == 0 {
 		_, _ = m.machine.Apply(meta, command)
 	}

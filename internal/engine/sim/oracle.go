@@ -9,9 +9,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/engine/cluster/placement"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // oracle knows everything that was ever committed, and what every operation of a client must see.
@@ -122,7 +122,7 @@ type reference struct {
 	o *groupOracle
 }
 
-func (r reference) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+func (r reference) Apply(meta contract.Meta, command []byte) ([]byte, error) {
 	r.o.checkTime(meta)
 	answer, err := r.machine.Apply(meta, command)
 	if err != nil {

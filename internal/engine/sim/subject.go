@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // Subject is a user's state machine under test. Every command of a simulated client also executes a command on it.
 type Subject struct {
 	// New returns the machine in its initial state.
-	New func() (statemachine.Machine, error)
+	New func() (contract.Machine, error)
 	// Draw returns a random command. If it returns an error, the command is skipped.
-	Draw func(*rand.Rand) (statemachine.Request, error)
+	Draw func(*rand.Rand) (command []byte, isRead bool, err error)
 }
 
 // Run runs a cluster from a seed, with faults for the given length of virtual time, and returns the
@@ -37,7 +37,7 @@ func Run(t *testing.T, seed uint64, length time.Duration, subject Subject) error
 // subjectReplica is one instance of the Subject. It is nil in runs without a Subject.
 type subjectReplica struct {
 	*Subject
-	machine      statemachine.Machine
+	machine      contract.Machine
 	responseHash uint64
 }
 
@@ -53,19 +53,19 @@ func (s *Subject) machine() *subjectReplica {
 }
 
 // apply executes the command generated from id. It may be a read, which leaves the state unchanged.
-func (t *subjectReplica) apply(meta statemachine.Meta, id uint64) error {
+func (t *subjectReplica) apply(meta contract.Meta, id uint64) error {
 	if t == nil {
 		return nil
 	}
-	request, err := t.Draw(rand.New(rand.NewPCG(id, 0)))
+	command, isRead, err := t.Draw(rand.New(rand.NewPCG(id, 0)))
 	if err != nil {
 		return nil
 	}
 	var response []byte
-	if request.IsRead {
-		response, err = t.machine.Query(request.Command)
+	if isRead {
+		response, err = t.machine.Query(command)
 	} else {
-		response, err = t.machine.Apply(meta, request.Command)
+		response, err = t.machine.Apply(meta, command)
 	}
 	t.responseHash = mix(t.responseHash, hashBytes(response))
 	return err

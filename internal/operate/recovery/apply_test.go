@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/operate/recovery"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/porttest"
@@ -95,7 +96,7 @@ func (d *disk) write() *disk {
 			}
 		}
 		if h.snap > 0 {
-			stage := apply.New(machine)
+			stage := apply.New(adapter.New(machine))
 			w, err := store.Create(snap.Meta{Group: group, Index: end.Index, Term: end.Term, ConfState: members})
 			d.must(err)
 			d.must(stage.Snapshot(w))

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/boltfile"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/statemachine"
@@ -41,7 +42,9 @@ func readRecords(dir string) (records []statemachine.Record, err error) {
 func (r *reader) exportDiskState(w io.Writer, temp string) error {
 	dir := diskstate.Locate(r.dir, r.group, r.log.Mark().Index)
 	if diskstate.Exists(dir) {
-		return diskstate.ReadCommit(dir, func(c *diskstate.Commit) error { return apply.SnapshotDiskState(w, commitMachine{commit: c}, dir) })
+		return diskstate.ReadCommit(dir, func(c *diskstate.Commit) error {
+			return apply.SnapshotDiskState(w, adapter.New(commitMachine{commit: c}), dir)
+		})
 	}
 	defer func() { _ = os.RemoveAll(temp) }()
 	if err := os.CopyFS(temp, os.DirFS(dir)); err != nil {
@@ -52,7 +55,7 @@ func (r *reader) exportDiskState(w io.Writer, temp string) error {
 	if err != nil {
 		return err
 	}
-	return apply.SnapshotDiskState(w, machine, temp)
+	return apply.SnapshotDiskState(w, adapter.New(machine), temp)
 }
 
 // commitMachine is a stub state machine with the methods that apply.SnapshotDiskState calls.

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/snap"
@@ -42,7 +43,7 @@ func TestMembershipIsReadFromOnDiskState(t *testing.T) {
 			d := &disk{t: t, dir: t.TempDir(), id: 1}
 			dir := filepath.Join(d.dir, "state", "1")
 			d.must((vfs.OS{}).MkdirAll(dir))
-			stage := apply.New(onDisk(t))
+			stage := apply.New(adapter.New(onDisk(t)))
 			_, err := stage.Open(dir)
 			d.must(err)
 			stage.Init(apply.Position{Index: committed, Term: 2, Members: &pb.ConfState{Voters: five}}, nil)
@@ -114,7 +115,7 @@ func (d *disk) writeSnapshotAhead() {
 	d.must(err)
 	w, err := store.Create(snap.Meta{Group: 1, Index: 9, Term: 3, ConfState: &pb.ConfState{Voters: five}})
 	d.must(err)
-	d.must(apply.New(&tape{all: []byte("nine ")}).Snapshot(w))
+	d.must(apply.New(adapter.New(&tape{all: []byte("nine ")})).Snapshot(w))
 	_, err = w.Commit()
 	d.must(err)
 	d.must(store.Close())

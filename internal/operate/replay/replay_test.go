@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -89,7 +90,7 @@ func TestReplayFallsBackToOlderSnapshot(t *testing.T) {
 	}
 	members := &pb.ConfState{Voters: []uint64{1}}
 	for _, index := range []uint64{4, 7} {
-		stage := apply.New(statelessMachine{})
+		stage := apply.New(adapter.New(statelessMachine{}))
 		stage.Init(apply.Position{Index: index, Term: 1, Members: members}, nil)
 		w, err := store.Create(snap.Meta{Group: 1, Index: index, Term: 1, ConfState: members})
 		if err == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/timeline"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -68,7 +69,7 @@ func (w *backupModel) must(err error) {
 }
 
 func (w *backupModel) initGroup(id uint64) {
-	w.groups[id] = &group{stage: apply.New(statelessMachine{}), created: w.now}
+	w.groups[id] = &group{stage: apply.New(adapter.New(statelessMachine{})), created: w.now}
 	w.groups[id].stage.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/txn"
@@ -218,7 +219,7 @@ func TestRollbackMatchesModel(t *testing.T) {
 			switch r.IntN(40) {
 			case 0, 1, 2: // a view stays open for some commands, and is then written concurrently
 				startWriter()
-				write, want := typed.FreezeOf(memory.Machine), written(t, model.Snapshot)
+				write, want := contract.FreezeOf(memory.Machine), written(t, model.Snapshot)
 				startWriter = func() {
 					writers.Go(func() {
 						if b := new(bytes.Buffer); write(b) != nil || !bytes.Equal(b.Bytes(), want) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/state/typed"
 	sm "github.com/connectraft/connect/statemachine"
@@ -97,7 +98,7 @@ func TestRowsKeepZonesOnlyFromLevel14(t *testing.T) {
 		dir := t.TempDir()
 		old := openScripted[before](t, dir, diskstate.Options{})
 		check(t, old.write(func(s *before) { s.Due = map[int]time.Time{0: tokyoMidnight} }))
-		check(t, old.Commit([]sm.Record{{Key: []byte(typed.FormatRecord), Value: []byte{level}}}))
+		check(t, old.Commit([]sm.Record{{Key: []byte(contract.FormatRecord), Value: []byte{level}}}))
 		check(t, old.Close())
 
 		m := openScripted[after](t, dir, diskstate.Options{}) // moves the Go map into a table

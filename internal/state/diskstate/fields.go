@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/system/warnings"
 )
 
@@ -15,7 +15,7 @@ const rootBytesWarning = 1 << 20
 func (m *Machine) encodeFields() ([][]byte, error) {
 	segments, largest, err := m.outline.Segments()
 	if err = cmp.Or(err, m.inner.CheckReadable()); err != nil {
-		return nil, fmt.Errorf("%w: %w", typed.ErrCannotSave, err)
+		return nil, fmt.Errorf("%w: %w", contract.ErrCannotSave, err)
 	}
 
 	size := 0

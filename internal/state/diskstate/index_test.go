@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/state/typed"
@@ -168,7 +169,7 @@ func TestIndexesMatchAFullScan(t *testing.T) {
 			switch step {
 			case 120, 240:
 				meta.Version++
-				apply(typed.Upgrade(meta.Version))
+				apply(contract.Upgrade(meta.Version))
 			case 241: // an index is removed even while builds are suspended
 				apply(typed.SuspendingTick())
 			case 160:
@@ -193,7 +194,7 @@ func TestIndexesMatchAFullScan(t *testing.T) {
 			check(t, errors.Join(memory.Restore(bytes.NewReader(snapshot)), disk.Commit(nil), disk.Close()))
 			disk = open(t, newDirectory(), dir, diskstate.Options{NoSync: true})
 			for _, m := range []sm.Machine{memory, disk} {
-				typed.As[typed.Versioned](m).SetVersion(meta.Version)
+				typed.As[contract.Versioned](m).SetVersion(meta.Version)
 				for i := range directoryIndexes {
 					switch isEqual, err := compareIndex.DecodeResponse(must(m.Query(must(compareIndex.With(i)).Command))); {
 					case errors.Is(err, sm.ErrIndexing):

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/boltfile"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/statemachine"
@@ -117,7 +117,7 @@ func (m *Machine) load(s *store, r *root) error {
 func (m *Machine) finishOpen(s *store, records []statemachine.Record) {
 	var level uint64
 	for _, r := range records {
-		if string(r.Key) == typed.FormatRecord {
+		if string(r.Key) == contract.FormatRecord {
 			level, _ = binary.Uvarint(r.Value) // package apply validates it
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/backing"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -38,7 +38,7 @@ type typedMachine interface {
 	statemachine.Machine
 	statemachine.Hasher
 	backing.Machine
-	typed.Leveled
+	contract.Leveled
 }
 
 // Machine makes the machine of a typed service durable.
@@ -74,7 +74,7 @@ type Machine struct {
 var (
 	_ statemachine.Durable = (*Machine)(nil)
 	_ statemachine.Freezer = (*Machine)(nil)
-	_ typed.QuickReader    = (*Machine)(nil)
+	_ contract.QuickReader = (*Machine)(nil)
 )
 
 // New wraps a machine, or returns the reason why its state cannot be on disk. It accesses no files.
@@ -205,12 +205,12 @@ func (m *Machine) Freeze() func(io.Writer) error {
 		return nil
 	}
 	write := s.freeze()
-	return typed.WriteOnce(func(w io.Writer) error {
+	return contract.WriteOnce(func(w io.Writer) error {
 		return s.guard(func() error { return write(w) })
 	})
 }
 
-// Commit implements statemachine.Durable. Beyond that contract, it may be retried after [ErrNoSpace] and [typed.ErrCannotSave].
+// Commit implements statemachine.Durable. Beyond that contract, it may be retried after [ErrNoSpace] and [contract.ErrCannotSave].
 func (m *Machine) Commit(changed []statemachine.Record) error {
 	return m.run(func(s *store) error {
 		r, err := m.prepareCommit(s)

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/boltfile"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/state/typed"
@@ -348,7 +349,7 @@ func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
 				s.A.Set(s.A.Len(), strings.Repeat("x", entryBytes))
 			}
 		}))
-		if n := apply.New(source.Machine).Uncommitted(); n < 2000 {
+		if n := apply.New(adapter.New(source.Machine)).Uncommitted(); n < 2000 {
 			t.Fatalf("Uncommitted() = %d after 8 MiB of changes, want at least 2000 to trigger a commit", n)
 		}
 		check(t, source.Commit(nil))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/internal/state/typed"
@@ -178,7 +179,7 @@ func (w *harness[K]) freeze() {
 	var want bytes.Buffer
 	check(w.machine.Snapshot(&want))
 	w.snapshot = want.Bytes()
-	write, done := typed.FreezeOf(w.machine), make(chan struct{})
+	write, done := contract.FreezeOf(w.machine), make(chan struct{})
 	begin := func() {
 		w.others.Go(func() {
 			defer close(done)

@@ -29,11 +29,6 @@ func ClusterCodes() []string { return slices.Clone(clusterCodes[:]) }
 // IsClusterCode reports whether a code is one of ClusterCodes.
 func IsClusterCode(code string) bool { return slices.Contains(clusterCodes[:], code) }
 
-// IsError reports whether a typed or RESP response is an application error.
-func IsError(response []byte) bool {
-	return len(response) > 0 && (response[0] == responseError || response[0] == '-')
-}
-
 // ClusterCodeIn returns the reserved error code in a typed or RESP response, or "" if there is none. RESP responses are exempt
 // for redisCodes and consumer group errors.
 func ClusterCodeIn(response []byte) string {

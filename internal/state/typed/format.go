@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/firstbyte"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/codec"
@@ -54,7 +55,7 @@ func Split(command []byte) (name, args []byte, err error) {
 // encoded by package value. After an error, a zero value is omitted.
 const (
 	responseValue = 0
-	responseError = 1
+	responseError = contract.FailedResponse
 )
 
 // Failure is the wire form of an application error.

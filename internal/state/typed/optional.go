@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"errors"
 	"reflect"
 	"time"
 
@@ -48,15 +47,6 @@ type Wrapper[M any] interface{ Unwrap() M }
 // StoreAdapter is the machine of a statemachine.Store. AfterOpen sets a function that runs whenever the store has been opened.
 type StoreAdapter interface{ AfterOpen(func()) }
 
-// ErrCannotSave is the error of a snapshot or a commit that would lose data, because of a value in
-// the state. The machine remains usable, and a write may correct the value.
-var ErrCannotSave = errors.New("the state cannot be saved")
-
-// QuickReader is a statemachine.Durable that predicts the cost of its reads. A read normally uses
-// View, which sees only committed data, so it may have to wait for the next Commit. If Quick
-// returns true, the node instead calls Query between two commands, which blocks writes meanwhile.
-type QuickReader interface{ Quick(query []byte) bool }
-
 // Scheduler is a machine with deadlines. NextWake returns the earliest, or the zero time.
 type Scheduler interface{ NextWake() time.Time }
 
@@ -64,25 +54,6 @@ type Scheduler interface{ NextWake() time.Time }
 type Sampler interface {
 	Sample(value.DigestFunc) value.Digest
 }
-
-// ReplayChecker is a machine that checks whether its replay reproduces what the previous binary has acknowledged.
-type ReplayChecker interface {
-	// AfterEntry is called after each log entry, with its replicated time. An error stops the replica.
-	AfterEntry(index uint64, clock int64) error
-	// CheckEnd returns the index of the last entry that may fail the check, or 0. No state before it should be stored, because the
-	// previous binary must be able to start with its data.
-	CheckEnd() uint64
-	// MarkUnstable reports the fields of the state that differ between members with the same binary, and whether results do.
-	MarkUnstable(fields []string, hasResults bool)
-	// SetStanding is called after each comparison with a peer. hasQuorum is set if a quorum of voters is
-	// known to run this binary.
-	SetStanding(hasQuorum, isOutvoted bool)
-	// ZoneData returns the version of the time zone database that the process uses.
-	ZoneData() string
-}
-
-// RunningReporter is a machine that reports the name of the command that it is applying.
-type RunningReporter interface{ Running() string }
 
 // Named is a command of a RESP service.
 type Named interface{ Name() string }

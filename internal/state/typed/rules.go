@@ -1,24 +1,9 @@
 package typed
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 )
-
-// Versioned is the machine of statemachine.NewMachine, whose declarations depend on the service version.
-//
-// Rules, such as atomic writes, change the result of a replay without changing any recorded outcome. Each group therefore stores the
-// rules of its active version, and rejects a binary that declares others for it.
-type Versioned interface {
-	// Rules returns the result of RulesOf.
-	Rules(version int) string
-	// SetVersion sets the version for reads after the state was loaded. Apply sets it too.
-	SetVersion(version int)
-	// IsTemporary reports whether the response to the last write must not be stored under an idempotency key.
-	IsTemporary() bool
-}
 
 // These error codes mean that a command can be retried later.
 const (
@@ -60,13 +45,6 @@ func RulesIn(rules []string, version int) string {
 		return ""
 	}
 	return rules[version-1]
-}
-
-// ChangedRules describes a binary whose rules for a version differ from the stored ones.
-func ChangedRules(version int, stored, declared string) string {
-	return fmt.Sprintf("service version %d was deployed with the rules [%s], but this program declares [%s] for it "+
-		"(restore those declarations, and make the change in a new version with Since or Until)", version, cmp.Or(stored, "none"),
-		cmp.Or(declared, "none"))
 }
 
 // IndexBuild describes an index that cannot be queried yet, or that is being removed.

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"slices"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // Frozen is a point-in-time view of a state. It can be written once, concurrently with commands.
@@ -62,7 +64,7 @@ func (f *Freezer) freeze(z *Frozen, v reflect.Value, fallback int32) *Frozen {
 func (z *Frozen) Write(w io.Writer) error {
 	defer runtime.KeepAlive(z)
 	err := writeState(w, z.start, inOrder(z.scans), inOrder(z.parts))
-	if err == ErrCopyIsShared {
+	if err == contract.ErrCopyIsShared {
 		z.freezer.disable(modeBlock, z.freezer.state.goType.String(),
 			"an element of a Map shares a Go map with a large field", "store the data in a statemachine.Map")
 	}

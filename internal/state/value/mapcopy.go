@@ -1,16 +1,11 @@
 package value
 
 import (
-	"errors"
 	"math"
 	"reflect"
 	"slices"
 	"unsafe"
 )
-
-// ErrCopyIsShared is returned by the view of [Freezer.Copy] if an element of a Map refers to a copied
-// Go map, which commands may have changed since. Copy is then disabled, and a blocking snapshot works.
-var ErrCopyIsShared = errors.New("value: an element of a Map shares a Go map that was copied")
 
 // Copy is like Freeze, but copies the entries of the state's plain Go maps, so that they do not count toward fieldBytesMax. That takes
 // time in proportion to their number, so it is only for a caller that would otherwise pause for Type.Write.

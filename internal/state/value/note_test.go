@@ -14,6 +14,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/statemachine"
@@ -439,7 +440,7 @@ func TestCopiedMapThatAnElementShares(t *testing.T) {
 		t.Errorf("the copy is %x, want %x", got.Bytes(), want)
 	}
 	s.Rows.Set(0, s.Totals)
-	if err := write(io.Discard); err != value.ErrCopyIsShared || freezer.Copy(v, reserve) != nil {
+	if err := write(io.Discard); err != contract.ErrCopyIsShared || freezer.Copy(v, reserve) != nil {
 		t.Errorf("got %v, want ErrCopyIsShared and no further copy", err)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // preimages stores, for each reference that a command has accessed since a freeze, its encoding at the time of the freeze.
@@ -108,7 +110,7 @@ func (r *cowState) encode(e *encoder, t *Type, at unsafe.Pointer) {
 		return
 	}
 	if t.kind == kindMap && slices.Contains(r.preimages.copied, uintptr(ref.at)) {
-		e.fail(ErrCopyIsShared)
+		e.fail(contract.ErrCopyIsShared)
 	}
 	start, firstMark, outer := len(e.out), len(e.marks()), r.deepest
 	r.deepest = e.depth

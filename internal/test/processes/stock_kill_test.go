@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/stock/stock"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -201,7 +202,7 @@ func openState(dir string) (s *apply.State, found bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	s = apply.New(m)
+	s = apply.New(adapter.New(m))
 	found, err = s.Open(dir)
 	return s, found, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/check/divergence"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/diskstate"
 	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/test/fsynctest"
@@ -34,7 +35,7 @@ func openMaps(t *testing.T, dir string) *Maps {
 	}
 
 	group := &drive.Group{ID: 1}
-	store := &Store{group: group, state: apply.New(machine), machine: new(divergence.Machine), dir: datadir.StatePath(dir, 1)}
+	store := &Store{group: group, state: apply.New(adapter.New(machine)), machine: new(divergence.Machine), dir: datadir.StatePath(dir, 1)}
 	t.Cleanup(func() { _ = store.Close() })
 	if _, err := store.Open(); err != nil {
 		t.Fatal(err)
@@ -53,7 +54,7 @@ func (*unopenable) Open(string) ([]statemachine.Record, error) { return nil, err
 // A killed process may have left its last commit in the page cache.
 func TestOpenFsyncsExistingFiles(t *testing.T) {
 	fsynctest.Run(t, func() {
-		s := Store{state: apply.New(new(unopenable)), machine: new(divergence.Machine), dir: t.TempDir()}
+		s := Store{state: apply.New(adapter.New(new(unopenable))), machine: new(divergence.Machine), dir: t.TempDir()}
 		if err := os.WriteFile(filepath.Join(s.dir, "file"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

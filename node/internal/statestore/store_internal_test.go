@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -29,7 +30,7 @@ func TestStateThatWasNotOpenedIsNotClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	machine := new(closeRecorder)
-	s := Store{state: apply.New(machine), dir: filepath.Join(file, "6")}
+	s := Store{state: apply.New(adapter.New(machine)), dir: filepath.Join(file, "6")}
 	if _, err := s.Open(); err == nil {
 		t.Fatal("a directory was made in a file")
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/restore"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
@@ -71,7 +72,7 @@ type write struct {
 
 func newModel(t testing.TB) *model {
 	m := &model{TB: t, dir: t.TempDir()}
-	m.stage = apply.New(&m.state)
+	m.stage = apply.New(adapter.New(&m.state))
 	m.stage.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1}}}, nil)
 	m.write(time.Now().Add(-time.Second))
 	return m

@@ -12,11 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/engine/applyerror"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // An on-disk state machine stores the State's metadata in the same transactions as the user's data. In this file,
@@ -45,7 +44,7 @@ var (
 	sessionKeys  = []byte("session")
 	envelopesKey = []byte("envelopes")
 	resumedKey   = []byte("resumed")
-	formatKey    = []byte(typed.FormatRecord)
+	formatKey    = []byte(contract.FormatRecord)
 )
 
 // committed holds parts of the state as of the last commit, so that unchanged records are not rewritten.
@@ -65,7 +64,7 @@ func (s *State) IsDurable() bool { return s.durable != nil }
 // Open opens the on-disk state machine in dir and loads the metadata records. If the directory holds no state,
 // found is false and the caller must call Init or Restore.
 //
-// Unreadable records are reported as [statemachine.ErrCorrupt], which causes the state to be replaced. Records in
+// Unreadable records are reported as [contract.ErrCorrupt], which causes the state to be replaced. Records in
 // another version's format return a different error, so that the state is preserved for that version.
 func (s *State) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
@@ -76,7 +75,7 @@ func (s *State) Open(dir string) (found bool, err error) {
 	if err := opened.readRecords(records); errors.Is(err, ErrOtherVersion) {
 		return false, fmt.Errorf("on-disk state in %s: %w", dir, err)
 	} else if err != nil {
-		return false, fmt.Errorf("%w: metadata records in %s: %w", statemachine.ErrCorrupt, dir, err)
+		return false, fmt.Errorf("%w: metadata records in %s: %w", contract.ErrCorrupt, dir, err)
 	}
 	if err := opened.checkVersion(); err != nil {
 		return false, fmt.Errorf("on-disk state in %s: %w", dir, err)
@@ -97,7 +96,7 @@ func (s *State) Commit() error {
 
 // StartCommit passes the changed records to start, which is the StartCommit method of package diskstate or an equivalent. Unless write
 // is nil, the machine must then retain the records until they are durable.
-func (s *State) StartCommit(start func([]statemachine.Record) (func(), error)) (write func(), err error) {
+func (s *State) StartCommit(start func([]contract.Record) (func(), error)) (write func(), err error) {
 	if write, err = start(s.records()); err != nil {
 		return nil, fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
@@ -144,7 +143,7 @@ func (s *State) View() (query func([]byte) ([]byte, error)) { return s.durable.V
 
 // IsQuick reports whether an on-disk read is cheap enough to run through Query instead of View.
 func (s *State) IsQuick(query []byte) bool {
-	q, ok := s.durable.(typed.QuickReader)
+	q, ok := s.durable.(contract.QuickReader)
 	_, _, isLookup := idempotency.ParseLookup(query) // a view has no key table
 	return isLookup || (ok && q.Quick(query))
 }
@@ -153,44 +152,44 @@ func (s *State) IsQuick(query []byte) bool {
 func (s *State) Close() error { return s.durable.Close() }
 
 // records returns the records that have changed since the last commit.
-func (s *State) records() []statemachine.Record {
+func (s *State) records() []contract.Record {
 	at := binary.AppendUvarint([]byte{durableFormat}, s.at.Index)
 	at = binary.AppendUvarint(binary.AppendUvarint(at, s.at.Term), uint64(s.at.Clock))
-	records := []statemachine.Record{{Key: positionKey, Value: binary.AppendUvarint(at, s.sessions.next)}}
+	records := []contract.Record{{Key: positionKey, Value: binary.AppendUvarint(at, s.sessions.next)}}
 	if s.membership != s.committed.membership {
-		records = append(records, statemachine.Record{Key: membersKey, Value: s.membership.appendWhole(nil)})
+		records = append(records, contract.Record{Key: membersKey, Value: s.membership.appendWhole(nil)})
 	}
 	if s.catalog.get() != s.committed.catalog {
-		records = append(records, statemachine.Record{Key: catalogKey, Value: s.catalog.appendTo([]byte{})})
+		records = append(records, contract.Record{Key: catalogKey, Value: s.catalog.appendTo([]byte{})})
 	}
 	if v := s.recordedVersion(); v != s.committed.version {
-		r := statemachine.Record{Key: versionKey}
+		r := contract.Record{Key: versionKey}
 		if v != impliedVersion {
 			r.Value = v.appendTo(nil)
 		}
 		records = append(records, r)
 	}
 	if s.rules != s.committed.rules {
-		r := statemachine.Record{Key: rulesKey}
+		r := contract.Record{Key: rulesKey}
 		if s.rules != "" {
 			r.Value = []byte(s.rules)
 		}
 		records = append(records, r)
 	}
 	if s.usesEnvelopes != s.committed.usesEnvelopes {
-		records = append(records, statemachine.Record{Key: envelopesKey, Value: []byte{1}})
+		records = append(records, contract.Record{Key: envelopesKey, Value: []byte{1}})
 	}
 	if s.format != s.committed.format {
-		records = append(records, statemachine.Record{Key: formatKey, Value: appendFormat(nil, s.format)})
+		records = append(records, contract.Record{Key: formatKey, Value: appendFormat(nil, s.format)})
 	}
 	if s.resumed != s.committed.resumed {
-		records = append(records, statemachine.Record{Key: resumedKey, Value: []byte(s.resumed)})
+		records = append(records, contract.Record{Key: resumedKey, Value: []byte(s.resumed)})
 	}
 	for _, t := range s.keys.changed {
 		records = t.appendRecords(records)
 	}
 	for id := range s.sessions.changed {
-		r := statemachine.Record{Key: binary.BigEndian.AppendUint64(bytes.Clone(sessionKeys), id)}
+		r := contract.Record{Key: binary.BigEndian.AppendUint64(bytes.Clone(sessionKeys), id)}
 		if owner := s.sessions.changed[id]; owner != 0 {
 			r.Key = binary.LittleEndian.AppendUint64(r.Key, uint64(owner))
 		}
@@ -202,9 +201,9 @@ func (s *State) records() []statemachine.Record {
 	return records
 }
 
-func (s *State) readRecords(records []statemachine.Record) (err error) {
+func (s *State) readRecords(records []contract.Record) (err error) {
 	var sessions []*session
-	var keys []statemachine.Record
+	var keys []contract.Record
 	for _, r := range records {
 		switch id, isSession := bytes.CutPrefix(r.Key, sessionKeys); {
 		case isSession && (len(id) == 8 || len(id) == 16):

@@ -10,9 +10,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // durableTape is a tape whose last commit survives a restart.
@@ -27,16 +27,16 @@ type disk struct {
 	changed int // number of records in the last commit
 }
 
-var _ statemachine.Durable = (*durableTape)(nil)
+var _ contract.Durable = (*durableTape)(nil)
 
-func (k *durableTape) Open(string) (records []statemachine.Record, err error) {
+func (k *durableTape) Open(string) (records []contract.Record, err error) {
 	for key, value := range k.disk.records {
-		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
+		records = append(records, contract.Record{Key: []byte(key), Value: value})
 	}
 	return records, k.tape.Restore(bytes.NewReader(k.disk.state))
 }
 
-func (k *durableTape) Commit(changed []statemachine.Record) error {
+func (k *durableTape) Commit(changed []contract.Record) error {
 	records := maps.Clone(k.disk.records)
 	if records == nil {
 		records = map[string][]byte{}
@@ -65,10 +65,15 @@ func (k *durableTape) View() func([]byte) ([]byte, error) { return k.Query }
 
 func (k *durableTape) Close() error { return nil }
 
-// wrapper hides a machine's optional interfaces behind Unwrap.
-type wrapper struct{ statemachine.Machine }
+// wrapper hides a machine's optional interfaces in an inner layer.
+type wrapper struct{ contract.Machine }
 
-func (w wrapper) Unwrap() statemachine.Machine { return w.Machine }
+func (wrapper) Inner(layer any) any {
+	if w, ok := layer.(wrapper); ok {
+		return w.Machine
+	}
+	return nil
+}
 
 // reopen returns a State that is loaded from d.
 func reopen(t *testing.T, d *disk) *apply.State {
@@ -166,8 +171,8 @@ func TestCorruptRecords(t *testing.T) {
 		s, _ := initializedState(&durableTape{disk: d})
 		must(t, s.Commit())
 		corrupt(d.records)
-		if found, err := apply.New(&durableTape{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrCorrupt) {
-			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrCorrupt)
+		if found, err := apply.New(&durableTape{disk: d}).Open(""); found || !errors.Is(err, contract.ErrCorrupt) {
+			t.Errorf("%s: %v, %v, want %v", name, found, err, contract.ErrCorrupt)
 		}
 	}
 }
@@ -184,7 +189,7 @@ func TestRecordsOfAnotherVersion(t *testing.T) {
 		must(t, s.Commit())
 		change(d.records)
 		found, err := apply.New(&durableTape{disk: d}).Open("")
-		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrCorrupt) {
+		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, contract.ErrCorrupt) {
 			t.Errorf("%s: Open = %v, %v; want ErrMalformed and not ErrCorrupt", name, found, err)
 		}
 	}

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
@@ -42,7 +42,13 @@ func (s *State) UseNewestFormat() { s.useFormat(rollout.NewestFormat) }
 func (s *State) useFormat(f rollout.Format) {
 	s.format = max(s.format, f)
 	s.sessions.evictsIdleFirst = true
-	typed.SetFormat(s.machine, int(s.format))
+	s.setMachineFormat(s.format)
+}
+
+func (s *State) setMachineFormat(f rollout.Format) {
+	if m := contract.As[contract.Leveled](s.machine); m != nil {
+		m.SetFormat(int(f))
+	}
 }
 
 func appendFormat(dst []byte, f rollout.Format) []byte { return binary.AppendUvarint(dst, uint64(f)) }

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/rollout"
 )
 
-// leveledTape implements typed.Leveled.
+// leveledTape implements contract.Leveled.
 type leveledTape struct {
 	durableTape
 	level int

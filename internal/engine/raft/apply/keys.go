@@ -6,12 +6,11 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // These are the limits of the key table. The ages are in nanoseconds of replicated time, and are part of the log format.
@@ -70,7 +69,7 @@ type keyEntry struct {
 func (e *keyEntry) size() int64 { return keyOverheadBytes + int64(len(e.response)) }
 
 // applyKeyedCommand applies a command at most once per idempotency key. For a duplicate, it returns a copy of the first response.
-func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (response []byte, rejection, err error) {
+func (s *State) applyKeyedCommand(meta contract.Meta, c *replica.Command) (response []byte, rejection, err error) {
 	// A command without an envelope uses only the table of user 0.
 	envelope, id := replica.Envelope{}, c.Key.ID
 	if c.Envelope != nil {
@@ -100,13 +99,13 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 	if len(response) <= keyResponseBytes {
 		e.response = append([]byte{}, response...)
 	} else if s.format >= rollout.Format14 {
-		e.hasFailed = typed.IsError(response)
+		e.hasFailed = contract.IsError(response)
 	}
 	t := s.keys.ensure(envelope.User)
 	t.add(e)
 	s.keys.update(t)
 
-	if observer := typed.As[idempotency.Observer](s.machine); observer != nil {
+	if observer := contract.As[idempotency.Observer](s.machine); observer != nil {
 		observer.AfterKey(id)
 	}
 	return response, nil, nil
@@ -114,7 +113,7 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 
 // isTemporary reports whether the response to the last command is an error that a retry may resolve.
 func (s *State) isTemporary(response []byte) bool {
-	if !typed.IsError(response) {
+	if !contract.IsError(response) {
 		return false
 	}
 	m := s.versioned()
@@ -188,7 +187,7 @@ func (t *keyTable) evictResponse() {
 
 	bare := *e
 	bare.response, bare.next = nil, nil
-	bare.hasFailed = e.hasFailed || typed.IsError(e.response)
+	bare.hasFailed = e.hasFailed || contract.IsError(e.response)
 	t.all.byID[e.id] = &bare
 	t.addBare(&bare)
 }
@@ -318,29 +317,29 @@ func (t *keyList) writeBlocks(b *blockWriter) {
 var keyRecordPrefix, userKeyRecordPrefix = []byte("idempotency"), []byte("userkeys")
 
 // appendRecords appends the on-disk records that have changed since markCommitted.
-func (t *keyTable) appendRecords(records []statemachine.Record) []statemachine.Record {
+func (t *keyTable) appendRecords(records []contract.Record) []contract.Record {
 	prefix := keyRecordPrefix
 	if t.user != 0 {
 		prefix = binary.LittleEndian.AppendUint64(bytes.Clone(userKeyRecordPrefix), uint64(t.user))
 	}
 	name := func(number uint64) []byte { return binary.BigEndian.AppendUint64(bytes.Clone(prefix), number) }
 	if t.first != t.committedFirst {
-		header := statemachine.Record{Key: prefix}
+		header := contract.Record{Key: prefix}
 		if t.isUsed() {
 			header.Value = t.appendHeader(nil)
 		}
 		records = append(records, header)
 	}
 	for removed := t.committedFirst; removed < min(t.first, t.committedEnd); removed++ {
-		records = append(records, statemachine.Record{Key: name(removed)})
+		records = append(records, contract.Record{Key: name(removed)})
 	}
 	// Committed numbers lie beyond the end only if the table was dropped since.
 	for removed := max(t.committedFirst, t.end()); removed < t.committedEnd; removed++ {
-		records = append(records, statemachine.Record{Key: name(removed)})
+		records = append(records, contract.Record{Key: name(removed)})
 	}
 	for _, queue := range [...]*keyQueue{&t.bare, &t.full} {
 		for e := range queue.from(queue.uncommitted) {
-			records = append(records, statemachine.Record{Key: name(e.number), Value: t.appendKey(nil, e)})
+			records = append(records, contract.Record{Key: name(e.number), Value: t.appendKey(nil, e)})
 		}
 	}
 	return records

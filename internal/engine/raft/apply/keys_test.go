@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // keyed returns a write whose fingerprint is the start of its data.
@@ -65,7 +65,7 @@ type fixedResponse struct {
 	applied  int
 }
 
-func (m *fixedResponse) Apply(statemachine.Meta, []byte) ([]byte, error) {
+func (m *fixedResponse) Apply(contract.Meta, []byte) ([]byte, error) {
 	m.applied++
 	return m.response, nil
 }

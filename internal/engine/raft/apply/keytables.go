@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // keyTables holds the keyTable of each user, and indexes them so that no command has to visit all users.
@@ -188,8 +188,8 @@ func (ts *keyTables) markCommitted() {
 }
 
 // readRecords loads the tables from their on-disk records, which may be in any order.
-func (ts *keyTables) readRecords(records []statemachine.Record, clock int64) error {
-	slices.SortFunc(records, func(a, b statemachine.Record) int { return bytes.Compare(a.Key, b.Key) })
+func (ts *keyTables) readRecords(records []contract.Record, clock int64) error {
+	slices.SortFunc(records, func(a, b contract.Record) int { return bytes.Compare(a.Key, b.Key) })
 	for _, r := range records {
 		var user idempotency.User
 		if name, hasUser := bytes.CutPrefix(r.Key, userKeyRecordPrefix); hasUser {

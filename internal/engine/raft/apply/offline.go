@@ -7,10 +7,9 @@ import (
 	"io"
 	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // These functions convert the snapshots and entries of a sharded cluster for restore, recovery and splitting.
@@ -61,7 +60,7 @@ func ShardsOfEntry(entry replica.Unpacked) int {
 }
 
 // SnapshotDiskState opens the on-disk state in dir, and writes a snapshot of it. The machine needs none of the service's commands.
-func SnapshotDiskState(w io.Writer, machine statemachine.Machine, dir string) error {
+func SnapshotDiskState(w io.Writer, machine contract.Machine, dir string) error {
 	s := New(machine)
 	_, err := s.Open(dir)
 	if s.version.isInitial {
@@ -96,7 +95,7 @@ func (s *State) splitPreamble(w io.Writer, r io.Reader, now int64, group uint64,
 			"or finish the upgrade and take another backup", s.version.active, version)
 	}
 	if s.rules != rules {
-		return rulesError(typed.ChangedRules(version, s.rules, rules))
+		return rulesError(contract.ChangedRules(version, s.rules, rules))
 	}
 	for s.sessions.oldest != nil {
 		s.sessions.remove(s.sessions.oldest)

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
 	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/internal/test/proctest"
-	"github.com/connectraft/connect/statemachine"
 )
 
 var activate14 = replica.Command{System: true, Data: apply.ActivateFormat(rollout.Format14)}
@@ -23,7 +23,7 @@ var activate14 = replica.Command{System: true, Data: apply.ActivateFormat(rollou
 // echo responds with the command, so a command that starts with "-" fails.
 type echo struct{ durableTape }
 
-func (m *echo) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+func (m *echo) Apply(meta contract.Meta, command []byte) ([]byte, error) {
 	_, err := m.durableTape.Apply(meta, nil)
 	return command, err
 }

@@ -12,9 +12,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/statemachine"
 )
 
 var small = apply.Limits{Sessions: 3, Extended: 5, Window: 6, SessionBytes: 40, Bytes: 100, Idle: 1000 * beat}
@@ -419,4 +419,4 @@ func BenchmarkSessionTable(b *testing.B) {
 // forgetful answers each command with 8 bytes, and keeps nothing.
 type forgetful struct{ *tape }
 
-func (forgetful) Apply(statemachine.Meta, []byte) ([]byte, error) { return make([]byte, 8), nil }
+func (forgetful) Apply(contract.Meta, []byte) ([]byte, error) { return make([]byte, 8), nil }

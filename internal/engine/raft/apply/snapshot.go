@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/engine/applyerror"
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 const (
@@ -25,18 +25,18 @@ const (
 // Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by any
 // tagged blocks and the user's state machine. The caller stores the Position separately, in the snapshot's manifest.
 func (s *State) Snapshot(w io.Writer) error {
-	return s.withPreamble(typed.LiveView(s.machine.Snapshot)).Write(w)
+	return s.withPreamble(contract.LiveView(s.machine.Snapshot)).Write(w)
 }
 
-// Capture is [typed.Capture] for the replicated state. The view has the format of Snapshot.
-func (s *State) Capture(reserve typed.Reserve) typed.View {
-	return s.withPreamble(typed.Capture(s.machine, reserve))
+// Capture is [contract.Capture] for the replicated state. The view has the format of Snapshot.
+func (s *State) Capture(reserve contract.Reserve) contract.View {
+	return s.withPreamble(contract.Capture(s.machine, reserve))
 }
 
 // withPreamble adds the rest of the current state to a view of the state machine.
-func (s *State) withPreamble(view typed.View) typed.View {
+func (s *State) withPreamble(view contract.View) contract.View {
 	writePreamble, writeMachine := s.writePreamble, view.Write
-	if view.Kind != typed.Live {
+	if view.Kind != contract.Live {
 		writePreamble = s.startPreamble(nil)
 	}
 

@@ -7,12 +7,11 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // Position identifies the last entry applied to a state.
@@ -35,13 +34,13 @@ type Position struct {
 //
 // If ApplyEntry or Restore fails, the state is undefined until a Restore succeeds.
 type State struct {
-	machine statemachine.Machine
+	machine contract.Machine
 	group   uint64
 	// supported holds the service versions that machine implements.
-	supported    typed.Versions
+	supported    contract.Versions
 	afterCommand func()
 	// checker is nil unless package server runs the machine.
-	checker typed.ReplayChecker
+	checker contract.ReplayChecker
 
 	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.ConfState.
 	at         Position
@@ -50,7 +49,7 @@ type State struct {
 	keys       *keyTables
 	catalog    catalog
 	version    serviceVersion
-	// rules holds the rules of the active version; see typed.Versioned. Those of version 1 are not in the log, so package typecheck checks
+	// rules holds the rules of the active version; see contract.Versioned. Those of version 1 are not in the log, so package typecheck checks
 	// them while there is no snapshot.
 	rules string
 	// usesEnvelopes is set once a command with a replica.Envelope has been applied.
@@ -61,7 +60,7 @@ type State struct {
 	resumed string
 
 	// durable is the on-disk state machine, or nil if the state is in memory.
-	durable statemachine.Durable
+	durable contract.Durable
 	// committed describes the last transaction committed to the on-disk state machine.
 	committed committed
 	// pending counts the commands applied since that transaction.
@@ -69,22 +68,23 @@ type State struct {
 }
 
 // New is NewForGroup for tools and tests. The State belongs to group 1 and accepts every service version.
-func New(machine statemachine.Machine) *State {
-	return NewForGroup(machine, FirstGroup, typed.Versions{Oldest: 1, Newest: typed.VersionMax})
+func New(machine contract.Machine) *State {
+	return NewForGroup(machine, FirstGroup, contract.Versions{Oldest: 1, Newest: contract.VersionMax})
 }
 
 // NewForGroup creates a State for an empty state machine. The caller must call Init or Restore next.
-func NewForGroup(machine statemachine.Machine, group uint64, supported typed.Versions) *State {
-	s := &State{machine: machine, group: group, supported: supported, durable: DurableOf(machine), sessions: newSessions()}
+func NewForGroup(machine contract.Machine, group uint64, supported contract.Versions) *State {
+	s := &State{machine: machine, group: group, supported: supported, sessions: newSessions()}
+	s.durable = contract.As[contract.Durable](machine)
 	return s.emptyAt(Position{})
 }
 
 // emptyAt returns an empty State at the given position that takes over the state machine.
 func (s *State) emptyAt(at Position) *State {
-	typed.SetFormat(s.machine, int(rollout.Format06)) // until an entry or stored data raises it
+	s.setMachineFormat(rollout.Format06) // until an entry or stored data raises it
 	next := &State{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.group, next.supported, next.afterCommand = s.group, s.supported, s.afterCommand
-	next.checker = typed.As[typed.ReplayChecker](s.machine)
+	next.checker = contract.As[contract.ReplayChecker](s.machine)
 	next.version, next.committed.version = impliedVersion, impliedVersion
 	next.keys = newKeyTables()
 	next.sessions.limits = s.sessions.limits
@@ -119,7 +119,7 @@ func (s *State) Index() uint64 { return s.at.Index }
 // Running returns the name of the command that caused ApplyEntry to panic, or "" if the state machine does not
 // report it.
 func (s *State) Running() string {
-	if m, ok := Innermost(s.machine).(typed.RunningReporter); ok {
+	if m := contract.As[contract.RunningReporter](s.machine); m != nil {
 		return m.Running()
 	}
 	return ""
@@ -127,17 +127,6 @@ func (s *State) Running() string {
 
 // AfterEachCommand sets a function that ApplyEntry calls after each command.
 func (s *State) AfterEachCommand(f func()) { s.afterCommand = f }
-
-// Innermost calls Unwrap repeatedly and returns the underlying state machine.
-func Innermost(machine statemachine.Machine) statemachine.Machine {
-	for {
-		outer, ok := machine.(typed.Wrapper[statemachine.Machine])
-		if !ok {
-			return machine
-		}
-		machine = outer.Unwrap()
-	}
-}
 
 // Membership returns the members as of the last entry applied. The result is immutable.
 func (s *State) Membership() *Membership { return s.membership }
@@ -170,7 +159,7 @@ func (s *State) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	return nil
 }
 
-// CheckEnd returns the result of typed.ReplayChecker.CheckEnd, or 0 if the machine has no such check.
+// CheckEnd returns the result of contract.ReplayChecker.CheckEnd, or 0 if the machine has no such check.
 func (s *State) CheckEnd() uint64 {
 	if s.checker == nil {
 		return 0
@@ -209,7 +198,7 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 	s.sessions.expire(s.at.Clock)
 	s.keys.expire(s.at.Clock)
 	s.pending += int(entry.Commands)
-	meta := statemachine.Meta{Index: s.at.Index, Time: time.Unix(0, s.at.Clock).UTC(), Group: s.group}
+	meta := contract.Meta{Index: s.at.Index, Time: time.Unix(0, s.at.Clock).UTC(), Group: s.group}
 	for i := range entry.Commands {
 		c, err := entry.Next()
 		if err != nil {
@@ -257,7 +246,7 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 
 // applySessionCommand applies a command at most once per session and sequence number. For a duplicate, it returns a
 // copy of the cached response if needsResponse is set.
-func (s *State) applySessionCommand(meta statemachine.Meta, c *replica.Command,
+func (s *State) applySessionCommand(meta contract.Meta, c *replica.Command,
 	needsResponse bool) (response []byte, rejection, err error) {
 	session, cached, rejection := s.sessions.deduplicate(c, s.at.Clock)
 	if session == nil { // the command is a duplicate or was rejected
@@ -288,7 +277,7 @@ const (
 
 // applySystemCommand applies an internal command, which changes the session table, the group catalog, the service version, the
 // format level or the resumed generation.
-func (s *State) applySystemCommand(meta statemachine.Meta, data []byte, user idempotency.User) (response []byte, err error) {
+func (s *State) applySystemCommand(meta contract.Meta, data []byte, user idempotency.User) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
 	}
@@ -349,9 +338,4 @@ func (s *State) Query(query []byte) ([]byte, error) {
 		return []byte(idempotency.NotStored), nil
 	}
 	return []byte{}, nil
-}
-
-// DurableOf returns the on-disk state of machine or of a machine that it wraps, or nil if the state is in memory.
-func DurableOf(machine statemachine.Machine) statemachine.Durable {
-	return typed.As[statemachine.Durable](machine)
 }

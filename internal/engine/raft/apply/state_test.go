@@ -12,9 +12,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // tape is a machine that keeps every command, and answers with its number and itself.
@@ -24,7 +24,7 @@ type tape struct {
 	fail     error
 }
 
-func (m *tape) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+func (m *tape) Apply(meta contract.Meta, command []byte) ([]byte, error) {
 	if m.fail != nil {
 		return nil, m.fail
 	}
@@ -110,14 +110,14 @@ func run(t *testing.T, s *apply.State, e *pb.Entry) (answers []answer) {
 
 var beginning = apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}
 
-func initializedState(machine statemachine.Machine) (*apply.State, *log) {
+func initializedState(machine contract.Machine) (*apply.State, *log) {
 	s := apply.New(machine)
 	s.Init(beginning, []apply.Member{{ID: 1, Address: "a:1"}, {ID: 2, Address: "b:1"}, {ID: 3}})
 	return s, &log{index: 1, clock: 1000}
 }
 
 // restored is another stage that begins with a snapshot of s.
-func restored(t *testing.T, s *apply.State, machine statemachine.Machine) *apply.State {
+func restored(t *testing.T, s *apply.State, machine contract.Machine) *apply.State {
 	t.Helper()
 	var b bytes.Buffer
 	must(t, s.Snapshot(&b))
@@ -272,10 +272,10 @@ func FuzzRestore(f *testing.F) {
 // nothing is a machine without a state.
 type nothing struct{}
 
-func (nothing) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (nothing) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (nothing) Snapshot(io.Writer) error                        { return nil }
-func (nothing) Restore(io.Reader) error                         { return nil }
+func (nothing) Apply(contract.Meta, []byte) ([]byte, error) { return nil, nil }
+func (nothing) Query([]byte) ([]byte, error)                { return nil, nil }
+func (nothing) Snapshot(io.Writer) error                    { return nil }
+func (nothing) Restore(io.Reader) error                     { return nil }
 
 // BenchmarkEntry is the cost of the stage for a command, 64 commands an entry.
 func BenchmarkEntry(b *testing.B) {

@@ -4,10 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // serviceVersion is the version of the service under which a group applies commands.
@@ -26,7 +25,7 @@ type serviceVersion struct {
 
 // versioned returns the machine if its declarations depend on the version. It returns nil for the stubs of tools, which preserve
 // the stored rules without checking them.
-func (s *State) versioned() typed.Versioned { return typed.As[typed.Versioned](s.machine) }
+func (s *State) versioned() contract.Versioned { return contract.As[contract.Versioned](s.machine) }
 
 // ServiceVersion returns the active version of the service.
 func (s *State) ServiceVersion() int { return s.version.active }
@@ -54,7 +53,7 @@ func ParseActivation(command []byte) (version int, ok bool) {
 }
 
 // activate applies an ActivateVersion command, which runs the service's upgrade function.
-func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
+func (s *State) activate(meta contract.Meta, d *codec.Reader) error {
 	version := int(d.Uvarint())
 	if d.Failed() {
 		return checkEnd(d, "activate version")
@@ -69,7 +68,7 @@ func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
 	if err := s.checkRules(); err != nil {
 		return err
 	}
-	_, err := s.machine.Apply(meta, typed.Upgrade(version))
+	_, err := s.machine.Apply(meta, contract.Upgrade(version))
 	return err
 }
 
@@ -92,7 +91,7 @@ func (s *State) checkRules() error {
 		return nil
 	}
 	if declared := m.Rules(version); declared != s.rules && !s.version.isInitial {
-		return rulesError(typed.ChangedRules(version, s.rules, declared))
+		return rulesError(contract.ChangedRules(version, s.rules, declared))
 	}
 	m.SetVersion(version)
 	return nil
@@ -133,7 +132,7 @@ func (v *serviceVersion) parse(src []byte) error {
 // versionError means that the data needs a service version that the binary lacks.
 type versionError struct {
 	needed    int
-	supported typed.Versions
+	supported contract.Versions
 }
 
 func (e *versionError) Unwrap() error { return ErrOtherVersion }

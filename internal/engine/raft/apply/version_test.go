@@ -6,14 +6,10 @@ import (
 	"fmt"
 	"testing"
 
-	"go.etcd.io/bbolt"
-
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/errcode"
-	"github.com/connectraft/connect/statemachine"
-	"github.com/connectraft/connect/statemachine/bolt"
 )
 
 func activation(version int) replica.Command {
@@ -23,8 +19,8 @@ func activation(version int) replica.Command {
 // versionTape records the version of each command, and whether it is an upgrade.
 type versionTape struct{ tape }
 
-func (m *versionTape) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
-	return m.tape.Apply(meta, fmt.Append(nil, meta.Version, typed.IsUpgrade(command)))
+func (m *versionTape) Apply(meta contract.Meta, command []byte) ([]byte, error) {
+	return m.tape.Apply(meta, fmt.Append(nil, meta.Version, contract.IsUpgrade(command)))
 }
 
 func TestActivationTakesEffectOnceWithinAnEntry(t *testing.T) {
@@ -37,7 +33,7 @@ func TestActivationTakesEffectOnceWithinAnEntry(t *testing.T) {
 }
 
 func TestSupportedVersionsOfStoredData(t *testing.T) {
-	write := replica.Command{Data: typed.Tick()}
+	write := replica.Command{Data: []byte("write")}
 	for name, test := range map[string]struct {
 		writer, reader     [2]int // the oldest and the newest version
 		commands           []replica.Command
@@ -52,19 +48,18 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 		"new group in progress":     {[2]int{3, 3}, [2]int{3, 3}, []replica.Command{activation(2)}, 2, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			open := func(v [2]int, dir string) (*apply.State, error) {
-				m, err := bolt.Buckets()(statemachine.Oldest[*bbolt.Tx](v[1]))
-				must(t, err)
-				s := apply.NewForGroup(m, 1, typed.Versions{Oldest: v[0], Newest: v[1]})
+			store := new(disk)
+			open := func(v [2]int) (*apply.State, error) {
+				s := apply.NewForGroup(&durableTape{disk: store}, 1, contract.Versions{Oldest: v[0], Newest: v[1]})
 				t.Cleanup(func() { _ = s.Close() })
-				found, err := s.Open(dir)
+				found, err := s.Open("")
 				if !found {
 					s.Init(beginning, nil)
 				}
 				return s, err
 			}
-			dir, entry := t.TempDir(), (&log{index: beginning.Index}).entry(test.commands...)
-			writer, err := open(test.writer, dir)
+			entry := (&log{index: beginning.Index}).entry(test.commands...)
+			writer, err := open(test.writer)
 			must(t, err)
 			var snapshot, restored bytes.Buffer
 			must(t, errors.Join(writer.ApplyEntry(entry, nil, nil), writer.Commit(), writer.Capture(nil).Write(&snapshot), writer.Close()))
@@ -73,10 +68,10 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 				t.Errorf("snapshot format %d, want %d", format, test.format)
 			}
 
-			reader, err := open(test.reader, dir)
+			reader, err := open(test.reader)
 			check := func(what string, err error, isSupported bool) {
 				isLoaded := err == nil && reader.ServiceVersion() == writer.ServiceVersion()
-				isRejected := errors.Is(err, apply.ErrOtherVersion) && !errors.Is(err, statemachine.ErrCorrupt) &&
+				isRejected := errors.Is(err, apply.ErrOtherVersion) && !errors.Is(err, contract.ErrCorrupt) &&
 					errcode.Of(err) == errcode.IncompatibleBinary
 				if isLoaded != isSupported || isRejected == isSupported {
 					t.Errorf("%s: unexpected service version %d or error %v", what, reader.ServiceVersion(), err)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/applyerror"
 	"github.com/connectraft/connect/internal/engine/clocks"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // Task is a unit of work for the apply stage. Any combination of fields may be set; perform defines their order.
@@ -62,7 +62,7 @@ type Task struct {
 type ReplicatedState interface {
 	Init(at apply.Position, members []apply.Member)
 	Restore(at apply.Position, r io.Reader) error
-	Capture(typed.Reserve) typed.View
+	Capture(contract.Reserve) contract.View
 	ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(i int, response []byte, rejection error)) error
 	Query(query []byte) ([]byte, error)
 	View() (query func([]byte) ([]byte, error))

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // BackgroundStore is a StateStore that can write a commit while later entries are applied. At most one commit is unfinished. Commands
@@ -51,7 +51,7 @@ func (a *Applier) startCommit() error {
 		return a.commit()
 	}
 	write, err := store.StartCommit()
-	if err != nil && !errors.Is(err, typed.ErrCannotSave) { // commit reports that error
+	if err != nil && !errors.Is(err, contract.ErrCannotSave) { // commit reports that error
 		return fmt.Errorf("node: %w", err)
 	}
 	if write == nil {

@@ -5,8 +5,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // A state machine that does not support Freeze cannot apply entries while it writes a snapshot. This is a blocking snapshot. All
@@ -154,10 +154,10 @@ func (d *Driver) onCopyFailed() {
 }
 
 // onPauseEnded records for how long the snapshot at index has paused apply.
-func (d *Driver) onPauseEnded(kind typed.ViewKind, pause time.Duration, index uint64) {
+func (d *Driver) onPauseEnded(kind contract.ViewKind, pause time.Duration, index uint64) {
 	s := &d.blocking
 	s.newest, s.isMeasured = index, true
-	if kind == typed.Copied {
+	if kind == contract.Copied {
 		s.writePause, s.copyPause = 0, max(1, pause)
 	} else {
 		s.writePause, s.copyPause = max(1, pause), 0

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/snap"
-	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
 )
 
-// A state machine may store its state on disk (statemachine.Durable). That state then takes the place of periodic snapshots:
+// A state machine may store its state on disk (contract.Durable). That state then takes the place of periodic snapshots:
 //
 //   - Each commit of the state records its applied index, and a restart replays the log from there. The log is compacted up to
 //     that index, except for a tail that lets slow followers catch up without a snapshot.
@@ -23,7 +23,7 @@ import (
 
 // StateStore is the on-disk state of a group's state machine.
 type StateStore interface {
-	// Open opens the state, and reports whether it has a commit. The error wraps statemachine.ErrCorrupt if the state must be
+	// Open opens the state, and reports whether it has a commit. The error wraps contract.ErrCorrupt if the state must be
 	// replaced.
 	Open() (found bool, err error)
 	// Replace renames the existing state and opens an empty one.
@@ -41,7 +41,7 @@ func (s *Startup) openDiskState() (isAhead bool, err error) {
 	}
 	s.diskStateAtStart.Store(nil)
 	found, err := s.openGuarded()
-	if errors.Is(err, statemachine.ErrCorrupt) {
+	if errors.Is(err, contract.ErrCorrupt) {
 		g.Logger.Error("on-disk state is corrupted, rebuilding it", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
 		g.Applier.stateCommits.failure, err = err, g.DiskState.Replace()

@@ -11,13 +11,13 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/engine/clocks"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/identity/clusterid"
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
 	"github.com/connectraft/connect/internal/system/crashfs"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/snap"
-	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
@@ -198,10 +198,10 @@ func (noSnapshots) RemoveBefore(uint64, ...uint64) error     { return nil }
 // noopMachine is a state machine without a state.
 type noopMachine struct{}
 
-func (noopMachine) Apply(statemachine.Meta, []byte) ([]byte, error) { return nil, nil }
-func (noopMachine) Query([]byte) ([]byte, error)                    { return nil, nil }
-func (noopMachine) Snapshot(io.Writer) error                        { return nil }
-func (noopMachine) Restore(r io.Reader) error                       { _, err := io.Copy(io.Discard, r); return err }
+func (noopMachine) Apply(contract.Meta, []byte) ([]byte, error) { return nil, nil }
+func (noopMachine) Query([]byte) ([]byte, error)                { return nil, nil }
+func (noopMachine) Snapshot(io.Writer) error                    { return nil }
+func (noopMachine) Restore(r io.Reader) error                   { _, err := io.Copy(io.Discard, r); return err }
 
 // recordingWaiter is a Waiter that records the completions of a call.
 type recordingWaiter struct {

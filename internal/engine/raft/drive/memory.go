@@ -30,7 +30,7 @@ type Heap interface {
 	// Reserve and Unreserve count the result of Memory.Allocates while a command is in flight.
 	Reserve(bytes, groupBytes int64) bool
 	Unreserve(bytes int64)
-	// ReserveCopy and MustDropCopies admit and end the memory of a typed.Copied view.
+	// ReserveCopy and MustDropCopies admit and end the memory of a contract.Copied view.
 	ReserveCopy(bytes int64) (release func())
 	MustDropCopies() bool
 	// Pace is called after each entry is applied, and may block.

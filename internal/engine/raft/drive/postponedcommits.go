@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/engine/clocks"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/internal/state/typed"
 )
 
 // While a RetryingStore lacks space, its changes stay in memory, the log after its last commit is retained, and the commit is retried
@@ -36,7 +36,7 @@ func (g *Group) StateLacksSpace() bool {
 	return ok && s.LacksSpace()
 }
 
-// CommitBlocker returns the error of the last commit if that is typed.ErrCannotSave, and otherwise nil.
+// CommitBlocker returns the error of the last commit if that is contract.ErrCannotSave, and otherwise nil.
 // The changes then stay in memory and in the log, as they do without space. But only the memory limit
 // bounds them, because any write may be the one that corrects the state.
 func (a *Applier) CommitBlocker() error {
@@ -48,7 +48,7 @@ func (a *Applier) CommitBlocker() error {
 
 // recordBlocker updates CommitBlocker with the result of a commit.
 func (a *Applier) recordBlocker(err error) {
-	if !errors.Is(err, typed.ErrCannotSave) {
+	if !errors.Is(err, contract.ErrCannotSave) {
 		a.stateCommits.blocker.Store(nil)
 	} else if previous := a.stateCommits.blocker.Swap(&err); previous == nil {
 		a.group.Logger.Error("keeping changes of the on-disk state in memory and in the log", "error", err)

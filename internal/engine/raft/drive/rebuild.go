@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/raft/replica"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // A replica whose Maps on disk are corrupt still has an intact log. So Raft keeps running, and only the state is replaced:
@@ -53,7 +53,7 @@ type rebuild struct {
 	ticks int
 }
 
-// Err returns an error that wraps statemachine.ErrCorrupt while the on-disk state is being rebuilt, and otherwise nil.
+// Err returns an error that wraps contract.ErrCorrupt while the on-disk state is being rebuilt, and otherwise nil.
 func (b *Rebuilder) Err() error {
 	if r := b.current.Load(); r != nil {
 		return fmt.Errorf("waiting for an intact member's snapshot to rebuild the state: %w", r.cause)
@@ -71,7 +71,7 @@ func (b *Rebuilder) IsActive() bool { return b.current.Load() != nil }
 // because they must not be closed while reads or snapshots are running.
 func (b *Rebuilder) isCorruption(err error) bool {
 	_, hasMaps := b.group.DiskState.(RetryingStore)
-	return hasMaps && errors.Is(err, statemachine.ErrCorrupt)
+	return hasMaps && errors.Is(err, contract.ErrCorrupt)
 }
 
 // start reports whether a rebuild can repair err, and if so starts one unless it is in progress. Any goroutine may call it.

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/internal/engine/contract"
 )
 
 // A replica that is rebuilding a corrupt state can campaign even if it has not applied a committed membership change.
@@ -14,7 +14,7 @@ import (
 func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 	c := newTestMember(t)
 	c.DiskState = &fullStage{}
-	c.Driver.Fail(statemachine.ErrCorrupt)
+	c.Driver.Fail(contract.ErrCorrupt)
 	c.work()
 	last, lastTerm := uint64(1), uint64(1)
 	commit := func(e *pb.Entry) {
@@ -64,7 +64,7 @@ func TestRebuildingReplicaCampaignsDespiteABacklog(t *testing.T) {
 func TestReplacementSnapshotIsAcceptedWhileLogIsStalled(t *testing.T) {
 	c := newTestMember(t)
 	c.DiskState = &fullStage{}
-	c.Driver.Fail(statemachine.ErrCorrupt)
+	c.Driver.Fail(contract.ErrCorrupt)
 	c.work()
 
 	// Entry 2 is committed, but the WAL does not write it. Then the leader falls silent.

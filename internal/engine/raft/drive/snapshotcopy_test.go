@@ -8,7 +8,7 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -20,15 +20,15 @@ type copyingState struct {
 	copies, blocking int
 }
 
-func (s *copyingState) Capture(reserve typed.Reserve) typed.View {
+func (s *copyingState) Capture(reserve contract.Reserve) contract.View {
 	if reserve != nil {
 		if release := reserve(1); release != nil {
 			s.copies++
 			write := func(w io.Writer) error { _, err := w.Write(nil); return err }
-			return typed.View{Kind: typed.Copied, Write: write, Close: release}
+			return contract.View{Kind: contract.Copied, Write: write, Close: release}
 		}
 	}
-	return typed.LiveView(func(io.Writer) error { s.blocking++; return nil })
+	return contract.LiveView(func(io.Writer) error { s.blocking++; return nil })
 }
 
 func newCopyingFollower(t *testing.T) (*testMember, *copyingState) {
@@ -132,7 +132,7 @@ func TestDroppedCopyIsReplacedByABlockingSnapshot(t *testing.T) {
 func TestWrittenViewIsGarbage(t *testing.T) {
 	c, frozen := newTestMember(t), new([1 << 10]byte)
 	reference := weak.Make(frozen)
-	job := c.Applier.newSnapshotJob(typed.FrozenView(func(w io.Writer) error {
+	job := c.Applier.newSnapshotJob(contract.FrozenView(func(w io.Writer) error {
 		_, err := w.Write(frozen[:0])
 		return err
 	}))
@@ -175,11 +175,11 @@ type freezingState struct {
 	captured, open int
 }
 
-func (s *freezingState) Capture(typed.Reserve) typed.View {
+func (s *freezingState) Capture(contract.Reserve) contract.View {
 	s.captured++
 	s.open++
 	write := func(io.Writer) error { panic("as asked") }
-	return typed.View{Kind: typed.Frozen, Write: write, Close: func() { s.open-- }}
+	return contract.View{Kind: contract.Frozen, Write: write, Close: func() { s.open-- }}
 }
 
 func TestFailedSnapshotClosesItsView(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -12,7 +12,7 @@ import (
 // the job to a background goroutine, which calls complete and passes it back.
 type snapshotJob struct {
 	group *Group
-	view  typed.View
+	view  contract.View
 	// file is nil until it is created.
 	file SnapshotWriter
 
@@ -25,7 +25,7 @@ type snapshotJob struct {
 }
 
 // newSnapshotJob returns the job for a view of the applied state. The job closes the view.
-func (a *Applier) newSnapshotJob(view typed.View) *snapshotJob {
+func (a *Applier) newSnapshotJob(view contract.View) *snapshotJob {
 	return &snapshotJob{group: a.group, view: view, manifest: a.appliedManifest()}
 }
 
@@ -38,14 +38,14 @@ func (a *Applier) appliedManifest() snap.Manifest {
 
 // writeIfLive writes a view that must be written before the next command.
 func (j *snapshotJob) writeIfLive() {
-	if j.view.Kind == typed.Live {
+	if j.view.Kind == contract.Live {
 		j.writeOrAbort()
 	}
 }
 
 // complete writes any other view, and makes the file durable.
 func (j *snapshotJob) complete() {
-	if j.view.Kind != typed.Live {
+	if j.view.Kind != contract.Live {
 		j.group.FailOnGoexit(j.writeOrAbort)
 		if j.group.Rebuilder.isCorruption(j.err) {
 			j.group.Fail(j.err)
@@ -73,12 +73,12 @@ func (j *snapshotJob) writeOrAbort() {
 func (j *snapshotJob) write() (err error) {
 	// A panic fails only the snapshot, unless it may have interrupted the transaction of an on-disk
 	// state. It must then stop the group, so that the state is not committed afterwards.
-	isLive := j.view.Kind == typed.Live
+	isLive := j.view.Kind == contract.Live
 	if !isLive || j.group.DiskState == nil {
 		defer j.group.recoverAsError(&err, "state machine snapshot", 0)
 	}
 	view := j.view
-	j.view = typed.View{Kind: view.Kind} // the job must not keep the view's memory alive
+	j.view = contract.View{Kind: view.Kind} // the job must not keep the view's memory alive
 	defer view.Close()
 
 	if j.file, err = j.group.Snapshots.Store.Create(j.manifest.Meta); err != nil {
@@ -100,7 +100,7 @@ func (j *snapshotJob) Write(b []byte) (int, error) {
 	if n.Closing.Load() || j.group.Halted.Load() {
 		return 0, ErrClosed
 	}
-	if j.view.Kind == typed.Copied && n.Memory.Heap.MustDropCopies() {
+	if j.view.Kind == contract.Copied && n.Memory.Heap.MustDropCopies() {
 		return 0, errCopyDropped
 	}
 	return j.file.Write(b)

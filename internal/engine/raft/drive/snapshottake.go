@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/rollout"
-	"github.com/connectraft/connect/internal/state/typed"
-	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Every member takes snapshots of its own state:
@@ -58,7 +57,7 @@ func (a *Applier) maybeSnapshot(isNewRequest bool) {
 }
 
 // nextExactFormat returns the first level whose snapshots may preserve more than those of f.
-func nextExactFormat(f rollout.Format) rollout.Format { return max(f+1, typed.ExactFormat) }
+func nextExactFormat(f rollout.Format) rollout.Format { return max(f+1, contract.ExactFormat) }
 
 // takeSnapshot starts a snapshot of the applied state, unless it has to wait for its turn. The result
 // arrives in finishSnapshot.
@@ -66,7 +65,7 @@ func (a *Applier) takeSnapshot(isRequested bool) {
 	g := a.group
 	start := g.Node.Clock.Now().Mono
 	view, hasTurn := a.state.Capture(nil), false
-	if view.Kind == typed.Frozen {
+	if view.Kind == contract.Frozen {
 		a.reportDemand(snapshotDemand{}) // an earlier attempt may have scheduled a blocking snapshot
 	} else if view, hasTurn = a.captureInTurn(isRequested); !hasTurn {
 		return
@@ -83,7 +82,7 @@ func (a *Applier) takeSnapshot(isRequested bool) {
 	job.writeIfLive()
 	job.paused = time.Duration(g.Node.Clock.Now().Mono - start)
 	g.Snapshots.applyBlockedTotal.Add(int64(job.paused))
-	if view.Kind != typed.Frozen {
+	if view.Kind != contract.Frozen {
 		// The tick count excludes time during which the host was suspended.
 		pause, index := min(job.paused, time.Duration(a.stalledTicks()+1)*g.Node.Tick), a.Applied()
 		g.reportSnapshot(func(d *Driver) { d.onPauseEnded(view.Kind, pause, index) })
@@ -101,7 +100,7 @@ func (a *Applier) takeSnapshot(isRequested bool) {
 
 // captureInTurn pauses apply for a blocking snapshot, and returns a Copied or a Live view. If the
 // snapshot has to wait, hasTurn is false, and the event loop queues a task when that changes.
-func (a *Applier) captureInTurn(isRequested bool) (view typed.View, hasTurn bool) {
+func (a *Applier) captureInTurn(isRequested bool) (view contract.View, hasTurn bool) {
 	g, s := a.group, a.group.blockingSnapshot()
 	isAlone := slices.Equal(AllIDs(a.Membership().ConfState), []uint64{g.Node.ID()})
 	if s.phase == phaseCatchingUp {
@@ -115,7 +114,7 @@ func (a *Applier) captureInTurn(isRequested bool) (view typed.View, hasTurn bool
 	a.demand = snapshotDemand{}
 	g.reportSnapshot((*Driver).onPauseStarted)
 	view = a.state.Capture(a.reserveCopy)
-	if view.Kind == typed.Copied || s.copyPause == 0 {
+	if view.Kind == contract.Copied || s.copyPause == 0 {
 		return view, true
 	}
 
@@ -130,7 +129,7 @@ func (a *Applier) captureInTurn(isRequested bool) (view typed.View, hasTurn bool
 	return view, false
 }
 
-// reserveCopy implements typed.Reserve.
+// reserveCopy implements contract.Reserve.
 func (a *Applier) reserveCopy(bytes int64) (release func()) {
 	if heap := a.group.Node.Memory.Heap; heap != nil && !a.hasDroppedCopy {
 		return heap.ReserveCopy(bytes)
@@ -157,7 +156,7 @@ func (a *Applier) reportDemand(demand snapshotDemand) {
 func (a *Applier) finishSnapshot(job *snapshotJob) {
 	g, m, err := a.group, &job.manifest, job.err
 	a.snapshotting = false
-	isDropped := IsAny(err, errCopyDropped, value.ErrCopyIsShared)
+	isDropped := IsAny(err, errCopyDropped, contract.ErrCopyIsShared)
 	if isDropped {
 		a.hasDroppedCopy = true
 		g.Logger.Info("dropped the snapshot's copy; taking a blocking snapshot instead",
@@ -179,7 +178,7 @@ func (a *Applier) finishSnapshot(job *snapshotJob) {
 	a.snapshotFailures, a.hasDroppedCopy = 0, false
 	// stood_still is how long apply was paused. The key is part of the JSON log format.
 	g.Logger.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", job.took,
-		"stood_still", job.paused, "copied", job.view.Kind == typed.Copied)
+		"stood_still", job.paused, "copied", job.view.Kind == contract.Copied)
 	g.Snapshots.lastTook.Store(int64(job.took))
 	g.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size,
 		Took: job.took, Paused: job.paused})

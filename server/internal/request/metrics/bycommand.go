@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -69,7 +69,7 @@ func (t *commandMetrics) observe(spec *commands.Spec, outcome node.Outcome, resp
 	}
 	series := cached()
 	series.seconds.Observe(took.Seconds())
-	if outcome != node.Applied || typed.IsError(response) {
+	if outcome != node.Applied || contract.IsError(response) {
 		series.errors[outcome].Inc()
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/firstbyte"
-	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/statemachine"
@@ -23,7 +23,7 @@ type Hook struct {
 
 // NewHook returns the hook for the state machine of a group.
 func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
-	h.isOnDisk.Store(apply.DurableOf(m) != nil)
+	h.isOnDisk.Store(adapter.DurableOf(m) != nil)
 	hook := &Hook{hub: h, group: group}
 	// Do not unwrap m: a wrapper in the service may have state of its own, which the tracker does not cover.
 	if tracked, ok := m.(typed.Machine); ok {

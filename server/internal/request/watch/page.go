@@ -8,6 +8,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/feed"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
@@ -99,7 +100,7 @@ func (p *Page) Wait(ctx context.Context) *Response {
 	defer close(p.done)
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	if result, err := p.call.Wait(ctx); err == nil && !typed.IsError(result.Answer) {
+	if result, err := p.call.Wait(ctx); err == nil && !contract.IsError(result.Answer) {
 		p.response = &Response{Bytes: result.Answer}
 	}
 	return p.response

@@ -1,4 +1,4 @@
-package typed
+package contract
 
 import (
 	"errors"
@@ -27,6 +27,10 @@ const (
 	// Copied is written like Frozen, but its capture takes time and memory in proportion to the state.
 	Copied
 )
+
+// ErrCopyIsShared is returned by the view of value.Freezer.Copy if an element of a Map refers to a copied
+// Go map, which commands may have changed since. Copy is then disabled, and a blocking snapshot works.
+var ErrCopyIsShared = errors.New("value: an element of a Map shares a Go map that was copied")
 
 // Reserve requests the memory for a copy. It returns nil if there is not enough. release may be
 // called repeatedly.
