@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/connectraft/connect/internal/state/listing"
+import "github.com/connectraft/connect/internal/protocol/listing"
 
 // ListRequest requests a page of effects, timers or state values. All fields are optional.
 type ListRequest struct {

@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 )
 
 const (

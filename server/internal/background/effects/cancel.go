@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/server/internal/background/effects"
 )

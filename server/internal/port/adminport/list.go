@@ -13,7 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )

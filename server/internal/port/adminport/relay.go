@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/state/listing"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/auth"
