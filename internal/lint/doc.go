@@ -1,2 +1,2 @@
-// Package lint enforces the repository's conventions, such as the import layers. It contains only tests.
+// Package lint enforces the repository's conventions, such as the direction of imports. It contains only tests.
 package lint

@@ -1,6 +1,7 @@
 package lint_test
 
 import (
+	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -8,27 +9,41 @@ import (
 	"testing"
 )
 
-// layers lists directories from the bottom layer to the top. A package belongs to the nearest listed directory. Except in its
-// tests, it may import only from its own layer and lower ones.
-var layers = [][]string{
-	{"internal/system"},
-	{"internal/engine/applyerror", "internal/engine/shard", "internal/engine/firstbyte", "internal/state"},
-	{"internal/engine/identity/clusterid", "internal/engine/identity/generation", "internal/engine/identity/replicaid", "internal/security/certs"},
-	{"internal/state/boltfile", "internal/state/diskstate", "snap", "statemachine", "transport", "wal"},
-	{"internal/check/divergence", "internal/engine", "internal/engine/cluster/placement"},
-	{"internal/engine/cluster", "internal/engine/sim"},
-	{"node/internal"},
-	{"node"},
-	{"client", "config", "internal/protocol", "internal/security"},
-	{"internal/operate", "internal/check", "node/backup"},
-	{"server/internal/commands", "server/internal/request"},
-	{"server/internal"},
-	{"server"},
-	{"cmd", "example"},
-	harnesses,
+// area is a set of directories. A package belongs to the area of the nearest listed directory.
+type area struct {
+	name string
+	dirs string
+	// imports has the other areas that its packages may import, apart from system.
+	imports string
 }
 
-// harnesses exist only to test other packages. They form the top layer, so no service links them.
+// areas is the picture in docs/internals/architecture.md. An area imports only those before it.
+var areas = []area{
+	{"system", "internal/system", ""},
+	{"certs", "internal/security/certs", ""},
+	{"contract", "internal/engine/contract internal/engine/applyerror internal/engine/firstbyte " +
+		"internal/engine/shard internal/engine/identity", ""},
+	{"storage", "wal snap", ""},
+	{"transport", "transport", "contract certs"},
+	{"engine", "internal/engine", "contract storage transport"},
+	{"protocol", "internal/protocol", "contract"},
+	{"state", "internal/state statemachine", "contract protocol"},
+	{"config", "config", "contract certs"},
+	{"security", "internal/security", "certs state config"},
+	{"client", "client", "contract certs state protocol security"},
+	{"operate", "internal/operate", "contract storage engine state protocol client"},
+	{"check", "internal/check", "contract storage engine state operate"},
+	{"node", "node", "contract storage transport engine state check operate"},
+	{"request", "server/internal/request server/internal/commands", allBefore},
+	{"ports", "server/internal", allBefore},
+	{"server", "server", allBefore},
+	{"programs", "cmd example", allBefore},
+	{"test", strings.Join(harnesses, " "), allBefore},
+}
+
+const allBefore = "*"
+
+// harnesses exist only to test other packages. No service links them.
 var harnesses = []string{"internal/lint", "internal/test", "scripts", "statemachine/smtest"}
 
 func isHarness(pkg string) bool { return within(pkg, harnesses...) }
@@ -38,42 +53,72 @@ func within(pkg string, dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") })
 }
 
-// layerOf returns the index of a package's layer, or -1 if it has none.
-func layerOf(pkg string) int {
+// areaOf returns the index of a package's area, or -1 if it has none.
+func areaOf(pkg string) int {
 	for dir := pkg; dir != "."; dir = path.Dir(dir) {
-		if i := slices.IndexFunc(layers, func(layer []string) bool { return slices.Contains(layer, dir) }); i >= 0 {
+		if i := slices.IndexFunc(areas, func(a area) bool { return hasWord(a.dirs, dir) }); i >= 0 {
 			return i
 		}
 	}
 	return -1
 }
 
-func TestImportsFollowTheLayers(t *testing.T) {
+func hasWord(list, word string) bool { return slices.Contains(strings.Fields(list), word) }
+
+// mayImport reports whether the areas allow one package to import another.
+func mayImport(pkg, imported string) bool {
+	from, to := areaOf(pkg), areaOf(imported)
+	if to < 0 || to >= from {
+		return to == from
+	}
+	allowed, name := areas[from].imports, areas[to].name
+	return name == "system" || allowed == allBefore || hasWord(allowed, name)
+}
+
+func TestImportsFollowTheAreas(t *testing.T) {
 	files := sources(t)
-	for _, dir := range slices.Concat(layers...) {
-		if !slices.ContainsFunc(files, func(s source) bool { return within(s.dir, dir) }) {
-			t.Errorf("the layers list %s, which does not exist", dir)
+	for _, a := range areas {
+		for dir := range strings.FieldsSeq(a.dirs) {
+			if !slices.ContainsFunc(files, func(s source) bool { return within(s.dir, dir) }) {
+				t.Errorf("area %s lists %s, which does not exist", a.name, dir)
+			}
 		}
 	}
+
 	for _, s := range files {
 		if s.test {
 			continue
 		}
-		if layerOf(s.dir) < 0 {
-			t.Errorf("%s is in no layer: add its directory to internal/lint/imports_test.go", s.path)
+		if areaOf(s.dir) < 0 {
+			t.Errorf("%s is in no area: add its directory to internal/lint/imports_test.go", s.path)
 			continue
 		}
 		for _, imported := range s.imports() {
 			to, isOurs := strings.CutPrefix(imported, module)
 			switch {
 			case !isOurs:
-			case layerOf(to) > layerOf(s.dir):
-				t.Errorf("%s imports %s, which is in a higher layer", s.path, to)
+			case !mayImport(s.dir, to):
+				t.Errorf("%s imports %s, which area %s may not", s.path, to, areas[areaOf(s.dir)].name)
 			case within(s.dir, "example") && within(to, "internal"):
 				t.Errorf("%s imports %s: examples use only the public API", s.path, to)
-			case within(s.dir, "internal/engine") && within(to, "internal/security"):
-				t.Errorf("%s imports %s: the Raft core leaves TLS to the transport", s.path, to)
 			}
+		}
+	}
+}
+
+// The engine's tests, including the simulation, compile without the typed state.
+func TestEngineIsTestedAlone(t *testing.T) {
+	list := exec.Command("go", "list", "-C", root, "-deps", "-test",
+		"./internal/engine/...", "./wal", "./snap", "./transport")
+	list.Stderr = t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for pkg := range strings.FieldsSeq(string(out)) {
+		if within(pkg, module+"internal/state", module+"statemachine") {
+			t.Errorf("the engine or its tests depend on %s", pkg)
 		}
 	}
 }
