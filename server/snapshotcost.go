@@ -58,7 +58,8 @@ func logReferences(log *slog.Logger, f *value.Freezer) {
 func (s *Server) warnOfLargeUndoLog(group uint64, machine statemachine.Machine) {
 	if m, ok := machine.(typed.Machine); ok {
 		m.OnLargeUndoLog(func(command string, bytes int) {
-			s.backend.Logger.Warn("an atomic write is slow, because it copies large slices or maps; loop with Scan, or store their contents in a Map",
+			s.backend.Logger.Warn("an atomic write is slow, because it copies large slices or maps; "+
+				"loop with Scan over a Map, read fewer events of a Feed in one write, or store their contents in a Map",
 				"group", group, "command", command, "bytes", bytes)
 		})
 	}

@@ -58,7 +58,8 @@ func (r *replica) applyAudited(i int) error {
 			"Query another index from that version, or call smtest.Exempt", r.command(i), removed.Name, removed.Until))
 	case ignored == nil && audit.Copied >= max(copiedRowsMin, copiesPerChange*audit.Changed):
 		return r.pedantic("copied rows", fmt.Errorf("%s copies the slices, maps and pointers of %d rows for a rollback, and changes %d.\n"+
-			"Loop with Scan, or call smtest.Exempt", r.command(i), audit.Copied, audit.Changed))
+			"Loop with Scan over a Map, read fewer events of a Feed in one write, or call smtest.Exempt",
+			r.command(i), audit.Copied, audit.Changed))
 	}
 	return r.pedantic("ignored error", ignored)
 }

@@ -15,6 +15,7 @@ type (
 		Writes, Found int
 		Players       statemachine.Table[int, player]
 		Indexes       statemachine.Indexes
+		Results       statemachine.Feed[[]int]
 	}
 	player struct {
 		Number int
@@ -119,6 +120,18 @@ func TestWriteThatCopiesManyRowsIsReported(t *testing.T) {
 	wantRosterFinding(t, "DeleteFunc", "", func(r *roster, _ statemachine.Meta, n int) error {
 		r.Players.DeleteFunc(func(id int, _ player) bool { return id == n })
 		return r.add(n)
+	}, statemachine.Atomic[*roster]())
+}
+
+// A Feed has no Scan.
+func TestWriteThatCopiesManyEventsIsReported(t *testing.T) {
+	fulltest.Only(t)
+	wantRosterFinding(t, "Get", "read fewer events of a Feed", func(r *roster, m statemachine.Meta, n int) error {
+		last := r.Results.Append(m, "", []int{n}, statemachine.Retention{})
+		for offset := range last {
+			r.Results.Get("", offset)
+		}
+		return nil
 	}, statemachine.Atomic[*roster]())
 }
 
