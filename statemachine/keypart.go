@@ -47,7 +47,7 @@ func (k Key) readPart(i int, target reflect.Value) bool {
 }
 
 // decodeKeyPart decodes a match of keyPartPattern. It ignores malformed digits and escapes, which
-// readPart detects. An integer is returned as its 64 bits, and a string as bytes.
+// readPart detects. A string is returned as bytes.
 func decodeKeyPart(text string) any {
 	switch tag, body := text[0], text[1:]; tag {
 	case tagAddress:
@@ -61,7 +61,9 @@ func decodeKeyPart(text string) any {
 			return math.Float64frombits(bits &^ (1 << 63))
 		}
 		return math.Float64frombits(^parseHex(body))
-	case tagNegative, tagUnsigned:
+	case tagNegative:
+		return int64(parseHex(body))
+	case tagUnsigned:
 		return parseHex(body)
 	case tagString:
 		unescaped, _ := strconv.Unquote(`"` + keyEscapes.Replace(body[:len(body)-1]) + `"`)

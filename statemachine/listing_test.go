@@ -3,6 +3,7 @@ package statemachine_test
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -97,11 +98,13 @@ func TestStatePaths(t *testing.T) {
 	for _, test := range []struct{ path, from, to, want string }{
 		{path: "NAME", want: `/name="t"`},
 		{path: "site", want: `/site/map/""=0 /site/map/"\""=1 /site/map/"a/b"=2 /site/map/"\xff\n"=3`},
-		{path: "rooms/", want: `/rooms/-1=null /rooms/9/tags=["x","y"] /rooms/9/users/sann!sa!=true /rooms/9/users/sanna!=true ` +
+		{path: "rooms/", want: `/rooms/-1=null /rooms/9/tags=["x","y"] /rooms/9/users/(ann,a)=true /rooms/9/users/(anna)=true ` +
 			`/rooms/10={"tags":null,"users":{}}`},
 		{path: "site/map", from: "a/", to: `"\xff"`, want: `/site/map/"a/b"=2`},
 		{path: "rooms", to: "9", want: `/rooms/-1=null`},
-		{path: "rooms/9/users", from: "sann!", to: "sann!~", want: `/rooms/9/users/sann!sa!=true`},
+		{path: "rooms/9/users", from: "sann!", to: "sann!~", want: `/rooms/9/users/(ann,a)=true`},
+		{path: "rooms/9/users", from: "(ann)", to: "(ann)~", want: `/rooms/9/users/(ann,a)=true`},
+		{path: "rooms/9/users/sanna!", want: `/rooms/9/users/(anna)=true`},
 		{path: "rooms/9/tags", from: "1", want: `/rooms/9/tags/1="y"`},
 		{path: "sizes", from: "-9", to: "10", want: `/sizes/-5="a" /sizes/9="b"`},
 		{path: "cells", from: `{"x":1}`, want: `/cells/"{\"x\":1,\"y\":2}"="a" /cells/"{\"x\":1,\"y\":3}"="b"`},
@@ -137,6 +140,85 @@ func TestStatePaths(t *testing.T) {
 			t.Errorf("the path of %s selects %q", row, got)
 		}
 	}
+}
+
+type listedState struct {
+	ByKey  statemachine.Map[statemachine.Key, int]
+	ByText statemachine.Map[string, int]
+	Chat   statemachine.Feed[string]
+}
+
+func listedMachine(t *testing.T, s *listedState) statemachine.Machine {
+	t.Helper()
+	size := statemachine.Read("size", func(s *listedState, _ struct{}) (int, error) { return s.ByKey.Len(), nil })
+	m, err := statemachine.NewMachine(func() *listedState { return s }, size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// wantRows checks the rows of a selection at several page sizes, and that the path of each row selects it.
+func wantRows(t *testing.T, m statemachine.Machine, selection listing.Selection, want ...string) {
+	t.Helper()
+	for _, limit := range []int{1, 100} {
+		if got := stateRows(t, m, listing.Request{Selection: selection, Limit: limit}); !slices.Equal(got, want) {
+			t.Errorf("%+v, limit %d:\n got %s\nwant %s", selection, limit, got, want)
+		}
+	}
+	for _, row := range want {
+		r := listing.Request{Limit: 1}
+		r.Path, _, _ = strings.Cut(row, "=")
+		if got := stateRows(t, m, r); !slices.Equal(got, []string{row}) {
+			t.Errorf("the path of %s selects %q", row, got)
+		}
+	}
+}
+
+func TestStatePrintsKeysAsParts(t *testing.T) {
+	key := statemachine.NewKey
+	for want, k := range map[string]statemachine.Key{
+		`()`:                              key(),
+		`(r1,7,-7,18446744073709551615)`:  key("r1", 7, -7, uint64(math.MaxUint64)),
+		`(zoë,true,null,2e+00,-5e-01)`:    key("zoë", true, nil, 2.0, -0.5),
+		`(2026-01-02T03:04:05.006Z,::1)`:  key(time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC), netip.IPv6Loopback()),
+		`"(a b/c)"`:                       key("a b/c"),
+		`"(\"7\",\"true\",\"::1\",\"\")"`: key("7", "true", "::1", ""),
+		`"(\"a\\x2cb\\x29\",\"\\xff\")"`:  key("a,b)", []byte{0xff}),
+		`()(1)`:                           "(1)",
+	} {
+		s := new(listedState)
+		s.ByKey.Set(k, 1)
+		wantRows(t, listedMachine(t, s), listing.Selection{Path: "byKey"}, "/byKey/"+want+"=1")
+	}
+
+	s := new(listedState)
+	s.ByText.Set("(1)", 1)
+	s.ByText.Set(string(key("a")), 2)
+	wantRows(t, listedMachine(t, s), listing.Selection{Path: "byText"}, "/byText/(1)=1", "/byText/sa!=2")
+}
+
+func TestStatePrintsTheRetainedEventsOfFeeds(t *testing.T) {
+	s, meta := new(listedState), statemachine.Meta{Time: time.Unix(1, 0)}
+	for _, topic := range []string{"a", "ab", "deleted", "z"} {
+		for range 10 {
+			s.Chat.Append(meta, topic, "in "+topic, statemachine.Retention{Age: time.Hour})
+		}
+		s.Chat.Trim(topic, 8) // most of these stay stored
+	}
+	s.Chat.Delete("deleted")
+	s.Chat.Trim("ab", 9)
+	row := func(topic string, offset int) string {
+		return fmt.Sprintf(`/chat/(%s,%d)={"offset":%[2]d,"time":"1970-01-01T00:00:01Z","cursor":"%[2]d-1000000000","data":"in %[1]s"}`,
+			topic, offset)
+	}
+
+	m := listedMachine(t, s)
+	wantRows(t, m, listing.Selection{Path: "chat"}, row("a", 9), row("a", 10), row("ab", 10), row("z", 9), row("z", 10))
+	wantRows(t, m, listing.Selection{Path: "chat", From: "(a)", To: "(a)~"}, row("a", 9), row("a", 10))
+	wantRows(t, m, listing.Selection{Path: "chat", From: "(a)~", To: "(z,10)"}, row("ab", 10), row("z", 9))
+	wantRows(t, m, listing.Selection{Path: "chat/(z,9)/data"}, `/chat/(z,9)/data="in z"`)
+	wantRows(t, m, listing.Selection{Path: "chat/(z,8)/data"})
 }
 
 func TestStateCursorSurvivesDeletion(t *testing.T) {

@@ -140,7 +140,11 @@ func (l located) children(first reflect.Value) iter.Seq2[reflect.Value, located]
 		}
 		switch l.kind {
 		case kindSorted:
-			l.sorted(address(l.v)).EachFrom(first, yieldEntry)
+			if listed, ok := l.listed(); ok {
+				listed.EachListed(first, yieldEntry)
+			} else {
+				l.sorted(address(l.v)).EachFrom(first, yieldEntry)
+			}
 		case kindMap:
 			l.eachOfGoMap(first, yieldEntry)
 		case kindStruct:

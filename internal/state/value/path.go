@@ -41,8 +41,25 @@ func joinPath(path, segment string) string {
 	return path + "/" + segment
 }
 
-// KeyText formats an addressable map key in the syntax of a command's argument.
+// composite is a string type whose keys have their own syntax in paths, such as statemachine.Key.
+type composite interface {
+	Syntax() (format, parse func(string) string)
+}
+
+// Listed is a Sorted that a listing shows with other entries than the stored ones, such as a
+// statemachine.Feed.
+type Listed interface {
+	ListedTypes() (key, elem reflect.Type)
+	// EachListed is like Sorted.EachFrom.
+	EachListed(first reflect.Value, yield func(key, elem reflect.Value) bool)
+}
+
+// KeyText formats an addressable map key as a segment of a path.
 func (t *Type) KeyText(key reflect.Value) string {
+	if c, ok := key.Interface().(composite); ok && t.kind == kindString {
+		format, _ := c.Syntax()
+		return format(key.String())
+	}
 	if t.isScalar() {
 		return t.keyText(key)
 	}
@@ -54,6 +71,11 @@ func (t *Type) parseSegment(segment string) (reflect.Value, error) {
 	switch {
 	case t.key != nil:
 		key, mem := reflect.New(t.key.goType).Elem(), budgetFor(len(segment))
+		if c, ok := key.Interface().(composite); ok && t.key.kind == kindString {
+			_, parse := c.Syntax()
+			key.SetString(parse(segment))
+			return key, nil
+		}
 		return key, t.key.parseArg([]byte(segment), key, place{name: "key"}, &mem)
 	case t.kind == kindStruct:
 		if f := t.fieldOf(segment); f != nil {
@@ -76,12 +98,25 @@ type located struct {
 	path string
 }
 
-// indirect follows pointers.
+// indirect follows pointers, and gives a Listed the types that it is listed with.
 func (l located) indirect() located {
 	for depth := 0; l.kind == kindPointer && depth < depthMax; depth++ {
 		l.Type, l.v = l.elem, reflect.Indirect(l.v)
 	}
+	if listed, ok := l.listed(); ok {
+		key, elem := listed.ListedTypes()
+		l.Type = new(*l.Type)
+		l.key, _ = Of(key) // the stored types contain all their parts
+		l.elem, _ = Of(elem)
+	}
 	return l
+}
+
+func (l located) listed() (listed Listed, ok bool) {
+	if l.kind == kindSorted && l.v.IsValid() {
+		listed, ok = l.sorted(address(l.v)).(Listed)
+	}
+	return listed, ok
 }
 
 // child returns the part of l that a segment names. It checks the segment even if l does not exist, so all shards report the same error.
