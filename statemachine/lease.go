@@ -48,8 +48,8 @@ func (a LeaseArgs[K]) Validate() error {
 // change after it is deployed. After an outage, no lease that was still valid expires until the
 // group has accepted writes for that long again; see [Grace].
 //
-// When a lease has expired or was released, every replica calls ended, unless it is nil. Like the
-// handler of a [Timer], ended may modify the state, and must be deterministic.
+// The handler ended, if not nil, runs on every replica when a lease expires or is released. Like the
+// handler of a [Timer], it may modify the state, and must be deterministic.
 func Lease[S any, K cmp.Ordered, V any](name string, field func(state S) *Leases[K, V], duration time.Duration,
 	ended func(state S, meta Meta, key K, value V)) *LeaseOf[S, K, V] {
 	end := func(state S, meta Meta, key K) {

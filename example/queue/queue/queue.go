@@ -78,7 +78,7 @@ func (s *State) finish(_ statemachine.Meta, a statemachine.LeaseArgs[uint64]) (s
 	return struct{}{}, err
 }
 
-// requeue runs when a lease has expired or was released.
+// requeue runs when a lease expires or is released.
 func (s *State) requeue(_ statemachine.Meta, id uint64, text string) { s.Ready.Set(id, text) }
 
 func running(s *State) *statemachine.Leases[uint64, string] { return &s.Running }

@@ -43,7 +43,7 @@ func (a AcquireArgs) Validate() error {
 }
 
 // ErrHeld is returned, together with the current lease, if another owner holds the lock.
-var ErrHeld = statemachine.NewError("HELD", "somebody else holds the lock")
+var ErrHeld = statemachine.NewError("HELD", "the lock is held by another owner")
 
 // acquire takes a free lock, or renews the lease if the caller already owns it.
 func (s *State) acquire(m statemachine.Meta, a AcquireArgs) (Lease, error) {
