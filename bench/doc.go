@@ -19,6 +19,79 @@
 //   - -snapshots needs three times the state's size in memory, and seven times on disk.
 //   - -disk needs a state of at least 1 GB for etcd, which sends a snapshot only after a million keys. With less, the join can time out.
 //
+// # Details of the studies
+//
+// -compare: dragonboat was tuned on two cores. More workers were slower, and Tan was similar to Pebble
+// with one group and slower with 24. The module does not export multiplexed Tan.
+//
+// -failover: each cluster's leader fails ten times, and recovers fully in between. A stop lasts at least
+// 1.5 s, and the clients have connected at least 300 ms before it. An attempt does not wait for earlier
+// ones. The pause ends when:
+//
+//   - a write or a read succeeds. Go clients know all nodes. HTTP and Redis clients use a surviving node;
+//   - a watch that ran on the leader delivers a write that another client made after the failure;
+//   - a read shows that a timer has fired, which was due 10 ms after the failure;
+//   - a read shows the result of an effect that the leader had left unfinished;
+//   - every shard has accepted a write. The node that leads the most groups fails.
+//
+// WAL segments are 4 MiB with shards, and in -faults, which runs four clusters at a time.
+//
+// -growth: each server's GOMEMLIMIT is 256 MiB plus 192 bytes per key, or 384 with pointers. That is
+// about three times the Go map's data, as the manual advises. Memory is that of the member in step 3.
+// The saved results also have the CPU time.
+//
+//  1. Commands fill the state in key order. With a Go map, a Connect follower then takes a snapshot,
+//     from which the leader learns the pause.
+//  2. Clients vote for uniformly random names. This is the steady load, without snapshots.
+//  3. The load continues while the leader alone takes one snapshot, until it has applied its backlog,
+//     and for another 0.8 s. The snapshot rows and the member's pause cover this step, and the clients'
+//     pause also step 2. If it expects a long pause, Connect's leader first transfers leadership.
+//  4. That member is killed as a follower, and restarted without load. The time runs until it has applied
+//     the last write. Its files are in the page cache, and it replays the writes since the snapshot.
+//  5. The run counts only if its number of keys and a checksum of all names and counts then match the
+//     acknowledged writes.
+//
+// In both systems, the clients share a TCP connection to the leader. hashicorp/raft has no client
+// protocol, so its servers use net/rpc with batched socket writes. They have the comparison's settings
+// and the library's file snapshot store. Their Snapshot copies the map's entries into a slice, and
+// Persist writes them in the background, unsorted and in a binary format. Restore allocates the map at
+// its final size.
+//
+// -snapshots and -recovery have no published figures, so -all omits them. In -snapshots, clients write to
+// a Map in memory at a fixed rate, so a pause counts for every write that it delays. A plain loop then
+// appends and fsyncs the same writes, to show the host's own pauses.
+//
+// -recovery restarts one node from a log that is not in the page cache. "open" is the time until the log
+// is verified and indexed, and "complete" until it is applied. For comparison, "read" only reads the
+// files, and "apply" only runs the state machine.
+//
+// -storage:
+//
+//  1. The node fills the Map in key order, and then serves reads and writes of uniformly random keys.
+//  2. A second node joins as a learner, receives the state, and is stopped.
+//  3. The first node is killed twice under write load. The time runs from starting the process until
+//     /readyz succeeds, and includes an election. Before the second start, the node's files are evicted
+//     from the page cache.
+//  4. Clients write to 10,000 cached keys, first alone and then while others read random keys. Finally,
+//     they write to random keys.
+//
+// -disk: both systems take 1,000 writes/s to random keys during some joins, and without one: after the
+// first learner has been killed, and a warm-up of 3 s. Connect's file must shrink to three times the
+// data. Learners' files are deleted only at the end, so the rows with 4 KiB follow the deletion of
+// several gigabytes.
+//
+// -interfaces: all clients use the leader. The command also prints the results with idempotency keys,
+// TLS, on-disk storage and 24 shards, and for 30,000 rows.
+//
+//   - HTTP: etcd is called through its JSON gateway, and stores rows without parsing them. net/http is
+//     one process that runs the same methods with encoding/json. Pages and large commands have one client.
+//   - Feeds: each consumer has a connection, and receives 100 events per second. A delay starts when the
+//     write is sent. The catch-up reads 100,000 events. Connect sends event streams. NATS JetStream has
+//     three replicas, an fsync for each write, and push consumers without acknowledgements.
+//   - Locks: each client has a connection, and releases the lock as soon as it holds it. Connect runs
+//     example/lock with Hold, and etcd concurrency.Mutex with one session per client.
+//   - Commands: connect state and etcdctl get print all rows. -replay loads the same state once.
+//
 // # Publishing
 //
 // -update rewrites the tables of the measured studies. Name the pages that show them, or all three for every study:
@@ -27,7 +100,7 @@
 //
 // Each table states its commit, and its machine if that is not the page's. -all also replaces the page's machine. -update rejects
 // results from a tree with uncommitted changes or from a single run, and a headline ratio from fewer than seven runs. Afterwards, edit
-// "Where peers lead" and the output of ./systems/tables by hand.
+// "Where peers lead" by hand.
 //
 // The results are saved after each repetition, so -from can also render those of an interrupted run.
 //
@@ -80,6 +153,9 @@
 //	go test ./example/stock/stock -run XXX -bench Service -benchtime 50000x # a million items on disk against in memory
 //	go test ./example/lock/lock -run XXX -bench Renewal -benchtime 20x      # a renewal of one of 10,000 leases against a plain write
 //	go test ./example/kv -run XXX -bench Script                             # time and memory of Lua scripts
+//
+// In this directory, "go run ./systems/tables" measures atomic writes, tables against go-memdb, and
+// the backfill of an index.
 //
 // These measure the write latency, the memory and the restart time of large states:
 //

@@ -14,6 +14,12 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
+// publishedStudies returns the studies of -all.
+func publishedStudies() []*study {
+	all := allStudies(systems(), publishedSizes(), "", growthKeys())
+	return slices.DeleteFunc(all, func(s *study) bool { return s.isUnpublished })
+}
+
 // TestPublishSavedResults renders the results of -all into a copy of the real page.
 func TestPublishSavedResults(t *testing.T) {
 	directory := t.TempDir()
@@ -21,7 +27,7 @@ func TestPublishSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := filepath.Join(directory, "benchmarks", "results.md")
-	o := &options{all: true, studies: allStudies(systems(), publishedSizes(), "", growthKeys()), out: directory, from: directory, pages: []string{page}}
+	o := &options{all: true, studies: publishedStudies(), out: directory, from: directory, pages: []string{page}}
 	processor := "Abacus"
 	save := func(s *study, commit string) {
 		r := s.report(time.Second)
@@ -188,7 +194,7 @@ func TestPublishRejects(t *testing.T) {
 
 // Every committed file belongs to its study, and can be rendered.
 func TestRenderCommittedResults(t *testing.T) {
-	o := &options{studies: allStudies(systems(), publishedSizes(), "", growthKeys()), from: "../docs/benchmarks"}
+	o := &options{studies: publishedStudies(), from: "../docs/benchmarks"}
 	results, err := o.load()
 	if err != nil {
 		t.Fatal(err)

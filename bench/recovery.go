@@ -12,8 +12,9 @@ func recovery() *study {
 	row.Keys = commands // The log is filled with one command per key.
 	node := system{System: report.System{Name: "recovery", Title: "Connect", Kind: "one node"}, binary: "recovery"}
 	return &study{
-		name:   "recovery",
-		jobs:   []job{{system: node, rows: []trial.Row{row}}},
-		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"recovery": r.Recovery()} },
+		name:          "recovery",
+		isUnpublished: true,
+		jobs:          []job{{system: node, rows: []trial.Row{row}}},
+		render:        func(r *report.Report, _ string) report.Sections { return report.Sections{"recovery": r.Recovery()} },
 	}
 }

@@ -13,7 +13,7 @@ import (
 // snapshot.bytes, and the size of the state, which docs/configuration.md advises. If baseline is set, it also measures that commit.
 func snapshots(gigabytes float64, baseline string) *study {
 	const valueBytes, writesPerSecond = 4000, 5000
-	s := &study{name: "snapshots",
+	s := &study{name: "snapshots", isUnpublished: true,
 		render: func(r *report.Report, _ string) report.Sections { return report.Sections{"snapshots": r.Snapshots()} }}
 	plan := load.Plan{Clients: 64, Depth: 1, Rate: writesPerSecond, Keys: int(gigabytes * 1e9 / valueBytes), ValueBytes: valueBytes}
 

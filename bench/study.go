@@ -17,6 +17,8 @@ import (
 type study struct {
 	name string // names both the section and the JSON file
 	jobs []job
+	// isUnpublished is set if the documentation has no such section, so that -all omits the study.
+	isUnpublished bool
 	// repetitionFactor and durationFactor scale -repetitions and -duration for this study. 0 means 1.
 	repetitionFactor, durationFactor float64
 	// concurrency is how many jobs run at a time, for jobs that mostly wait. 0 means 1.
