@@ -27,6 +27,9 @@ type Error struct {
 // service, so NewError accepts the code, and clients of a typed command receive ERR instead. An error with an empty
 // message may have any code; use it as a target for errors.Is.
 //
+// If a deployed service already returns a reserved code, keep it with [ParseError]. A changed code
+// would count as divergence during the upgrade.
+//
 // Errors from Validate, Check and Connection keep a reserved code. So do a RESP service's NOAUTH, WRONGPASS, NOPERM,
 // NOPROTO and EXECABORT, and the NOGROUP of Redis's consumer groups, which must not follow a state change.
 func NewError(code, text string) *Error {

@@ -25,7 +25,7 @@
 //   - The superblock is a small file, stored in two copies, that periodically records how much of the log has been
 //     fsynced.
 //
-// docs/internals/formats.md describes the byte format and explains why each operation is crash-safe.
+// segment.go, frame.go and superblock.go specify the bytes. docs/internals/formats.md explains why each operation is crash-safe.
 //
 // # Guarantees
 //

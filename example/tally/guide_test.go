@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-// This file tests the snapshot methods shown in docs/services.md, and the Hash in the comment of statemachine.Hasher.
+// This file tests snapshot methods that follow the rules of docs/services.md, and the Hash in the comment of statemachine.Hasher.
 
 type Command struct{ Op, Key, Value string }
 

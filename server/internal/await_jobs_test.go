@@ -1,5 +1,5 @@
-// The files await_*_test.go test writes that wait, on every interface. This one is the service of
-// docs/watches.md.
+// The files await_*_test.go test writes that wait, on every interface. This one is a job queue, with the
+// worker of docs/watches.md.
 
 package internal_test
 

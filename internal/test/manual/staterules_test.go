@@ -19,7 +19,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// This file holds a wrong and a right example for each rule of state-rules.md, which quotes some of them. The test after each pair
+// This file holds a wrong and a right example for each rule of state-rules.md. The test after each pair
 // shows that the wrong example fails as the page describes, and that the right one does not.
 
 // replica is a [statemachine.Caller] that applies each write with the same Meta, like the commands of one log entry.

@@ -9,7 +9,19 @@ import (
 )
 
 // These are the kinds of all request frames between nodes, including those of other packages. The numbers are part of the peer
-// protocol. docs/internals/peer-protocol.md names the file that defines each payload.
+// protocol (docs/internals/peer-protocol.md). These files define the payloads:
+//
+//	1, 2         forwarded commands, and the reply           forward.go
+//	3-6, 12, 22  a group that cannot start from its disk     startupframes.go
+//	7, 8         control requests, and the responses         node/control.go
+//	9, 10        groups quiesce, or wake                     quiesce.go
+//	11           one heartbeat for all groups of a node      peers.go
+//	14           forwarded reads; the reply has kind 2       forwardreads.go
+//	15           subscription counts, in response to kind 7  node/peerrpc.go
+//	16           a node's shard replicas                     internal/engine/cluster/shards/gossip.go
+//	17           a planner's step, for a shard's leader      internal/engine/cluster/shards/step.go
+//	19, 20       a shard's membership, before an eviction    internal/engine/cluster/shards/eviction.go
+//	21           proxied watches and waiters                 server/internal/request/watch/frame.go
 const (
 	KindForward           transport.Kind = 1
 	KindReply             transport.Kind = 2
