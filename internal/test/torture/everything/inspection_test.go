@@ -42,10 +42,8 @@ func (r *run) listTimersAndFeed() {
 	for _, timer := range list[struct{ Key string }](r, "timers list") {
 		listed.timers = append(listed.timers, timer.Key)
 	}
-	for _, row := range list[struct{ Value struct{ Event string } }](r, "state feed") {
-		if row.Value.Event != "" { // other rows describe topics
-			listed.events = append(listed.events, row.Value.Event)
-		}
+	for _, row := range list[struct{ Value struct{ Data string } }](r, "state feed") {
+		listed.events = append(listed.events, row.Value.Data)
 	}
 }
 
