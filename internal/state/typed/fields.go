@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 const statemachinePath = "github.com/connectraft/connect/statemachine"
@@ -53,7 +55,7 @@ func Contains(t reflect.Type, generic string) bool {
 	key := containsKey{t, generic}
 	found, ok := containsCache.Load(key)
 	if !ok {
-		found = contains(t, generic, map[reflect.Type]bool{})
+		found = value.ContainsType(t, func(part reflect.Type) bool { return isInstance(part, generic) }, nil)
 		containsCache.Store(key, found)
 	}
 	return found.(bool)
@@ -65,24 +67,6 @@ var containsCache sync.Map
 type containsKey struct {
 	t       reflect.Type
 	generic string
-}
-
-func contains(t reflect.Type, generic string, seen map[reflect.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return contains(t.Elem(), generic, seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if contains(f.Type, generic, seen) {
-				return true
-			}
-		}
-	}
-	return isInstance(t, generic)
 }
 
 // hidesInstance reports whether an unexported field of a struct contains the generic type.

@@ -5,7 +5,6 @@ import (
 	"io"
 	"reflect"
 	"runtime"
-	"slices"
 	"unsafe"
 
 	"github.com/connectraft/connect/internal/engine/contract"
@@ -130,7 +129,7 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, in *field, depth i
 		m := t.markOf(at, in)
 		visit := func(e *encoder) { e.visit(m) }
 		z.scans, z.parts = append(z.scans, visit), append(z.parts, visit, z.copies[at].write)
-	case t.kind == kindArray && t.hasCopied():
+	case t.kind == kindArray && t.findInline((*Type).isCopied) != nil:
 		z.parts = append(z.parts, func(e *encoder) { e.head(majorArray, uint64(t.goType.Len())) })
 		for i := range t.goType.Len() {
 			z.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), path+"[]", in, depth+1)
@@ -174,14 +173,6 @@ func (t *Type) isCopied() bool {
 	}
 	key := t.key.goType.Kind()
 	return t.elem.isPlain() || key != reflect.Float32 && key != reflect.Float64
-}
-
-// hasCopied reports whether isCopied holds for t or for a type stored inline in it.
-func (t *Type) hasCopied() bool {
-	if t.kind == kindArray {
-		return t.elem.hasCopied()
-	}
-	return t.isCopied() || slices.ContainsFunc(t.fields, func(f field) bool { return f.hasCopied() })
 }
 
 // fieldBuffer holds the encoded fields of a frozen state, up to fieldBytesMax.

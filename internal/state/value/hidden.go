@@ -1,7 +1,5 @@
 package value
 
-import "reflect"
-
 // HasHidden reports whether the encoding of a value can contain a field that json:"-" hides from
 // HTTP clients.
 func (t *Type) HasHidden() bool { return t.hides(modeDefault, map[formKey]bool{}) }
@@ -14,7 +12,7 @@ func (t *Type) hides(mode formMode, seen map[formKey]bool) bool {
 	seen[formKey{t, mode}] = true
 
 	if t.kind == kindBinary { // MarshalBinary may write any field
-		return mode != modePlain && hasHidden(t.goType, map[reflect.Type]bool{})
+		return mode != modePlain && hasHidden(t.goType)
 	}
 	for _, f := range t.fields {
 		declared := t.goType.Field(f.index)

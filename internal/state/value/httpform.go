@@ -126,7 +126,7 @@ func (b *formBuilder) key(t *Type, mode formMode, path string) *Type {
 
 // checkOpaque rejects a key or a binary form that would reveal what a tag or a method conceals.
 func (b *formBuilder) checkOpaque(t *Type, path string) {
-	if !t.isText && (hasHidden(t.goType, map[reflect.Type]bool{}) || b.hasChangedPart(t)) {
+	if !t.isText && (hasHidden(t.goType) || b.hasChangedPart(t)) {
 		b.reject(path, fmt.Sprintf(`a key or binary form of type %v cannot obey the json:"-" or the `+
 			`methods inside it; use another type, or tag the field connect:"plain"`, t.goType))
 	}
@@ -142,23 +142,12 @@ func (b *formBuilder) hasChangedPart(key *Type) bool {
 }
 
 // hasHidden reports whether t contains a field with json:"-", at any depth.
-func hasHidden(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return hasHidden(t.Elem(), seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if modeDefault.within(f) != modePlain && (isHidden(f) || hasHidden(f.Type, seen)) {
-				return true
-			}
-		}
-	}
-	return false
+func hasHidden(t reflect.Type) bool {
+	isPlain := func(f reflect.StructField) bool { return modeDefault.within(f) == modePlain }
+	hides := func(f reflect.StructField) bool { return isHidden(f) && !isPlain(f) }
+	return ContainsType(t, func(part reflect.Type) bool {
+		return part.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(part.Fields()), hides)
+	}, isPlain)
 }
 
 // standardize changes a copy of a type to the kind that describes its form in encoding/json.

@@ -5,7 +5,6 @@ import (
 	"encoding"
 	"fmt"
 	"reflect"
-	"slices"
 	"time"
 	"unicode/utf8"
 	"unsafe"
@@ -196,18 +195,8 @@ func withFixedZone(t time.Time) time.Time {
 	return t.In(time.FixedZone("", offset))
 }
 
-// findInlineCustom computes Type.hasInlineCustom.
-func (t *Type) findInlineCustom() bool {
-	switch t.kind {
-	case kindBinary, kindText:
-		return true
-	case kindArray:
-		return t.elem.findInlineCustom()
-	case kindStruct:
-		return slices.ContainsFunc(t.fields, func(f field) bool { return f.findInlineCustom() })
-	}
-	return false
-}
+// isCustom reports whether the type is stored by its own marshal methods.
+func (t *Type) isCustom() bool { return t.kind == kindBinary || t.kind == kindText }
 
 // decodeOmitted initializes an omitted field as if its zero value had been unmarshaled. The service may rely on the unmarshaler's
 // initialization, and the encoder omits any value that marshals like the zero value.

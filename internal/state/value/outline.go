@@ -76,7 +76,7 @@ func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string, in *fie
 			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), fieldPosition(position, i),
 				in.enter(&t.fields[i]), depth+1)
 		}
-	case t.kind == kindArray && containsSorted(t.goType, map[reflect.Type]bool{}):
+	case t.kind == kindArray && ContainsType(t.goType, IsSorted, nil):
 		*last = append(*last, piece{items: t.goType.Len()})
 		for i := range t.goType.Len() {
 			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), fieldPosition(position, i), in, depth+1)
@@ -84,23 +84,6 @@ func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string, in *fie
 	default:
 		*last = append(*last, piece{name: name, of: t, at: at, field: in, depth: depth})
 	}
-}
-
-// containsSorted inspects the Go type, because a Type does not describe the fields of a custom marshaler.
-func containsSorted(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Array, reflect.Slice, reflect.Map, reflect.Pointer:
-		return containsSorted(t.Elem(), seen)
-	case reflect.Struct:
-		key, _ := sortedTypes(t)
-		return key != nil || slices.ContainsFunc(slices.Collect(t.Fields()),
-			func(f reflect.StructField) bool { return containsSorted(f.Type, seen) })
-	}
-	return false
 }
 
 // Segments encodes everything but the maps. [Type.Write] would write the first segment, the first map, the second segment, and so on.
@@ -156,9 +139,10 @@ func (o *Outline) CopyIndirectMaps() error {
 	if !slices.ContainsFunc(pieces, piece.hasSorted) {
 		return nil
 	}
+	isReference := func(t *Type) bool { return t.kind == kindPointer || t.kind == kindMap }
 	pieces = slices.DeleteFunc(pieces, func(p piece) bool {
 		isCandidate := o.state.notes != NoNotes && p.of != nil && !p.of.hasInlineCustom
-		mayShare := isCandidate && p.of.containsKind(map[*Type]bool{}, kindPointer, kindMap)
+		mayShare := isCandidate && p.of.contains(map[*Type]bool{}, isReference)
 		return !mayShare && !p.hasSorted()
 	})
 
@@ -185,7 +169,7 @@ func (o *Outline) CopyIndirectMaps() error {
 }
 
 func (p piece) hasSorted() bool {
-	return p.of != nil && containsSorted(p.of.goType, map[reflect.Type]bool{})
+	return p.of != nil && ContainsType(p.of.goType, IsSorted, nil)
 }
 
 // AppendMapHeader appends the bytes that precede the entries of a map.

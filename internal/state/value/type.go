@@ -147,13 +147,13 @@ func Of(t reflect.Type) (*Type, error) {
 	b := builder{known: map[reflect.Type]*Type{}}
 	result := b.of(t, t.String())
 	for _, m := range b.maps { // checked last, when recursive types are complete
-		if part := m.key.invalidKeyPart(); part != nil {
+		if part := m.key.findInline((*Type).isInvalidInKey); part != nil {
 			b.foreign = m.foreign
 			b.reject(m.path, fmt.Sprintf("a map with keys of type %v cannot be stored; use a string or an integer as the key", part.goType))
 		}
 	}
 	for _, part := range b.known {
-		part.hasInlineCustom = part.findInlineCustom()
+		part.hasInlineCustom = part.findInline((*Type).isCustom) != nil
 		result.largestItem = max(result.largestItem, part.itemSize())
 	}
 	result.classify(b.known)
@@ -217,7 +217,7 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	default:
 		b.compose(result, t, path)
 	}
-	if isCustom := result.kind == kindBinary || result.kind == kindText; isCustom && result.underlying == nil {
+	if result.isCustom() && result.underlying == nil {
 		result.fieldsForm = fieldsFormOf(t, path)
 	}
 	return result
@@ -298,23 +298,25 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 	}
 }
 
-// invalidKeyPart returns the component that makes t unusable as a map key, or nil. Such a component could give distinct keys the
-// same encoding, or make a decoded key impossible to look up, as with a NaN or a pointer.
-func (t *Type) invalidKeyPart() *Type {
-	switch t.kind {
-	case kindFloat32, kindFloat64, kindPointer, kindTime:
+// isInvalidInKey reports whether a part of a map key makes it unusable. Such a part could give distinct keys the same encoding, or
+// make a decoded key impossible to look up, as with a NaN or a pointer.
+func (t *Type) isInvalidInKey() bool {
+	isInvalidKind := slices.Contains([]kind{kindFloat32, kindFloat64, kindPointer, kindTime}, t.kind)
+	return isInvalidKind || (t.isCustom() && wrapsMarshalerPointer(t.goType))
+}
+
+// findInline returns the first type that matches among t and those that it stores inline, in structs
+// and arrays. It returns nil if there is none.
+func (t *Type) findInline(matches func(*Type) bool) *Type {
+	if matches(t) {
 		return t
-	case kindBinary, kindText:
-		if wrapsMarshalerPointer(t.goType) {
-			return t
-		}
-	case kindArray:
-		return t.elem.invalidKeyPart()
-	case kindStruct:
-		for _, f := range t.fields {
-			if part := f.invalidKeyPart(); part != nil {
-				return part
-			}
+	}
+	if t.kind == kindArray {
+		return t.elem.findInline(matches)
+	}
+	for _, f := range t.fields {
+		if part := f.findInline(matches); part != nil {
+			return part
 		}
 	}
 	return nil
@@ -360,11 +362,7 @@ func lowerFirst(name string) string {
 }
 
 // HasCustom reports whether the type contains a custom marshaler, which may fail to decode its own output.
-func (t *Type) HasCustom() bool { return t.containsKind(map[*Type]bool{}, kindBinary, kindText) }
-
-func (t *Type) containsKind(seen map[*Type]bool, kinds ...kind) bool {
-	return t.contains(seen, func(part *Type) bool { return slices.Contains(kinds, part.kind) })
-}
+func (t *Type) HasCustom() bool { return t.contains(map[*Type]bool{}, (*Type).isCustom) }
 
 // contains reports whether t or a type that it can reach matches. t may be nil.
 func (t *Type) contains(seen map[*Type]bool, matches func(*Type) bool) bool {
@@ -403,3 +401,30 @@ func (t *Type) ElemOfField(name string) *Type { return t.fieldOf(name).elem }
 
 // Go returns the Go type.
 func (t *Type) Go() reflect.Type { return t.goType }
+
+// ContainsType reports whether t matches, or the type of a field or an element at any depth. Unlike a
+// [Type], it enters unexported fields and types with marshal methods. It does not enter the keys of
+// maps, nor the fields for which skips returns true. skips may be nil.
+func ContainsType(t reflect.Type, matches func(reflect.Type) bool, skips func(reflect.StructField) bool) bool {
+	seen := map[reflect.Type]bool{}
+	var search func(reflect.Type) bool
+	search = func(t reflect.Type) bool {
+		if seen[t] {
+			return false
+		}
+		seen[t] = true
+
+		switch t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			return matches(t) || search(t.Elem())
+		case reflect.Struct:
+			for f := range t.Fields() {
+				if isSkipped := skips != nil && skips(f); !isSkipped && search(f.Type) {
+					return true
+				}
+			}
+		}
+		return matches(t)
+	}
+	return search(t)
+}
