@@ -10,6 +10,17 @@ import (
 // Replicas compare digests to detect divergence. A digest is computed from memory rather than from the encoding. It ignores
 // details that a snapshot need not preserve: nil versus empty, time zones, the sign of zero, NaN payloads, and data accessible
 // only through custom marshalers. Increment digestVersion whenever the computed sums change.
+//
+// One digester computes all checksums of a state. They differ in the values that it reads, and each
+// is stored or compared with other members, so none can replace another:
+//
+//	Digest     one sum per field, sampled by position; cheap, but only for Maps in memory
+//	Sample     the same, sampled by key; for Maps on disk, and equal to the sample in memory
+//	Rows       one sum per row, sampled by a seed; covers a large state over time, across types
+//	FieldSums  a Sample with each field's Structure; stored, for a later binary with other types
+//
+// AddedFields is the complement of FieldSums: it covers the fields that such a Structure lacks.
+// EncodedSum is no checksum of a state, but of an encoded response.
 
 const (
 	digestVersion = 1

@@ -24,14 +24,12 @@ func isForeign(t reflect.Type) bool {
 	return strings.Contains(first, ".") || slices.ContainsFunc(info.Deps, declares)
 }
 
-// ForeignTypes returns the names of the types in t that other modules declare, as [Difference.Owner] has them, in no particular order.
+// ForeignTypes returns the names of the types in t that other modules declare, as [Difference.Owner] has them.
 // They are not part of a Layout, because that is stored, and compared between binaries.
 func (t *Type) ForeignTypes() (names []string) {
-	parts := map[*Type]int{}
-	new(Layout).add(t, parts)
-	for part := range parts {
-		if isForeign(part.goType) {
-			names = append(names, part.goType.String())
+	for _, part := range t.Components() {
+		if isForeign(part) {
+			names = append(names, part.String())
 		}
 	}
 	return names

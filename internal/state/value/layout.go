@@ -3,11 +3,23 @@ package value
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 )
 
+// Besides a Type, which exists only in memory, there are four descriptions of a type. Each is stored
+// or sent in exactly its form, so none can replace another:
+//
+//	Layout     names and forms; in the type record, in histories, in -types and from Go clients
+//	Structure  only the indexes of a Layout; in a FieldSum, and sent between members for Rows
+//	Shape      only the nesting, as a short text; sent between members for each command
+//	Form       a hash of the Go type; sent between members, and stored with checksums and in notes
+//
+// Only Form distinguishes types that have one encoding but differ in memory, as digests require. An
+// Outline describes no type, but the variables of one state, and a fieldsForm is a second codec.
+
 // Layout describes a type's stored encoding, for comparison with other versions of the type. It lists the type itself, followed
-// by its component types. Unlike [Type.Shape], it includes field names and value kinds.
+// by its component types.
 //
 // Parts refer to each other by index, and a recursive type makes those references cyclic. The methods index without checks, so a
 // stored or received Layout must pass Validate first.
@@ -200,4 +212,15 @@ func (l Layout) format(at int) string {
 		fields[i] = name + " " + l.name(p.Of[i])
 	}
 	return "struct{" + strings.Join(fields, "; ") + "}"
+}
+
+// Components returns the Go type itself, followed by those of its fields, keys and elements at any
+// depth, each once. It does not enter types with marshal methods.
+func (t *Type) Components() []reflect.Type {
+	_, parts := t.layoutWithParts()
+	components := make([]reflect.Type, len(parts))
+	for part, i := range parts {
+		components[i] = part.goType
+	}
+	return components
 }
