@@ -108,14 +108,14 @@ func (c *clientComparer) visit(p *pair, path string) {
 	}
 	c.seen[p] = true
 	old, next := &c.stored[p.stored], &c.current[p.current]
-	retyped := fmt.Sprintf("%s was %s and is now %s", cmp.Or(path, "the type"), c.stored.name(p.stored), c.current.name(p.current))
+	retyped := fmt.Sprintf("%s was %s and is now %s", cmp.Or(path, "the type"), c.stored.Name(p.stored), c.current.Name(p.current))
 	if old.JSONForm != next.JSONForm {
 		change := retyped + ", which"
-		if c.stored.name(p.stored) == c.current.name(p.current) {
+		if c.stored.Name(p.stored) == c.current.Name(p.current) {
 			change = cmp.Or(path, "the type") + " now"
 		}
 		c.Breaking = append(c.Breaking, change+" has a different JSON encoding")
-	} else if c.isResponse && isNarrower(old, next) {
+	} else if c.isResponse && old.IsNarrower(next) {
 		c.Warnings = append(c.Warnings, retyped+", so values may not fit the old type")
 	}
 	for i, e := range p.edges {

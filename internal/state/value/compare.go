@@ -53,19 +53,13 @@ type edge struct {
 }
 
 // Compare compares a stored layout with the current one.
-func Compare(stored, current Layout) *Comparison {
-	c := comparer{Comparison: &Comparison{stored: stored, current: current}, pairs: map[[2]int]*pair{}}
-	c.root = c.compare(0, 0, "", &pair{})
-	return c.Comparison
-}
+func Compare(stored, current Layout) *Comparison { return comparer{}.run(stored, 0, current, 0) }
 
 // CompareStored is like Compare, but a field with another Go name counts as renamed only if it has
 // kept its JSON name, or if either layout lacks that name. Hidden and embedded fields have none, nor
 // do the layouts that were stored before release 0.14.
 func CompareStored(stored, current Layout) *Comparison {
-	c := comparer{Comparison: &Comparison{stored: stored, current: current}, pairs: map[[2]int]*pair{}, isStored: true}
-	c.root = c.compare(0, 0, "", &pair{})
-	return c.Comparison
+	return comparer{isStored: true}.run(stored, 0, current, 0)
 }
 
 // FindMove returns a field that has another position in a client's copy of a type than in the
@@ -74,19 +68,13 @@ func CompareStored(stored, current Layout) *Comparison {
 // It ignores fields of different types. Those either work, as a string does for a type with
 // MarshalText, or fail the call.
 func FindMove(copied, original Layout) *Difference {
-	c := comparer{Comparison: &Comparison{stored: copied, current: original}, pairs: map[[2]int]*pair{}, isCopy: true}
-	c.compare(0, 0, "", &pair{})
-	return c.firstMove
+	return comparer{isCopy: true}.run(copied, 0, original, 0).firstMove
 }
 
 // differ reports whether the types a[i] and b[j] have different encodings.
 func differ(a Layout, i int, b Layout, j int) bool {
-	misreads := func(stored Layout, i int, current Layout, j int) bool {
-		c := comparer{Comparison: &Comparison{stored: stored, current: current}, pairs: map[[2]int]*pair{}, isNested: true}
-		c.compare(i, j, "", &pair{})
-		return len(c.Differences) > 0
-	}
-	return misreads(a, i, b, j) || misreads(b, j, a, i)
+	c := comparer{isNested: true}
+	return len(c.run(a, i, b, j).Differences) > 0 || len(c.run(b, j, a, i).Differences) > 0
 }
 
 // comparer builds the graph of pairs that Find and Merged traverse. Each pair of structs is compared once, so all paths to it share
@@ -99,12 +87,19 @@ type comparer struct {
 	isStored bool             // see CompareStored
 }
 
+// run compares the types stored[i] and current[j]. Only the options of c are set.
+func (c comparer) run(stored Layout, i int, current Layout, j int) *Comparison {
+	c.Comparison, c.pairs = &Comparison{stored: stored, current: current}, map[[2]int]*pair{}
+	c.root = c.compare(i, j, "", &pair{})
+	return c.Comparison
+}
+
 // compare compares two types at path. parent is the innermost enclosing struct.
 func (c comparer) compare(stored, current int, path string, parent *pair) edge {
 	s, n := &c.stored[stored], &c.current[current]
-	e := edge{readsNull: n.isNullable()}
-	isCompatible := s.Form == n.Form || s.isInteger() && n.isInteger() || s.isList() && n.isList()
-	if !isCompatible || isNarrower(n, s) {
+	e := edge{readsNull: n.IsNullable()}
+	isCompatible := s.Form == n.Form || s.IsInteger() && n.IsInteger() || s.IsList() && n.IsList()
+	if !isCompatible || n.IsNarrower(s) {
 		kind, subject := Narrowed, path
 		if !isCompatible {
 			kind = Changed
@@ -112,7 +107,7 @@ func (c comparer) compare(stored, current int, path string, parent *pair) edge {
 		if path == "" {
 			subject = "the type"
 		}
-		e.difference = c.record(kind, path, parent, "%s was %s and is now %s", subject, c.stored.name(stored), c.current.name(current))
+		e.difference = c.record(kind, path, parent, "%s was %s and is now %s", subject, c.stored.Name(stored), c.current.Name(current))
 		if s.Name == n.Name {
 			e.difference.Owner = n.Name
 		}
@@ -123,31 +118,21 @@ func (c comparer) compare(stored, current int, path string, parent *pair) edge {
 	}
 	e.to = &pair{stored: stored, current: current}
 	c.pairs[key] = e.to
-	if s.Form == formStruct {
+	if s.Form == FormStruct {
 		c.compareFields(e.to, path)
 		return e
 	}
 	defer delete(c.pairs, key) // so that each field of this type gets differences with its own path
 	for i := range s.Of {
 		step := "[]"
-		if s.Form == formPointer {
+		if s.Form == FormPointer {
 			step = ""
-		} else if s.Form == formMap && i == 0 {
+		} else if s.Form == FormMap && i == 0 {
 			step = "[key]"
 		}
 		e.to.edges = append(e.to.edges, c.compare(s.Of[i], n.Of[i], path+step, parent))
 	}
 	return e
-}
-
-// isNarrower reports whether p cannot represent all values of a type with the same encoding.
-func isNarrower(p, other *Part) bool {
-	if p.isInteger() {
-		largest, negatives := p.bounds()
-		otherLargest, otherNegatives := other.bounds()
-		return largest < otherLargest || negatives < otherNegatives
-	}
-	return p.isList() && p.Form != formSlice && (p.Form != other.Form || p.Size != other.Size)
 }
 
 func (c comparer) compareFields(p *pair, path string) {
@@ -246,7 +231,7 @@ func (c comparer) isRetyped(short Layout, field int, long Layout, atPosition, wi
 		return false
 	}
 	// A copy may have an integer of the wrong size, so the position must then have the exact type.
-	mayBeInexact := c.isCopy && short[field].isInteger() && long[withName].isInteger()
+	mayBeInexact := c.isCopy && short[field].IsInteger() && long[withName].IsInteger()
 	return !mayBeInexact || !differ(short, field, long, atPosition)
 }
 
@@ -260,7 +245,7 @@ func (c comparer) record(kind DifferenceKind, path string, parent *pair, format 
 }
 
 func (c comparer) describe(d *Difference, parent *pair) {
-	d.Stored, d.Now = c.stored.format(parent.stored), c.current.format(parent.current)
+	d.Stored, d.Now = c.stored.Format(parent.stored), c.current.Format(parent.current)
 }
 
 // Merged returns the current layout plus the missing fields, which older values may still contain.

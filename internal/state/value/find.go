@@ -1,7 +1,6 @@
 package value
 
 import (
-	"errors"
 	"io"
 	"slices"
 )
@@ -9,7 +8,7 @@ import (
 // Find returns the differences that affect an encoded value, such as a command's arguments. It returns nil if the value does not
 // match the stored layout, since it was then written with unknown types.
 func (c *Comparison) Find(encoded []byte) []*Difference {
-	f := finder{Comparison: c, d: &decoder{buffer: encoded}}
+	f := finder{Comparison: c, in: NewScanner(encoded)}
 	return f.run("")
 }
 
@@ -17,17 +16,18 @@ func (c *Comparison) Find(encoded []byte) []*Difference {
 // dropped. A dropped field that is added back with a different initial value is reported, because replicas would diverge
 // depending on whether their snapshot contains it.
 func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Difference {
-	f := finder{Comparison: c, d: &decoder{r: r, isState: true}, skipper: newSkipper(dropped), renewed: initial.ChangedSince(dropped),
+	f := finder{Comparison: c, in: NewStateScanner(r, dropped), renewed: initial.ChangedSince(dropped),
 		missing: map[string]*Difference{}}
-	if c.stored[0].Form != formOwn {
-		return f.run(rootPosition)
+	if !c.stored.IsOwn() {
+		return f.run(RootPosition)
 	}
 	if c.root.difference == nil {
 		return nil
 	}
 	// The old format is opaque, so assume that a value that matches the current layout does not use it.
 	f.Comparison = Compare(c.current, c.current)
-	if f.run(""); f.d.err == nil {
+	f.value(0, f.root, "")
+	if _, err := f.in.Result(); err == nil {
 		return nil
 	}
 	return c.Differences
@@ -36,22 +36,20 @@ func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Diffe
 // finder traverses an encoded value according to its stored layout.
 type finder struct {
 	*Comparison
-	d     *decoder
+	in    *Scanner
 	found []*Difference
 
-	skipper *skipper
 	missing map[string]*Difference // keyed by the positions of skipped fields
 	renewed []string               // see Initial.ChangedSince
 }
 
-var errLayoutMismatch = errors.New("value: data does not match the type layout")
-
 func (f *finder) run(position string) []*Difference {
 	f.value(0, f.root, position)
-	if f.d.err != nil {
+	changed, err := f.in.Result()
+	if err != nil {
 		return nil
 	}
-	for _, position := range f.skipper.changed() {
+	for _, position := range changed {
 		f.record(f.missing[position])
 	}
 	return f.found
@@ -63,55 +61,30 @@ func (f *finder) record(d *Difference) {
 	}
 }
 
-func (f *finder) require(ok bool) {
-	if !ok && f.d.err == nil {
-		f.d.err = errLayoutMismatch
-	}
-}
-
 // value checks one value. position is empty unless the value is restored in place; see [Initial].
 func (f *finder) value(stored int, e edge, position string) {
-	d, p := f.d, &f.stored[stored]
-	d.skipNote()
-	if p.isNullable() && d.isNull() {
-		if !e.readsNull {
-			f.record(e.difference)
-		}
-		return
-	}
-	if e.to == nil {
+	p := &f.stored[stored]
+	item := f.in.Next(p)
+	if f.isAffected(p, e, item) {
 		f.record(e.difference)
 	}
-	if !p.isInteger() && !p.isList() && p.Form != formStruct && p.Form != formMap {
-		f.require(f.isNext(p))
-		d.consume(nil)
-		return
-	}
-	major, n := d.head()
-	switch p.Form {
-	case formStruct:
-		f.require(major == majorArray && n <= uint64(len(p.Of)))
-	case formMap:
-		f.require(major == majorMap)
-		n *= 2
-	default:
-		f.require(p.accepts(major, n))
-		if e.to != nil && !f.current[e.to.current].accepts(major, n) {
-			f.record(e.difference)
-		}
-	}
-	if p.isInteger() {
-		return
-	}
-	if e.to == nil || p.Form != f.current[e.to.current].Form || p.Form != formStruct && p.Form != formArray {
+
+	isInline := p.Form == FormStruct || p.Form == FormArray
+	if !isInline || e.to == nil || p.Form != f.current[e.to.current].Form {
 		position = ""
 	}
-	f.require(d.depth < stateDepthMax)
-	d.depth++
-	for i := uint64(0); i < n && d.err == nil; i++ {
-		f.part(p, e.to, int(i%uint64(len(p.Of))), position)
+	f.in.Each(p, item, func(i int) { f.part(p, e.to, i, position) })
+}
+
+// isAffected reports whether the difference of an edge applies to an item of the stored type p.
+func (f *finder) isAffected(p *Part, e edge, item Item) bool {
+	switch {
+	case item.IsNull:
+		return !e.readsNull
+	case e.to == nil:
+		return true
 	}
-	d.depth--
+	return (p.IsInteger() || p.IsList()) && !f.current[e.to.current].Accepts(item)
 }
 
 // part checks a field, key or element of a value of type p.
@@ -120,34 +93,18 @@ func (f *finder) part(p *Part, of *pair, i int, position string) {
 	if of != nil {
 		e = of.edges[i]
 	}
-	if position != "" && p.Form == formStruct {
-		position = fieldPosition(position, i)
-		if e.difference != nil && e.difference.Kind == Missing && f.skipper.dropped[position] != "" {
+	if position != "" && p.Form == FormStruct {
+		position = FieldPosition(position, i)
+		isMissing := e.difference != nil && e.difference.Kind == Missing
+		if isMissing && f.in.SkipDropped(position) {
 			f.missing[position] = e.difference
-			f.skipper.skip(f.d, position)
 			return
 		}
 		if at := slices.Index(f.renewed, position); at >= 0 && e.difference == nil {
 			f.renewed = slices.Delete(f.renewed, at, at+1)
 			f.record(&Difference{What: p.Fields[i] + " was removed, and its position is now reused with a different initial value",
-				Path: p.Fields[i], Stored: f.stored.format(of.stored), Now: f.current.format(of.current)})
+				Path: p.Fields[i], Stored: f.stored.Format(of.stored), Now: f.current.Format(of.current)})
 		}
 	}
 	f.value(p.Of[i], e, position)
-}
-
-// isNext reports whether the next item is a valid encoding for the scalar type p.
-func (f *finder) isNext(p *Part) bool {
-	switch d := f.d; p.Form {
-	case formBool, formFloat32, formFloat64:
-		return d.isNext(majorSimple)
-	case formString:
-		return d.isNext(majorText) || d.isNext(majorBytes)
-	case formBytes:
-		return d.isNext(majorBytes)
-	case formTime:
-		return d.isNext(majorArray)
-	default: // see encodeCustom
-		return d.isNext(majorText) || d.isNext(majorBytes) || d.isNext(majorTag) || d.isNext(majorSimple)
-	}
 }

@@ -23,11 +23,12 @@ import (
 // The digests ignore notes, so they depend neither on the format level nor on what other fields share.
 type Initial map[string]string
 
-// rootPosition is the position of the state itself.
-const rootPosition = "."
+// RootPosition is the position of the state itself.
+const RootPosition = "."
 
-func fieldPosition(of string, field int) string {
-	if of == rootPosition {
+// FieldPosition returns the position of a field of the struct at the position of.
+func FieldPosition(of string, field int) string {
+	if of == RootPosition {
 		of = ""
 	}
 	return of + "." + strconv.Itoa(field)
@@ -37,7 +38,7 @@ func fieldPosition(of string, field int) string {
 func (t *Type) Initial(v reflect.Value) Initial {
 	all := digests{}
 	e := encoder{isState: true}
-	if t.digestFields(&e, address(v), rootPosition, all); e.err != nil {
+	if t.digestFields(&e, address(v), RootPosition, all); e.err != nil {
 		return nil
 	}
 	initial := Initial{}
@@ -51,7 +52,7 @@ func (t *Type) Initial(v reflect.Value) Initial {
 // have gained a field.
 func (i Initial) ChangedSince(before Initial) (positions []string) {
 	for position, was := range before {
-		if now := i[position]; now != "" && now != was && i[fieldPosition(position, 0)] == "" {
+		if now := i[position]; now != "" && now != was && i[FieldPosition(position, 0)] == "" {
 			positions = append(positions, position)
 		}
 	}
@@ -66,7 +67,7 @@ func (t *Type) digestFields(e *encoder, at unsafe.Pointer, position string, all 
 		}
 	}
 	for i, f := range t.fields {
-		at, position := unsafe.Add(at, f.offset), fieldPosition(position, i)
+		at, position := unsafe.Add(at, f.offset), FieldPosition(position, i)
 		e.w, e.out = all.of(position), e.out[:0]
 		f.encode(e, at)
 		_, _ = e.w.Write(e.out) // a hash never fails
@@ -104,7 +105,7 @@ type skipper struct {
 }
 
 func newSkipper(dropped Initial) *skipper {
-	return &skipper{dropped: dropped, skipped: digests{}, position: rootPosition}
+	return &skipper{dropped: dropped, skipped: digests{}, position: RootPosition}
 }
 
 // skipperOf returns nil unless r was returned by Skipping.
@@ -136,7 +137,7 @@ func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
 	u, count := d.skipper, d.expect(majorArray, t)
 	of := u.position
 	for i := 0; uint64(i) < count && d.err == nil; i++ {
-		switch u.position = fieldPosition(of, i); {
+		switch u.position = FieldPosition(of, i); {
 		case i < len(t.fields):
 			t.fields[i].decode(d, unsafe.Add(at, t.fields[i].offset))
 		case u.dropped[u.position] != "":

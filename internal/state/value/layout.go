@@ -34,41 +34,41 @@ type Part struct {
 	Of     []int    `json:"of,omitempty"`     // indexes of the types of the fields, of the element, or of key and element
 
 	// [Type.ClientLayout] sets JSONForm and JSONFields. [Type.StoredLayout] sets only the names in
-	// JSONFields, which may be shorter than Fields in a result of [Comparison.Merged].
+	// JSONFields, which may be shorter than Fields in a result of typediff.Comparison.Merged.
 	JSONForm   string      `json:"json_form,omitempty"`
 	JSONFields []JSONField `json:"json_fields,omitempty"`
 }
 
 // The values of Part.Form. They are stored in data directories.
 const (
-	formBool    = "bool"
-	formInt     = "int"
-	formUint    = "uint"
-	formFloat32 = "float32"
-	formFloat64 = "float64"
-	formString  = "string"
-	formBytes   = "bytes"
-	formTime    = "time"
-	formBinary  = "MarshalBinary"
-	formText    = "MarshalText"
-	formOwn     = "Snapshot"
-	formStruct  = "struct"
-	formSlice   = "slice"
-	formArray   = "array"
-	formPointer = "pointer"
-	formMap     = "map"
+	FormBool    = "bool"
+	FormInt     = "int"
+	FormUint    = "uint"
+	FormFloat32 = "float32"
+	FormFloat64 = "float64"
+	FormString  = "string"
+	FormBytes   = "bytes"
+	FormTime    = "time"
+	FormBinary  = "MarshalBinary"
+	FormText    = "MarshalText"
+	FormOwn     = "Snapshot"
+	FormStruct  = "struct"
+	FormSlice   = "slice"
+	FormArray   = "array"
+	FormPointer = "pointer"
+	FormMap     = "map"
 )
 
-var forms = [...]string{kindBool: formBool, kindInt: formInt, kindUint: formUint, kindFloat32: formFloat32,
-	kindFloat64: formFloat64, kindString: formString, kindBytes: formBytes, kindTime: formTime, kindDuration: formInt,
-	kindBinary: formBinary, kindText: formText, kindStruct: formStruct, kindSlice: formSlice, kindArray: formArray,
-	kindMap: formMap, kindSorted: formMap, kindPointer: formPointer}
+var forms = [...]string{kindBool: FormBool, kindInt: FormInt, kindUint: FormUint, kindFloat32: FormFloat32,
+	kindFloat64: FormFloat64, kindString: FormString, kindBytes: FormBytes, kindTime: FormTime, kindDuration: FormInt,
+	kindBinary: FormBinary, kindText: FormText, kindStruct: FormStruct, kindSlice: FormSlice, kindArray: FormArray,
+	kindMap: FormMap, kindSorted: FormMap, kindPointer: FormPointer}
 
 // OwnLayout returns the layout of a state with a custom snapshot format.
-func OwnLayout(name string) Layout { return Layout{{Name: name, Form: formOwn}} }
+func OwnLayout(name string) Layout { return Layout{{Name: name, Form: FormOwn}} }
 
 // IsOwn reports whether l is a result of OwnLayout.
-func (l Layout) IsOwn() bool { return len(l) > 0 && l[0].Form == formOwn }
+func (l Layout) IsOwn() bool { return len(l) > 0 && l[0].Form == FormOwn }
 
 // Layout returns the layout of the type.
 func (t *Type) Layout() Layout {
@@ -76,7 +76,7 @@ func (t *Type) Layout() Layout {
 	return l
 }
 
-// StoredLayout returns the layout with the JSON names of the fields, for [CompareStored].
+// StoredLayout returns the layout with the JSON names of the fields, for typediff.CompareStored.
 func (t *Type) StoredLayout() Layout {
 	l, parts := t.layoutWithParts()
 	for part, i := range parts {
@@ -104,18 +104,18 @@ func (l *Layout) add(t *Type, added map[*Type]int) int {
 	at, p := len(*l), Part{Name: t.goType.String(), Form: forms[t.kind]}
 	added[t], *l = at, append(*l, p)
 	switch p.Form {
-	case formInt, formUint:
+	case FormInt, FormUint:
 		p.Size = t.goType.Bits()
-	case formStruct:
+	case FormStruct:
 		for _, f := range t.fields {
 			p.Fields, p.Of = append(p.Fields, t.goType.Field(f.index).Name), append(p.Of, l.add(f.Type, added))
 		}
-	case formMap:
+	case FormMap:
 		p.Of = []int{l.add(t.key, added), l.add(t.elem, added)}
-	case formArray:
+	case FormArray:
 		p.Size = t.goType.Len()
 		fallthrough
-	case formSlice, formPointer:
+	case FormSlice, FormPointer:
 		p.Of = []int{l.add(t.elem, added)}
 	}
 	(*l)[at] = p
@@ -123,7 +123,7 @@ func (l *Layout) add(t *Type, added map[*Type]int) int {
 }
 
 // IsEmptyStruct reports whether the type is a struct without fields.
-func (l Layout) IsEmptyStruct() bool { return l[0].Form == formStruct && len(l[0].Fields) == 0 }
+func (l Layout) IsEmptyStruct() bool { return l[0].Form == FormStruct && len(l[0].Fields) == 0 }
 
 // Validate checks a layout that was read from a file or from the network. The other functions rely on it.
 func (l Layout) Validate() error {
@@ -133,14 +133,14 @@ func (l Layout) Validate() error {
 	for _, p := range l {
 		want := 0
 		switch {
-		case p.Form == formStruct:
+		case p.Form == FormStruct:
 			want = len(p.Fields)
-		case p.Form == formMap:
+		case p.Form == FormMap:
 			want = 2
-		case p.isList():
+		case p.IsList():
 			want = 1
 		}
-		isValid := len(p.Of) == want && p.Size >= 0 && (!p.isInteger() || 0 < p.Size && p.Size <= 64)
+		isValid := len(p.Of) == want && p.Size >= 0 && (!p.IsInteger() || 0 < p.Size && p.Size <= 64)
 		for _, at := range p.Of {
 			isValid = isValid && 0 <= at && at < len(l)
 		}
@@ -151,48 +151,45 @@ func (l Layout) Validate() error {
 	return nil
 }
 
-func (p *Part) isInteger() bool { return p.Form == formInt || p.Form == formUint }
+// IsInteger reports whether the type is a signed or an unsigned integer.
+func (p *Part) IsInteger() bool { return p.Form == FormInt || p.Form == FormUint }
 
-// isList reports whether values are stored as an array of elements. A pointer is an array of one.
-func (p *Part) isList() bool {
-	return p.Form == formSlice || p.Form == formArray || p.Form == formPointer
+// IsList reports whether values are stored as an array of elements. A pointer is an array of one.
+func (p *Part) IsList() bool {
+	return p.Form == FormSlice || p.Form == FormArray || p.Form == FormPointer
 }
 
-// isNullable reports whether the zero value is stored as null.
-func (p *Part) isNullable() bool {
-	return p.Form == formSlice || p.Form == formPointer || p.Form == formMap || p.Form == formBytes || p.Form == formTime
+// IsNullable reports whether the zero value is stored as null.
+func (p *Part) IsNullable() bool {
+	return p.Form == FormSlice || p.Form == FormPointer || p.Form == FormMap || p.Form == FormBytes || p.Form == FormTime
+}
+
+// IsNarrower reports whether p cannot represent all values of a type with the same encoding.
+func (p *Part) IsNarrower(other *Part) bool {
+	if p.IsInteger() {
+		largest, negatives := p.bounds()
+		otherLargest, otherNegatives := other.bounds()
+		return largest < otherLargest || negatives < otherNegatives
+	}
+	return p.IsList() && p.Form != FormSlice && (p.Form != other.Form || p.Size != other.Size)
 }
 
 // bounds returns an integer type's maximum and the magnitude of its minimum.
 func (p *Part) bounds() (largest, negatives uint64) {
-	if largest = ^uint64(0) >> (64 - p.Size); p.Form == formUint {
+	if largest = ^uint64(0) >> (64 - p.Size); p.Form == FormUint {
 		return largest, 0
 	}
 	return largest / 2, largest/2 + 1
 }
 
-// accepts reports whether a CBOR head is valid for this integer or list type.
-func (p *Part) accepts(major byte, n uint64) bool {
-	switch p.Form {
-	case formArray:
-		return major == majorArray && n == uint64(p.Size)
-	case formPointer:
-		return major == majorArray && n == 1
-	case formSlice:
-		return major == majorArray
-	}
-	largest, negatives := p.bounds()
-	return major == majorUint && n <= largest || major == majorNegative && n < negatives
-}
-
-// name returns a display name that distinguishes types with the same Go name but different encodings.
-func (l Layout) name(at int) string {
+// Name returns a display name that distinguishes types with the same Go name but different encodings.
+func (l Layout) Name(at int) string {
 	switch p := &l[at]; {
-	case p.Form == formText || p.Form == formBinary || p.Form == formOwn:
+	case p.Form == FormText || p.Form == FormBinary || p.Form == FormOwn:
 		return p.Name + " (with " + p.Form + ")"
-	case p.isInteger() && strings.Contains(p.Name, "."):
+	case p.IsInteger() && strings.Contains(p.Name, "."):
 		return fmt.Sprintf("%s (%s%d)", p.Name, p.Form, p.Size)
-	case strings.Contains(p.Name, ".") && !strings.ContainsAny(p.Name, "[*{") && p.Form != formTime:
+	case strings.Contains(p.Name, ".") && !strings.ContainsAny(p.Name, "[*{") && p.Form != FormTime:
 		return p.Name + " (" + p.Form + ")"
 	default:
 		return p.Name
@@ -200,16 +197,17 @@ func (l Layout) name(at int) string {
 }
 
 // String formats the type, including its fields if it is a struct.
-func (l Layout) String() string { return l.format(0) }
+func (l Layout) String() string { return l.Format(0) }
 
-func (l Layout) format(at int) string {
+// Format is like String, for the type l[at].
+func (l Layout) Format(at int) string {
 	p := &l[at]
-	if p.Form != formStruct {
-		return l.name(at)
+	if p.Form != FormStruct {
+		return l.Name(at)
 	}
 	fields := make([]string, len(p.Fields))
 	for i, name := range p.Fields {
-		fields[i] = name + " " + l.name(p.Of[i])
+		fields[i] = name + " " + l.Name(p.Of[i])
 	}
 	return "struct{" + strings.Join(fields, "; ") + "}"
 }

@@ -59,7 +59,7 @@ type MapField struct {
 // Outline returns the outline of a state, which must be addressable.
 func (t *Type) Outline(v reflect.Value) *Outline {
 	o := &Outline{pieces: make([][]piece, 1), state: t, root: address(v)}
-	o.add(t, o.root, t.goType.String(), rootPosition, nil, 0)
+	o.add(t, o.root, t.goType.String(), RootPosition, nil, 0)
 	return o
 }
 
@@ -73,13 +73,13 @@ func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string, in *fie
 	case t.kind == kindStruct:
 		*last = append(*last, piece{items: len(t.fields)})
 		for i, f := range t.fields {
-			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), fieldPosition(position, i),
+			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), FieldPosition(position, i),
 				in.enter(&t.fields[i]), depth+1)
 		}
 	case t.kind == kindArray && ContainsType(t.goType, IsSorted, nil):
 		*last = append(*last, piece{items: t.goType.Len()})
 		for i := range t.goType.Len() {
-			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), fieldPosition(position, i), in, depth+1)
+			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), FieldPosition(position, i), in, depth+1)
 		}
 	default:
 		*last = append(*last, piece{name: name, of: t, at: at, field: in, depth: depth})
