@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/rollout"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -134,7 +135,7 @@ func (b *Binary) CheckIdentityFields(running *Binary, shards int, check *admin.U
 
 // checkClients lists the changes that affect clients of the running binary.
 func checkClients(running, next *Binary) (check admin.ClientCheck) {
-	add := func(subject string, changes value.ClientChanges) {
+	add := func(subject string, changes typediff.ClientChanges) {
 		for _, text := range changes.Breaking {
 			check.Breaking = append(check.Breaking, "in "+subject+", "+text)
 		}
@@ -152,8 +153,8 @@ func checkClients(running, next *Binary) (check admin.ClientCheck) {
 		if before.IsRead != after.IsRead {
 			check.Breaking = append(check.Breaking, fmt.Sprintf("the command %q changed between read and write", name))
 		}
-		add(argumentsSubject(name), value.CompareForClients(before.Args, after.Args, false))
-		add(fmt.Sprintf("the response to %q", name), value.CompareForClients(before.Response, after.Response, true))
+		add(argumentsSubject(name), typediff.CompareForClients(before.Args, after.Args, false))
+		add(fmt.Sprintf("the response to %q", name), typediff.CompareForClients(before.Response, after.Response, true))
 		if after.MinArgs > before.MinArgs || after.MaxArgs < before.MaxArgs {
 			check.Warnings = append(check.Warnings, fmt.Sprintf("the command %q takes a different number of arguments from Redis clients", name))
 		}

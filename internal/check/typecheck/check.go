@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -15,10 +16,10 @@ import (
 type check struct {
 	record  *Record
 	binary  *Types
-	state   *value.Comparison
-	writes  map[string]*value.Comparison // argument comparisons for the commands common to both
-	removed map[string]bool              // commands that the binary lacks; true if found in a log
-	found   map[finding]string           // message for each finding
+	state   *typediff.Comparison
+	writes  map[string]*typediff.Comparison // argument comparisons for the commands common to both
+	removed map[string]bool                 // commands that the binary lacks; true if found in a log
+	found   map[finding]string              // message for each finding
 	order   []finding
 	// readErr is the first read error. Corruption is ignored at startup, because the node reports and repairs it when it starts
 	// its groups.
@@ -48,11 +49,11 @@ const (
 const findingsMax = 8
 
 func newCheck(r *Record, binary *Types) *check {
-	c := &check{record: r, binary: binary, state: value.CompareStored(r.State, binary.State),
-		writes: map[string]*value.Comparison{}, removed: map[string]bool{}, found: map[finding]string{}}
+	c := &check{record: r, binary: binary, state: typediff.CompareStored(r.State, binary.State),
+		writes: map[string]*typediff.Comparison{}, removed: map[string]bool{}, found: map[finding]string{}}
 	for name, layout := range r.Writes {
 		if now := binary.Writes[name]; now != nil {
-			c.writes[name] = value.CompareStored(layout, now)
+			c.writes[name] = typediff.CompareStored(layout, now)
 		} else {
 			c.removed[name] = false
 		}
@@ -128,7 +129,7 @@ func (c *check) checkEffects() {
 
 func (c *check) checkState(r io.Reader, in string, group, index uint64, isLoaded bool) {
 	for _, d := range c.state.FindInState(r, c.record.DroppedBy(c.binary), c.binary.Initial) {
-		if d.Kind != value.Missing || isLoaded {
+		if d.Kind != typediff.Missing || isLoaded {
 			c.addDifference(stateSubject, d, in, group, index)
 		}
 	}
@@ -146,7 +147,7 @@ func (c *check) checkCommand(name, args []byte, group, index uint64, isReplayed 
 		return
 	}
 	for _, d := range w.Find(args) {
-		if d.Kind != value.Missing || isReplayed {
+		if d.Kind != typediff.Missing || isReplayed {
 			c.addDifference(argumentsSubject(string(name)), d, "log entry", group, index)
 		}
 	}
@@ -164,7 +165,7 @@ func (c *check) addFinding(subject, problem, types, in string, group, index uint
 	}
 }
 
-func (c *check) addDifference(subject string, d *value.Difference, in string, group, index uint64) {
+func (c *check) addDifference(subject string, d *typediff.Difference, in string, group, index uint64) {
 	c.addFinding(subject, "in "+subject+", "+d.What, "stored: "+d.Stored+", this program: "+d.Now, in, group, index)
 	if slices.Contains(c.binary.Foreign, d.Owner) {
 		c.foreignAdvice = value.ForeignAdvice(d.Owner) + ". "
@@ -205,7 +206,7 @@ func (c *check) hasChanges() bool {
 	for _, w := range c.writes {
 		differences = append(differences, w.Differences...)
 	}
-	return slices.ContainsFunc(differences, func(d *value.Difference) bool { return d.Kind == value.Changed })
+	return slices.ContainsFunc(differences, func(d *typediff.Difference) bool { return d.Kind == typediff.Changed })
 }
 
 // nextRecord returns the record for a binary that has passed the check.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/snap"
@@ -23,7 +24,7 @@ func (t *Types) CheckSnapshot(layout []byte, r *snap.Reader, override Override) 
 		return fmt.Errorf("read the types of the snapshot: %w", err)
 	}
 	c := newCheck(&Record{Types: Types{State: sender}}, t)
-	mayBeMisread := func(d *value.Difference) bool { return d.Kind != value.Missing }
+	mayBeMisread := func(d *typediff.Difference) bool { return d.Kind != typediff.Missing }
 	if override.IsSet || !slices.ContainsFunc(c.state.Differences, mayBeMisread) {
 		return nil
 	}

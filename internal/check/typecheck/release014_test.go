@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -37,10 +38,10 @@ func TestRelease014Types(t *testing.T) {
 		t.Fatalf("got no record, error %v", err)
 	}
 	for _, layout := range []value.Layout{record.State, record.Writes["put"]} {
-		if got := value.CompareStored(layout, storedLayoutOf[renamed](t)).Differences; len(got) > 0 {
+		if got := typediff.CompareStored(layout, storedLayoutOf[renamed](t)).Differences; len(got) > 0 {
 			t.Errorf("a field with its old JSON name: %s", got[0].What)
 		}
-		if got := value.CompareStored(layout, storedLayoutOf[replaced](t)).Differences; len(got) != 1 {
+		if got := typediff.CompareStored(layout, storedLayoutOf[replaced](t)).Differences; len(got) != 1 {
 			t.Errorf("a replaced field has %d differences, want 1", len(got))
 		}
 	}

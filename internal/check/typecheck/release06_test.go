@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	sm "github.com/connectraft/connect/statemachine"
 )
@@ -46,7 +47,7 @@ func TestRelease06Types(t *testing.T) {
 	if len(record.Rules) != 2 || !slices.Equal(record.Rules, binary.Rules) {
 		t.Errorf("the file has the rules %q, but the service declares %q", record.Rules, binary.Rules)
 	}
-	if differences := value.Compare(record.State, binary.State).Differences; len(differences) > 0 {
+	if differences := typediff.Compare(record.State, binary.State).Differences; len(differences) > 0 {
 		t.Errorf("the type of the state has changed: %+v", differences)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -36,17 +37,17 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data D
 	if next.NewestVersion > running.NewestVersion {
 		result.RollbackBlockers = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
 	}
-	eachDifference(running, next, func(subject string, _ *value.Difference) {
+	eachDifference(running, next, func(subject string, _ *typediff.Difference) {
 		result.MustNotBeUsed = append(result.MustNotBeUsed, subject)
 	})
-	eachDifference(next, running, func(subject string, d *value.Difference) {
+	eachDifference(next, running, func(subject string, d *typediff.Difference) {
 		event := "a value of " + subject + " is stored in its new form"
 		switch {
 		case d == nil:
 			event = subject + " is used"
-		case d.Kind == value.Missing:
+		case d.Kind == typediff.Missing:
 			event = "the new field " + subject + " is set"
-		case d.Kind == value.Narrowed:
+		case d.Kind == typediff.Narrowed:
 			event = "a value of " + subject + " does not fit the old type"
 		}
 		result.RollbackBlockers = append(result.RollbackBlockers, event)
@@ -57,7 +58,7 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data D
 // requireSnapshots returns an error if the binary encodes the state differently and a group has no snapshot to check. The running
 // binary could write an incompatible snapshot at any time.
 func (c *check) requireSnapshots(ctx context.Context, data Data) error {
-	i := slices.IndexFunc(c.state.Differences, func(d *value.Difference) bool { return d.Kind != value.Missing })
+	i := slices.IndexFunc(c.state.Differences, func(d *typediff.Difference) bool { return d.Kind != typediff.Missing })
 	if i < 0 || data.ReadCommit != nil {
 		return nil
 	}
@@ -76,9 +77,9 @@ func (c *check) requireSnapshots(ctx context.Context, data Data) error {
 }
 
 // eachDifference calls f for everything that writer can store but reader cannot read. d is nil if reader lacks a command.
-func eachDifference(writer, reader *Binary, f func(subject string, d *value.Difference)) {
+func eachDifference(writer, reader *Binary, f func(subject string, d *typediff.Difference)) {
 	compare := func(subject string, written, read value.Layout) {
-		for _, d := range value.Compare(written, read).Differences {
+		for _, d := range typediff.Compare(written, read).Differences {
 			if d.Path == "" {
 				f(subject, d)
 			} else {

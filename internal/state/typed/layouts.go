@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -32,8 +33,8 @@ func (d *Declaration) CheckLayouts(encoded string) error {
 		return fmt.Errorf("ERR the client's description of the types of '%s' is invalid: %w", d.Name, err)
 	}
 
-	move := cmp.Or(value.FindMove(caller.Args, d.args.Layout()),
-		value.FindMove(caller.Response, d.response.Layout()))
+	move := cmp.Or(typediff.FindMove(caller.Args, d.args.Layout()),
+		typediff.FindMove(caller.Response, d.response.Layout()))
 	if move == nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func isForeign(t reflect.Type) bool {
 	return strings.Contains(first, ".") || slices.ContainsFunc(info.Deps, declares)
 }
 
-// ForeignTypes returns the names of the types in t that other modules declare, as [Difference.Owner] has them.
+// ForeignTypes returns the names of the types in t that other modules declare, as typediff.Difference.Owner has them.
 // They are not part of a Layout, because that is stored, and compared between binaries.
 func (t *Type) ForeignTypes() (names []string) {
 	for _, part := range t.Components() {

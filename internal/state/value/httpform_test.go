@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -228,7 +229,7 @@ func TestTheJSONTagChangesNothingStored(t *testing.T) {
 
 	before, _ := value.Of(reflect.TypeFor[untagged]())
 	after, _ := value.Of(reflect.TypeFor[tagged]())
-	if changes := value.CompareForClients(before.ClientLayout(value.Output), after.ClientLayout(value.Output), true); len(changes.Breaking) < 3 {
+	if changes := typediff.CompareForClients(before.ClientLayout(value.Output), after.ClientLayout(value.Output), true); len(changes.Breaking) < 3 {
 		t.Errorf("got %q, want a change for clients in each field with the tag", changes)
 	}
 }

@@ -39,6 +39,17 @@ type Part struct {
 	JSONFields []JSONField `json:"json_fields,omitempty"`
 }
 
+// JSONField describes how a struct field appears in JSON.
+type JSONField struct {
+	Name       string `json:"name"`
+	IsQuoted   bool   `json:"quoted,omitempty"`
+	IsOptional bool   `json:"optional,omitempty"`
+	IsStandard bool   `json:"standard,omitempty"` // has JSONTag
+	// IsUnnamed is set only by [Type.StoredLayout], for a field that is hidden, or embedded without a
+	// name in its tag. Name is then derived from a Go name.
+	IsUnnamed bool `json:"unnamed,omitempty"`
+}
+
 // The values of Part.Form. They are stored in data directories.
 const (
 	FormBool    = "bool"

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -225,7 +226,7 @@ func TestClientLayoutShowsChangedForms(t *testing.T) {
 		Same  decimal
 	}
 	old, next := typeOf(t, before{}).ClientLayout(value.Input), typeOf(t, after{}).ClientLayout(value.Input)
-	if got := value.CompareForClients(old, next, false).Breaking; len(got) != 3 {
+	if got := typediff.CompareForClients(old, next, false).Breaking; len(got) != 3 {
 		t.Errorf("got %q, want a change for each of the first three fields", got)
 	}
 }

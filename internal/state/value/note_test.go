@@ -15,6 +15,7 @@ import (
 	_ "time/tzdata"
 
 	"github.com/connectraft/connect/internal/engine/contract"
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/statemachine"
@@ -186,7 +187,7 @@ func TestUnsetFieldsWithNotesCanBeDropped(t *testing.T) {
 		}
 		encoded := writeExact(t, s)
 		err := older.Read(value.Skipping(bytes.NewReader(encoded), initial), into)
-		found := value.Compare(of.Layout(), older.Layout()).FindInState(bytes.NewReader(encoded), initial, nil)
+		found := typediff.Compare(of.Layout(), older.Layout()).FindInState(bytes.NewReader(encoded), initial, nil)
 		if (err != nil) != isSet || (len(found) > 0) != isSet {
 			t.Errorf("set: %t: Read returned %v, and FindInState %v", isSet, err, found)
 		}

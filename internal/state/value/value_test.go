@@ -540,3 +540,15 @@ func TestJSONRejectsTwoNamesOfOneKey(t *testing.T) {
 		t.Errorf("got %v and the error %v, want %q", counts, err, want)
 	}
 }
+
+// typeAndCopy returns the type of v, and an addressable copy.
+func typeAndCopy(t testing.TB, v any) (*value.Type, reflect.Value) {
+	t.Helper()
+	of, err := value.Of(reflect.TypeOf(v))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := reflect.New(reflect.TypeOf(v)).Elem()
+	c.Set(reflect.ValueOf(v))
+	return of, c
+}

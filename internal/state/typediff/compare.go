@@ -1,9 +1,15 @@
-package value
+// Package typediff compares two versions of a type, which it knows only by their [value.Layout].
+//
+// compare.go lists the changes that affect stored values, and find.go checks whether they affect a
+// particular value. clients.go adds the changes that affect only JSON clients.
+package typediff
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Comparison lists the places where the current version of a type would misread or reject stored values. Use [Comparison.Find] to
@@ -16,7 +22,7 @@ type Comparison struct {
 	// Differences is empty if the current type can decode every value of the stored type.
 	Differences []*Difference
 
-	stored, current Layout
+	stored, current value.Layout
 	root            edge
 	firstMove       *Difference // the first field that the other version has at another position
 }
@@ -53,12 +59,12 @@ type edge struct {
 }
 
 // Compare compares a stored layout with the current one.
-func Compare(stored, current Layout) *Comparison { return comparer{}.run(stored, 0, current, 0) }
+func Compare(stored, current value.Layout) *Comparison { return comparer{}.run(stored, 0, current, 0) }
 
 // CompareStored is like Compare, but a field with another Go name counts as renamed only if it has
 // kept its JSON name, or if either layout lacks that name. Hidden and embedded fields have none, nor
 // do the layouts that were stored before release 0.14.
-func CompareStored(stored, current Layout) *Comparison {
+func CompareStored(stored, current value.Layout) *Comparison {
 	return comparer{isStored: true}.run(stored, 0, current, 0)
 }
 
@@ -67,12 +73,12 @@ func CompareStored(stored, current Layout) *Comparison {
 //
 // It ignores fields of different types. Those either work, as a string does for a type with
 // MarshalText, or fail the call.
-func FindMove(copied, original Layout) *Difference {
+func FindMove(copied, original value.Layout) *Difference {
 	return comparer{isCopy: true}.run(copied, 0, original, 0).firstMove
 }
 
 // differ reports whether the types a[i] and b[j] have different encodings.
-func differ(a Layout, i int, b Layout, j int) bool {
+func differ(a value.Layout, i int, b value.Layout, j int) bool {
 	c := comparer{isNested: true}
 	return len(c.run(a, i, b, j).Differences) > 0 || len(c.run(b, j, a, i).Differences) > 0
 }
@@ -88,7 +94,7 @@ type comparer struct {
 }
 
 // run compares the types stored[i] and current[j]. Only the options of c are set.
-func (c comparer) run(stored Layout, i int, current Layout, j int) *Comparison {
+func (c comparer) run(stored value.Layout, i int, current value.Layout, j int) *Comparison {
 	c.Comparison, c.pairs = &Comparison{stored: stored, current: current}, map[[2]int]*pair{}
 	c.root = c.compare(i, j, "", &pair{})
 	return c.Comparison
@@ -118,16 +124,16 @@ func (c comparer) compare(stored, current int, path string, parent *pair) edge {
 	}
 	e.to = &pair{stored: stored, current: current}
 	c.pairs[key] = e.to
-	if s.Form == FormStruct {
+	if s.Form == value.FormStruct {
 		c.compareFields(e.to, path)
 		return e
 	}
 	defer delete(c.pairs, key) // so that each field of this type gets differences with its own path
 	for i := range s.Of {
 		step := "[]"
-		if s.Form == FormPointer {
+		if s.Form == value.FormPointer {
 			step = ""
-		} else if s.Form == FormMap && i == 0 {
+		} else if s.Form == value.FormMap && i == 0 {
 			step = "[key]"
 		}
 		e.to.edges = append(e.to.edges, c.compare(s.Of[i], n.Of[i], path+step, parent))
@@ -168,7 +174,7 @@ func (c comparer) compareFields(p *pair, path string) {
 }
 
 // hasOtherJSONName reports whether field i is known to have different JSON names in two structs.
-func hasOtherJSONName(a, b *Part, i int) bool {
+func hasOtherJSONName(a, b *value.Part, i int) bool {
 	if i >= min(len(a.JSONFields), len(b.JSONFields)) {
 		return false
 	}
@@ -184,7 +190,7 @@ const reusedPrefix = "new "
 // A field may be renamed while a new field takes its name: {Price int} becomes {OldPrice int; Price Money}. By name alone, this
 // looks like an insertion. It is treated as a rename if the last old field has not moved, or if the name now has a different
 // type. The field is then matched by its new name in both versions, so that a rollback is also accepted.
-func (c comparer) fieldNames(s, n *Part) (stored, current []string) {
+func (c comparer) fieldNames(s, n *value.Part) (stored, current []string) {
 	stored, current = slices.Clone(s.Fields), slices.Clone(n.Fields)
 	for i, name := range s.Fields {
 		similar := c.similarField(current, name)
@@ -226,7 +232,7 @@ func (c comparer) similarField(names []string, name string) int {
 // isRetyped reports whether a name now belongs to a field of another type. short[field] is its type
 // in the shorter struct. In the longer one, long[atPosition] is the type of the field at the same
 // position, and long[withName] that of the field with the same name.
-func (c comparer) isRetyped(short Layout, field int, long Layout, atPosition, withName int) bool {
+func (c comparer) isRetyped(short value.Layout, field int, long value.Layout, atPosition, withName int) bool {
 	if c.isNested || atPosition == withName || !differ(short, field, long, withName) {
 		return false
 	}
@@ -249,7 +255,7 @@ func (c comparer) describe(d *Difference, parent *pair) {
 }
 
 // Merged returns the current layout plus the missing fields, which older values may still contain.
-func (c *Comparison) Merged() Layout {
+func (c *Comparison) Merged() value.Layout {
 	m := merger{Comparison: c, added: map[[2]int]int{}}
 	m.add(c.root.to, -1, 0)
 	return m.merged
@@ -259,7 +265,7 @@ func (c *Comparison) Merged() Layout {
 // and lets a recursive type refer to itself.
 type merger struct {
 	*Comparison
-	merged Layout
+	merged value.Layout
 	added  map[[2]int]int // keyed by the stored and the current index, with -1 for none
 }
 
@@ -272,8 +278,8 @@ func (m *merger) add(p *pair, stored, current int) int {
 		return at
 	}
 	at := len(m.merged)
-	m.added[[2]int{stored, current}], m.merged = at, append(m.merged, Part{})
-	var part Part
+	m.added[[2]int{stored, current}], m.merged = at, append(m.merged, value.Part{})
+	var part value.Part
 	if current >= 0 {
 		part = m.current[current]
 	} else {

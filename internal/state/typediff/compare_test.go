@@ -1,4 +1,4 @@
-package value_test
+package typediff_test
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -93,7 +94,7 @@ func TestCompareFindsIncompatibleTypeChanges(t *testing.T) {
 		"last removed":        {ab{1, 2}, struct{ A int }{}, "B is missing"},
 		"int to string":       {struct{ A int }{1}, struct{ A string }{}, "A was int and is now string"},
 		"float":               {float32(1), 1.0, "the type was float32 and is now float64"},
-		"gains a method":      {plainLevel(1), textLevel(0), "and is now value_test.textLevel (with MarshalText)"},
+		"gains a method":      {plainLevel(1), textLevel(0), "and is now typediff_test.textLevel (with MarshalText)"},
 		"loses a method":      {textLevel(1), "", "(with MarshalText) and is now string"},
 		"becomes pointer":     {struct{ A int }{1}, struct{ A *int }{}, "A was int and is now *int"},
 		"too large":           {int16(128), int8(0), "was int16 and is now int8"},
@@ -126,7 +127,7 @@ func TestCompareFindsIncompatibleTypeChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := value.Compare(of.Layout(), layoutOf(t, test.now))
+		c := typediff.Compare(of.Layout(), layoutOf(t, test.now))
 		found := c.Find(encoded)
 		if len(found) > 0 != (test.want != "") || len(found) > 0 && !strings.HasSuffix(found[0].What, test.want) {
 			text, _ := json.Marshal(found)
@@ -139,7 +140,7 @@ func TestCompareFindsIncompatibleTypeChanges(t *testing.T) {
 			}
 		}
 		merged := c.Merged()
-		if again := value.Compare(merged, now.Layout()).Merged(); merged.Validate() != nil || !reflect.DeepEqual(again, merged) {
+		if again := typediff.Compare(merged, now.Layout()).Merged(); merged.Validate() != nil || !reflect.DeepEqual(again, merged) {
 			t.Errorf("%s: Merged() = %v, then %v; want a valid, stable layout", name, merged, again)
 		}
 	}
@@ -150,7 +151,7 @@ func TestValueOfOtherTypesIsIgnored(t *testing.T) {
 	of, v := typeAndCopy(t, keyFirst{"k", "v"})
 	encoded, _ := of.Append(nil, v)
 	for _, recorded := range []any{struct{ Value string }{}, struct{ Key, Value int }{}, 1, map[int]int{}} {
-		if found := value.Compare(layoutOf(t, recorded), of.Layout()).Find(encoded); len(found) > 0 {
+		if found := typediff.Compare(layoutOf(t, recorded), of.Layout()).Find(encoded); len(found) > 0 {
 			t.Errorf("%T: %s", recorded, found[0].What)
 		}
 	}
@@ -183,11 +184,11 @@ func TestOnlyFieldsWithTheirInitialValueAreSkipped(t *testing.T) {
 	of, v := typeAndCopy(t, newState())
 	initial := of.Initial(v)
 	for missing, change := range map[string]func(*later){
-		"":                         func(s *later) { s.Slots[1].N, s.List = 7, []newItem{{N: 1}} },
-		"Limit":                    func(s *later) { s.Limit = 0 },
-		"value_test.newSlot.Limit": func(s *later) { s.Slots[0].Limit, s.Slots[1].Limit = 3, 0 },
-		"value_test.newItem.Limit": func(s *later) { s.List = []newItem{{Limit: 3}} },
-		"Rest":                     func(s *later) { s.Rest.Names["a"] = 2.5 },
+		"":                            func(s *later) { s.Slots[1].N, s.List = 7, []newItem{{N: 1}} },
+		"Limit":                       func(s *later) { s.Limit = 0 },
+		"typediff_test.newSlot.Limit": func(s *later) { s.Slots[0].Limit, s.Slots[1].Limit = 3, 0 },
+		"typediff_test.newItem.Limit": func(s *later) { s.List = []newItem{{Limit: 3}} },
+		"Rest":                        func(s *later) { s.Rest.Names["a"] = 2.5 },
 	} {
 		state := newState()
 		change(&state)
@@ -204,7 +205,7 @@ func TestOnlyFieldsWithTheirInitialValueAreSkipped(t *testing.T) {
 			t.Errorf("%q: read %v: %v", missing, got, err)
 		}
 		paths := ""
-		found := value.Compare(of.Layout(), reader.Layout()).FindInState(&snapshot, initial, nil)
+		found := typediff.Compare(of.Layout(), reader.Layout()).FindInState(&snapshot, initial, nil)
 		for _, d := range found {
 			paths += d.Path
 		}
@@ -224,7 +225,7 @@ func TestDifferenceDeepInAStateIsFound(t *testing.T) {
 	if err := of.Write(&snapshot, v); err != nil {
 		t.Fatal(err)
 	}
-	if found := value.Compare(of.Layout(), layoutOf(t, &treeBefore{})).FindInState(&snapshot, nil, nil); len(found) != 1 {
+	if found := typediff.Compare(of.Layout(), layoutOf(t, &treeBefore{})).FindInState(&snapshot, nil, nil); len(found) != 1 {
 		t.Errorf("FindInState = %v, want one difference", found)
 	}
 }
@@ -240,7 +241,7 @@ func FuzzCompare(f *testing.F) {
 			return
 		}
 		own := layoutOf(t, treeLonger{})
-		for _, c := range []*value.Comparison{value.Compare(l, own), value.Compare(own, l)} {
+		for _, c := range []*typediff.Comparison{typediff.Compare(l, own), typediff.Compare(own, l)} {
 			c.Find(encoded)
 			c.FindInState(bytes.NewReader(encoded), value.Initial{".3": "0"}, nil)
 			if err := c.Merged().Validate(); err != nil {
@@ -304,7 +305,7 @@ func TestFindMove(t *testing.T) {
 		{respelled{}, struct{ Price, Count int }{}, false},
 		{struct{ UserID, OwnerID int }{}, struct{ OldUserID, OwnerID, UserID int }{}, false},
 	} {
-		move := value.FindMove(layoutOf(test.copied), layoutOf(test.original))
+		move := typediff.FindMove(layoutOf(test.copied), layoutOf(test.original))
 		if (move != nil) != test.isMove {
 			t.Errorf("%T for %T: got %+v, want a move: %v", test.copied, test.original, move, test.isMove)
 		}
@@ -339,7 +340,7 @@ func TestRenamesWithoutAJSONNamePass(t *testing.T) {
 	} {
 		stored, _ := typeAndCopy(t, c.stored)
 		current, _ := typeAndCopy(t, c.current)
-		got := value.CompareStored(stored.StoredLayout(), current.StoredLayout()).Differences
+		got := typediff.CompareStored(stored.StoredLayout(), current.StoredLayout()).Differences
 		if (len(got) > 0) != c.isRejected {
 			t.Errorf("%s: got %d differences, want a rejection: %v", name, len(got), c.isRejected)
 		}

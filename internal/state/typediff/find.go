@@ -1,25 +1,27 @@
-package value
+package typediff
 
 import (
 	"io"
 	"slices"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Find returns the differences that affect an encoded value, such as a command's arguments. It returns nil if the value does not
 // match the stored layout, since it was then written with unknown types.
 func (c *Comparison) Find(encoded []byte) []*Difference {
-	f := finder{Comparison: c, in: NewScanner(encoded)}
+	f := finder{Comparison: c, in: value.NewScanner(encoded)}
 	return f.run("")
 }
 
-// FindInState is like Find, for the output of [Type.Write]. A missing field is ignored if it has the initial value recorded in
+// FindInState is like Find, for the output of [value.Type.Write]. A missing field is ignored if it has the initial value recorded in
 // dropped. A dropped field that is added back with a different initial value is reported, because replicas would diverge
 // depending on whether their snapshot contains it.
-func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Difference {
-	f := finder{Comparison: c, in: NewStateScanner(r, dropped), renewed: initial.ChangedSince(dropped),
+func (c *Comparison) FindInState(r io.Reader, dropped, initial value.Initial) []*Difference {
+	f := finder{Comparison: c, in: value.NewStateScanner(r, dropped), renewed: initial.ChangedSince(dropped),
 		missing: map[string]*Difference{}}
 	if !c.stored.IsOwn() {
-		return f.run(RootPosition)
+		return f.run(value.RootPosition)
 	}
 	if c.root.difference == nil {
 		return nil
@@ -36,7 +38,7 @@ func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Diffe
 // finder traverses an encoded value according to its stored layout.
 type finder struct {
 	*Comparison
-	in    *Scanner
+	in    *value.Scanner
 	found []*Difference
 
 	missing map[string]*Difference // keyed by the positions of skipped fields
@@ -61,7 +63,7 @@ func (f *finder) record(d *Difference) {
 	}
 }
 
-// value checks one value. position is empty unless the value is restored in place; see [Initial].
+// value checks one value. position is empty unless the value is restored in place; see [value.Initial].
 func (f *finder) value(stored int, e edge, position string) {
 	p := &f.stored[stored]
 	item := f.in.Next(p)
@@ -69,7 +71,7 @@ func (f *finder) value(stored int, e edge, position string) {
 		f.record(e.difference)
 	}
 
-	isInline := p.Form == FormStruct || p.Form == FormArray
+	isInline := p.Form == value.FormStruct || p.Form == value.FormArray
 	if !isInline || e.to == nil || p.Form != f.current[e.to.current].Form {
 		position = ""
 	}
@@ -77,7 +79,7 @@ func (f *finder) value(stored int, e edge, position string) {
 }
 
 // isAffected reports whether the difference of an edge applies to an item of the stored type p.
-func (f *finder) isAffected(p *Part, e edge, item Item) bool {
+func (f *finder) isAffected(p *value.Part, e edge, item value.Item) bool {
 	switch {
 	case item.IsNull:
 		return !e.readsNull
@@ -88,13 +90,13 @@ func (f *finder) isAffected(p *Part, e edge, item Item) bool {
 }
 
 // part checks a field, key or element of a value of type p.
-func (f *finder) part(p *Part, of *pair, i int, position string) {
+func (f *finder) part(p *value.Part, of *pair, i int, position string) {
 	var e edge
 	if of != nil {
 		e = of.edges[i]
 	}
-	if position != "" && p.Form == FormStruct {
-		position = FieldPosition(position, i)
+	if position != "" && p.Form == value.FormStruct {
+		position = value.FieldPosition(position, i)
 		isMissing := e.difference != nil && e.difference.Kind == Missing
 		if isMissing && f.in.SkipDropped(position) {
 			f.missing[position] = e.difference
