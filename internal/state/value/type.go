@@ -1,5 +1,6 @@
 // Package value encodes Go values using reflection: as CBOR (RFC 8949) for the log and the network, and as positional text
-// arguments or JSON for clients.
+// arguments or JSON for clients. It also has what needs the memory layout of a state: views for snapshots, and checksums. Package
+// typediff compares the versions of a type.
 //
 // A struct is encoded as an array of its fields in declaration order, so fields can be renamed or appended. Integers, strings and
 // lists use the standard CBOR forms. A time is an array of Unix seconds and nanoseconds, and a duration is a count of
@@ -11,14 +12,14 @@
 //	encoding        encode.go, gomap.go, element.go, depth.go (cycles and nesting)
 //	decoding        decode.go, decoder.go, budget.go (memory for untrusted input), key.go (one field of an encoded value)
 //	client formats  args.go and tree.go (RESP), json.go, jsonparser.go, jsonencode.go, query.go, schema.go (OpenAPI)
-//	JSON options    tag.go, httpform.go, methods.go, standard.go
+//	JSON options    tag.go, httpform.go, hidden.go, methods.go, standard.go
 //	Maps            sorted.go, outline.go, parts.go, verbatim.go
 //	snapshots       freezer.go (start here), frozen.go, guard.go, preimage.go, references.go, mapcopy.go
 //	exact states    note.go (start here), zone.go, fieldsform.go, inner.go
 //	sharing         sharing.go (start here), scan.go, class.go, bitmap.go, links.go, reach.go
 //	state checks    exact.go, readback.go, deepcopy.go, collections.go
-//	divergence      digest.go, sample.go, rows.go, encodedsum.go, enums.go, cut.go
-//	changed types   layout.go, compare.go, find.go, initial.go, shape.go, clients.go, foreign.go
+//	checksums       digest.go (start here), sample.go, rows.go, fieldsum.go, added.go, enums.go, cut.go, encodedsum.go
+//	descriptions    layout.go (start here), clientlayout.go, shape.go, scanner.go, initial.go, foreign.go
 //	inspection      browse.go, path.go
 package value
 
