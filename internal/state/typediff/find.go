@@ -67,15 +67,23 @@ func (f *finder) record(d *Difference) {
 func (f *finder) value(stored int, e edge, position string) {
 	p := &f.stored[stored]
 	item := f.in.Next(p)
-	if f.isAffected(p, e, item) {
+	if e.difference != nil && f.isAffected(p, e, item) {
 		f.record(e.difference)
 	}
+	if !item.HasComponents() {
+		return
+	}
 
-	isInline := p.Form == value.FormStruct || p.Form == value.FormArray
-	if !isInline || e.to == nil || p.Form != f.current[e.to.current].Form {
+	if position != "" && !f.isInline(p, e) {
 		position = ""
 	}
 	f.in.Each(p, item, func(i int) { f.part(p, e.to, i, position) })
+}
+
+// isInline reports whether the stored type p and its counterpart are both structs or both arrays.
+func (f *finder) isInline(p *value.Part, e edge) bool {
+	isSameForm := e.to != nil && p.Form == f.current[e.to.current].Form
+	return isSameForm && (p.Form == value.FormStruct || p.Form == value.FormArray)
 }
 
 // isAffected reports whether the difference of an edge applies to an item of the stored type p.

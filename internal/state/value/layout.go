@@ -15,8 +15,8 @@ import (
 //	Shape      only the nesting, as a short text; sent between members for each command
 //	Form       a hash of the Go type; sent between members, and stored with checksums and in notes
 //
-// Only Form distinguishes types that have one encoding but differ in memory, as digests require. An
-// Outline describes no type, but the variables of one state, and a fieldsForm is a second codec.
+// Form alone describes the memory, which digests read, and not the encoding. An Outline describes no
+// type, but the variables of one state, and a fieldsForm is a second codec for a type.
 
 // Layout describes a type's stored encoding, for comparison with other versions of the type. It lists the type itself, followed
 // by its component types.

@@ -26,13 +26,18 @@ type Item struct {
 	n      uint64
 }
 
-// Next reads a value of type p, up to its first component. The caller must then call Each.
+// HasComponents reports whether the value is a struct, a list or a map that is not null.
+func (i Item) HasComponents() bool { return i.major == majorArray || i.major == majorMap }
+
+// Next reads a value of type p. If the value has components, the caller must read them with Each.
 func (s *Scanner) Next(p *Part) (item Item) {
 	s.d.skipNote()
-	switch {
-	case p.IsNullable() && s.d.isNull():
-		item.IsNull = true
-	case p.IsInteger(), p.IsList(), p.Form == FormStruct, p.Form == FormMap:
+	if s.d.isNext(majorSimple) && p.IsNullable() && s.d.isNull() { // the first test is the cheapest
+		return Item{IsNull: true}
+	}
+
+	switch p.Form {
+	case FormInt, FormUint, FormStruct, FormSlice, FormArray, FormPointer, FormMap:
 		item.major, item.n = s.d.head()
 		s.require(p.Accepts(item))
 	default:
@@ -44,17 +49,18 @@ func (s *Scanner) Next(p *Part) (item Item) {
 
 // Each calls read for each field, key and element of an item of type p, with its index in p.Of.
 func (s *Scanner) Each(p *Part, item Item, read func(i int)) {
-	if item.major != majorArray && item.major != majorMap {
-		return
-	}
 	if p.Form == FormMap {
 		item.n *= 2
 	}
 
 	s.require(s.d.depth < stateDepthMax)
 	s.d.depth++
-	for i := uint64(0); i < item.n && s.d.err == nil; i++ {
-		read(int(i % uint64(len(p.Of))))
+	for i := 0; item.n > 0 && s.d.err == nil; item.n-- {
+		if i == len(p.Of) { // the next element or entry; a remainder would cost a division
+			i = 0
+		}
+		read(i)
+		i++
 	}
 	s.d.depth--
 }
