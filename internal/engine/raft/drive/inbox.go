@@ -1,6 +1,8 @@
 package drive
 
 import (
+	"cmp"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/engine/raft/replica"
@@ -75,7 +77,8 @@ type Inbox struct {
 	deferrable replica.Deferrable
 	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
-	// lastCalls and lastReads count the commands and reads of the previous step. They are used to preallocate slices.
+	// lastCalls and lastReads count the commands and reads of the last step that had any, because
+	// steps that only process responses come in between. They are used to preallocate slices.
 	lastCalls, lastReads int
 }
 
@@ -204,7 +207,8 @@ func isWaitOver(w replica.Wait, responded bool) bool {
 func (in *Inbox) Take() Input {
 	out := in.input
 	in.input, in.spare = in.spare, Input{}
-	in.lastCalls, in.lastReads = len(out.calls), len(out.reads)
+	in.lastCalls = cmp.Or(len(out.calls), in.lastCalls)
+	in.lastReads = cmp.Or(len(out.reads), in.lastReads)
 	return out
 }
 

@@ -113,3 +113,23 @@ func TestRedundantAcknowledgementsDoNotWakeLoop(t *testing.T) {
 		})
 	}
 }
+
+// A batch needs one allocation, even if a step without commands or reads has preceded it.
+func TestInboxPreallocatesBatches(t *testing.T) {
+	for name, kind := range map[string]EventKind{"commands": EventCommand, "reads": EventRead} {
+		t.Run(name, func(t *testing.T) {
+			var inbox Inbox
+			event := Event{Kind: kind, Call: &Call{}}
+			allocations := testing.AllocsPerRun(10, func() {
+				for range 64 {
+					inbox.Add(&event, 0)
+				}
+				inbox.Take()
+				inbox.Take()
+			})
+			if allocations != 1 {
+				t.Errorf("a batch takes %v allocations, want 1", allocations)
+			}
+		})
+	}
+}
