@@ -139,8 +139,12 @@ func (r *frameReader) next() (frameHeader, []byte, error) {
 	if h.length == 0 {
 		return h, nil, checkPayload(h, nil)
 	}
+
+	// The compiler merges make with the copy that follows it, and then clears only the remainder.
+	n := min(int(h.length), r.end-r.start)
+	buffered := r.buffer[r.start:][:n]
 	payload := make([]byte, h.length)
-	n := copy(payload, r.buffer[r.start:r.end])
+	copy(payload, buffered)
 	r.start += n
 	for n < len(payload) {
 		m, err := r.read(payload[n:])
