@@ -67,7 +67,12 @@ func (o *stateObserver) Restore(at apply.Position, r io.Reader) error {
 	return o.checkUnread(r)
 }
 
+// setRunning records what the apply stage is executing, if describeRunning could name it.
 func (o *stateObserver) setRunning(entry *pb.Entry, query []byte) {
+	if o.group.node.options.server.CommandName == nil {
+		return
+	}
+
 	o.running.Lock()
 	defer o.running.Unlock()
 	o.running.entry, o.running.query = entry, query
