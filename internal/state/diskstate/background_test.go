@@ -91,12 +91,18 @@ func TestCommittedChangesAreGarbage(t *testing.T) {
 
 // BenchmarkBackgroundCommits measures a write to a random key, with its share of a background commit.
 func BenchmarkBackgroundCommits(b *testing.B) {
+	for _, size := range []int{128, 4 << 10} {
+		b.Run(fmt.Sprintf("value=%d", size), func(b *testing.B) { benchmarkBackgroundCommits(b, size) })
+	}
+}
+
+func benchmarkBackgroundCommits(b *testing.B, size int) {
 	const keys, writesPerCommit, writesDuringCommit = 10_000, 5000, 500
 	m := openScripted[texts](b, b.TempDir(), diskstate.Options{NoSync: true})
-	check(b, m.write(func(s *texts) { fill(&s.A, keys, 128) }))
+	check(b, m.write(func(s *texts) { fill(&s.A, keys, size) }))
 	check(b, m.Commit(nil))
 
-	random, value := rand.New(rand.NewPCG(1, 2)), strings.Repeat("w", 128)
+	random, value := rand.New(rand.NewPCG(1, 2)), strings.Repeat("w", size)
 	set := func(s *texts) { s.A.Set(random.IntN(keys), value) }
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
