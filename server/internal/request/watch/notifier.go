@@ -46,8 +46,7 @@ type notifier struct {
 	canceled      []uint64  // the tags that the proxy has yet to cancel
 	isBroken      bool      // upstream has failed
 
-	waiters           []*watcher // in the order of their turns; empty in a proxy
-	hasWaitersChanged bool       // turns may change, so a round is needed
+	waiterLines
 
 	// Owned by run:
 	round round
@@ -56,6 +55,7 @@ type notifier struct {
 // round is one pass over the stale reads.
 type round struct {
 	due         []*read // reads not yet executed
+	front       int     // if positive, limits the first batch; see scheduleWaitersLocked
 	isOpen      bool
 	index       uint64 // due covers all changes up to this index
 	minIndex    uint64 // responses must reflect at least this index
@@ -120,6 +120,9 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	}
 	h.mu.Lock()
 	pause, hasWork = bucket.pause(now), n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
+	if !hasWork && len(n.postponed) > 0 {
+		pause, hasWork = max(pause, n.postponedWork.pause(now)), true
+	}
 	h.mu.Unlock()
 	if !hasWork || pause > 0 {
 		return pause, hasWork
@@ -129,8 +132,8 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 		n.openRound()
 	}
 	batch, _ := cutBatch(n.round.due)
-	if isFirstWaiter {
-		batch = batch[:min(1, len(batch))]
+	if isFirstWaiter && n.round.front > 0 {
+		batch = batch[:min(n.round.front, len(batch))]
 	}
 	n.round.due = n.round.due[len(batch):]
 	for _, r := range batch {
@@ -165,7 +168,6 @@ func (n *notifier) openRound() {
 	defer h.mu.Unlock()
 	n.round = round{isOpen: true, isConfirmed: n.isConfirmed, index: n.group.Applied()}
 	n.isConfirmed = false
-	n.pruneWaitersLocked()
 	add := func(r *read) {
 		if !r.isDue && len(r.watchers) > 0 {
 			r.isDue, n.round.due = true, append(n.round.due, r)
@@ -185,7 +187,9 @@ func (n *notifier) openRound() {
 			}
 		}
 	}
-	n.promoteFirstWaiterLocked()
+	if n.key.hasWaiters {
+		n.round.front = n.scheduleWaitersLocked()
+	}
 	n.round.minIndex = n.minIndex()
 }
 

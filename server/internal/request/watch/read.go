@@ -15,7 +15,7 @@ type read struct {
 	id         uint64
 	key        string // in notifier.reads
 	query      []byte
-	line       line   // zero unless the watchers are waiters
+	line       *line  // nil unless the notifier grants turns
 	request    []byte // passed to the node: the query or its ticket
 	isVolatile bool
 	isFeed     bool
@@ -31,10 +31,10 @@ type read struct {
 	tag        uint64     // identifies the proxy's upstream watch, or 0
 	notifiedAt time.Time  // when a proxy last notified the watchers
 
-	// The results of the last two executions, if the notifier grants turns. Guarded by hub.mu.
-	available, wasAvailable int
+	// The last result, and the range of the last two, if the notifier grants turns. Guarded by hub.mu.
+	available, lowest, highest int
 
-	isDue bool // the read is in round.due; owned by notifier.run
+	isDue bool // the read is in round.due or postponed; owned by notifier.run
 }
 
 // readSize returns the accounted size of a read, excluding its response and footprint. The query is stored twice, once as a map
@@ -51,10 +51,6 @@ func (n *notifier) addReadLocked(key string, query []byte) *read {
 		r.took.Store(int64(diskReadCost))
 	}
 	r.footprint.OnStale = func() { n.invalidate(r) }
-	if d := h.options.Awaited(query); d != nil {
-		slot, _ := d.Slot(query) // 0 without a key
-		r.line = line{d, slot}
-	}
 	n.reads[key] = r
 	n.changes.Lock()
 	n.changes.byID[r.id] = r
@@ -103,10 +99,9 @@ func (r *read) serveLocked(added []*watcher) {
 		}
 		w.isEvaluated = true
 		if r.available > 0 {
-			r.notifier.hasWaitersChanged = true
+			r.line.unserved, r.notifier.hasWaitersChanged = append(r.line.unserved, w), true
 		} else {
-			w.isServed = true
-			w.notifyLocked(true)
+			w.serveLocked()
 		}
 	}
 }
@@ -122,6 +117,10 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 		return 0
 	}
 	h.mu.Runs++
+	if r.line != nil {
+		r.line.record(r, r.line.command.Wait.Available(result.Answer), result.Index)
+		r.notifier.activateLocked(r.line)
+	}
 	r.index = result.Index
 	size := responseSizeFactor*int64(len(result.Answer)) + spanBytes*r.spans.Load()
 	if h.mu.Bytes+size-r.accounted > h.options.Bytes {
@@ -131,7 +130,6 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 	}
 	h.mu.Bytes, r.accounted = h.mu.Bytes+size-r.accounted, size
 	if r.notifier.grantsTurns() {
-		r.wasAvailable, r.available = r.available, r.line.command.Wait.Available(result.Answer)
 		return 0
 	}
 	isRepeated := r.response != nil && bytes.Equal(r.response.Bytes, result.Answer)

@@ -55,6 +55,7 @@ type watcher struct {
 	turn     turn
 
 	joining    *list.Element // element of notifier.joining
+	queued     *list.Element // element of line.waiters, for a waiter
 	pending    *list.Element // element of stream.pending, or nil
 	notifiedAt int64         // notifier.confirmations at the last notification
 
@@ -107,9 +108,7 @@ func (w *watcher) joinLocked(g *node.Group, query []byte) {
 		n = h.startNotifierLocked(g, key)
 	}
 	readKey := string(query)
-	if n.grantsTurns() {
-		n.waiters = append(n.waiters, w)
-	} else if key.hasWaiters { // each has its own turns, so they cannot share a watch at the source
+	if key.hasWaiters && !n.grantsTurns() { // each has its own turns, so they cannot share a watch at the source
 		readKey = strconv.FormatUint(w.arrival, 10)
 	}
 	r := n.reads[readKey]
@@ -118,6 +117,9 @@ func (w *watcher) joinLocked(g *node.Group, query []byte) {
 	}
 	w.read, w.position = r, len(r.watchers)
 	r.watchers = append(r.watchers, w)
+	if n.grantsTurns() {
+		n.enqueueLocked(w)
+	}
 	w.joining = n.joining.PushBack(w)
 	signal(n.joined)
 }
@@ -219,10 +221,9 @@ func (w *watcher) leaveLocked() {
 	if w.joining != nil {
 		r.notifier.joining.Remove(w.joining)
 	}
-	if w.hasTurn() {
-		r.notifier.hasWaitersChanged = true
-		signal(r.notifier.wake)
-	} else if r.notifier.key.hasWaiters && r.notifier.upstream != nil {
+	if r.notifier.grantsTurns() {
+		r.notifier.dequeueLocked(w)
+	} else if r.notifier.key.hasWaiters {
 		signal(r.notifier.joined) // the waiter may have a turn at the source
 	}
 	last := len(r.watchers) - 1

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -15,24 +16,23 @@ import (
 // Nodes that granted turns independently would all send a write for the same job. The waiters of a
 // group therefore have their own notifier, which is a proxy on every node except the leader. Turns
 // only avoid failed writes: no result depends on them.
+//
+// A round visits only the active lines. Waiters that differ in an irrelevant argument, such as the
+// name of a worker, have distinct reads that all become stale together. Only those at the front of a
+// line run at once. The others are postponed, and limited to the same share of time as watches.
 
-// line identifies the waiters that compete for turns: those of one command and key.
-type line struct {
-	command *typed.Declaration
-	slot    int
-}
-
-// turn is a waiter's permission to send its write. The zero value is no turn.
-type turn struct {
-	line      line
-	grantedAt time.Time
-	index     uint64 // the index of the read at the last notification
+// waiterLines is the part of a notifier that grants turns. It is guarded by hub.mu.
+type waiterLines struct {
+	lines             map[lineKey]*line
+	activeLines       []*line // the lines whose turns may change
+	hasWaitersChanged bool    // a round is needed
+	// postponed has stale reads that are in no round yet. They count as due.
+	postponed     map[*read]struct{}
+	postponedWork tokenBucket
 }
 
 // IsTurn reports whether a waiter must send its write now.
 func (m Message) IsTurn() bool { return m.Response != nil && string(m.Response.Bytes) == typed.Turn }
-
-func (w *watcher) hasTurn() bool { return w.turn.line.command != nil }
 
 // grantsTurns reports whether the notifier has waiters, and is not their proxy.
 func (n *notifier) grantsTurns() bool { return n.key.hasWaiters && n.upstream == nil }
@@ -50,86 +50,97 @@ func (h *Hub) origin(dispatcher *node.Group, hasWaiters bool) (local *node.Group
 	return local, peer
 }
 
-// pruneWaitersLocked runs when a round opens. It removes the waiters that have left. Their turns count
-// until now, because only this round is certain to observe their writes.
-//
-// A waiter that has held its turn for an election timeout moves to the end, so that a slow write does
-// not block the others. The waiters of a stalled client or peer are canceled by their port or source.
-func (n *notifier) pruneWaitersLocked() {
-	var expired []*watcher
-	remaining := n.waiters[:0]
-	for _, w := range n.waiters {
-		switch {
-		case w.read == nil || w.read.notifier != n:
-		case w.hasTurn() && time.Since(w.turn.grantedAt) > n.hub.options.ElectionTimeout:
-			w.turn, expired = turn{}, append(expired, w)
-		default:
-			remaining = append(remaining, w)
+// enqueueLocked adds a waiter, which has joined its read, to the end of its line.
+func (n *notifier) enqueueLocked(w *watcher) {
+	r := w.read
+	if r.line == nil {
+		key := lineKey{command: n.hub.options.Awaited(r.query)}
+		key.slot, _ = key.command.Slot(r.query) // 0 without a key
+		if n.lines[key] == nil {
+			n.lines[key] = &line{lineKey: key, results: map[int]int{}}
+		}
+		r.line = n.lines[key]
+	}
+	w.queued = r.line.waiters.PushBack(w)
+}
+
+// dequeueLocked removes a waiter from its line, before it leaves its read.
+func (n *notifier) dequeueLocked(w *watcher) {
+	r, l := w.read, w.read.line
+	l.waiters.Remove(w.queued)
+	if l.waiters.Len() == 0 {
+		delete(n.lines, l.lineKey)
+	}
+	if len(r.watchers) == 1 {
+		l.countResult(r.available, -1)
+		delete(n.postponed, r)
+	}
+
+	n.activateLocked(l)
+	n.hasWaitersChanged = true
+	signal(n.wake)
+}
+
+func (n *notifier) activateLocked(l *line) {
+	if !l.isActive {
+		l.isActive, n.activeLines = true, append(n.activeLines, l)
+	}
+}
+
+// scheduleWaitersLocked runs when a round opens. It orders or postpones the due reads, and returns
+// how many are at the front of their lines. Those run first.
+func (n *notifier) scheduleWaitersLocked() (front int) {
+	var due, behind []*read
+	for _, r := range n.round.due {
+		n.activateLocked(r.line)
+		n.postponed[r] = struct{}{}
+	}
+	resume := func(r *read, to *[]*read) {
+		if _, isPostponed := n.postponed[r]; isPostponed {
+			delete(n.postponed, r)
+			*to = append(*to, r)
 		}
 	}
-	remaining = append(remaining, expired...)
-	clear(n.waiters[len(remaining):])
-	n.waiters, n.hasWaitersChanged = remaining, false
-}
 
-// availability returns the lowest and the highest result that a read may have had since the round opened.
-// The reads of a round observe different states, so a later change must not count until all have observed it.
-func (r *read) availability() (lowest, highest int) {
-	if r.index <= r.notifier.round.index {
-		return r.available, r.available
+	now, timeout := time.Now(), n.hub.options.ElectionTimeout
+	n.hasWaitersChanged = false
+	for _, l := range n.activeLines {
+		l.hasOvertaking = now.Sub(l.overtakenAt) < timeout
+		l.pruneTurns(n.round.index, now.Add(-timeout))
+		for _, w := range l.front() {
+			resume(w.read, &due)
+		}
 	}
-	return min(r.available, r.wasAvailable), max(r.available, r.wasAvailable)
-}
-
-// promoteFirstWaiterLocked moves the due read of the earliest waiter to the front of the round.
-func (n *notifier) promoteFirstWaiterLocked() {
-	isDue := func(w *watcher) bool { return w.read.isDue }
-	if i := slices.IndexFunc(n.waiters, isDue); i >= 0 {
-		due := n.round.due
-		j := slices.Index(due, n.waiters[i].read)
-		due[0], due[j] = due[j], due[0]
+	for _, r := range n.round.due {
+		if r.line.hasOvertaking {
+			resume(r, &behind)
+		}
 	}
+
+	if len(n.postponed) > 0 && n.postponedWork.pause(now) <= 0 {
+		var work time.Duration
+		for r := range n.postponed {
+			work += callCost + time.Duration(r.took.Load())
+		}
+		n.postponedWork.spend(now, min(costFactor*work, timeout))
+		behind = slices.AppendSeq(behind, maps.Keys(n.postponed))
+		n.postponed = map[*read]struct{}{}
+	}
+	n.round.due = append(due, behind...)
+	return len(due)
 }
 
-// grantTurnsLocked runs when a round closes. It also runs after the round's first read, so that the
-// earliest waiter does not wait for the reads of all others.
+// grantTurnsLocked runs when a round closes. It also runs after the round's first batch, so that the
+// earliest waiters do not wait for the reads of all others.
 func (n *notifier) grantTurnsLocked() {
-	turns := map[line]int{}
-	for _, w := range n.waiters {
-		if w.read != nil {
-			lowest, highest := w.read.availability()
-			n.hasWaitersChanged = n.hasWaitersChanged || lowest != highest
-			if highest <= 0 {
-				w.turn = turn{} // the waiter keeps its position
-			}
-		}
-		if w.hasTurn() {
-			turns[w.turn.line]++
-		}
-	}
+	n.activeLines = slices.DeleteFunc(n.activeLines, func(l *line) bool {
+		l.reviewTurns()
+		isFrontDue := l.grantTurns()
+		l.answerUnserved()
 
-	for _, w := range n.waiters {
-		r := w.read
-		if r == nil || !w.isEvaluated {
-			continue
-		}
-		if r.isDue {
-			return // no later waiter may overtake this one
-		}
-
-		lowest, _ := r.availability()
-		isGranted := !w.hasTurn() && turns[r.line] < lowest
-		if isGranted {
-			w.turn = turn{line: r.line, grantedAt: time.Now()}
-			turns[r.line]++
-		}
-		// A turn is repeated after a change, because its write may have failed between two rounds.
-		isRepeated := w.hasTurn() && r.available > 0 && w.turn.index < r.index
-		isUndecided := lowest <= 0 && r.available > 0 // until the next round
-		isFirst := !w.isServed && !isUndecided
-		if isGranted || isRepeated || isFirst {
-			w.turn.index, w.isServed = r.index, true
-			w.notifyLocked(true)
-		}
-	}
+		needsRound := isFrontDue || l.changedAt > n.round.index
+		n.hasWaitersChanged = n.hasWaitersChanged || needsRound
+		l.isActive = needsRound || len(l.turns) > 0 || len(l.unserved) > 0
+		return !l.isActive
+	})
 }

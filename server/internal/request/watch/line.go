@@ -1,0 +1,196 @@
+package watch
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/state/typed"
+)
+
+// lineKey identifies the waiters that compete for turns: those of one command and key.
+type lineKey struct {
+	command *typed.Declaration
+	slot    int
+}
+
+// line holds the waiters of a lineKey, and decides their turns. It is guarded by hub.mu.
+type line struct {
+	lineKey
+	waiters list.List // in the order of their turns
+	// turns has the waiters with a turn. That of a waiter that has left counts until the next round
+	// opens, because only that round is certain to observe its write.
+	turns []*watcher
+	// unserved has the waiters whose first response depends on whether they get a turn.
+	unserved []*watcher
+	// results counts the reads by their positive results. No turn is left beyond the largest.
+	results map[int]int
+	// spare is how many more turns the read of the latest grant would have allowed.
+	spare int
+
+	changedAt   uint64 // the last index at which a read observed a change
+	takenAt     uint64 // see noteTaken
+	overtakenAt time.Time
+	// hasOvertaking is set if a waiter has recently overtaken another. The arguments then matter, so
+	// no read is postponed.
+	hasOvertaking bool
+	isActive      bool // the line is in notifier.activeLines
+}
+
+// turn is a waiter's permission to send its write. The zero value is no turn.
+type turn struct {
+	grantedAt time.Time
+	index     uint64 // the index of the read at the last notification
+}
+
+func (w *watcher) hasTurn() bool { return !w.turn.grantedAt.IsZero() }
+
+func (l *line) hasLeft(w *watcher) bool { return w.read == nil || w.read.line != l }
+
+// record stores the result that a read has at an index.
+func (l *line) record(r *read, available int, index uint64) {
+	l.countResult(r.available, -1)
+	l.countResult(available, 1)
+
+	r.lowest, r.highest = min(r.available, available), max(r.available, available)
+	if r.index < l.takenAt { // the previous result may have counted another job
+		r.lowest = 0
+	}
+	if r.lowest != r.highest {
+		l.changedAt = index
+	}
+	r.available = available
+}
+
+func (l *line) countResult(available, delta int) {
+	l.results[available] += delta
+	if available <= 0 || l.results[available] == 0 {
+		delete(l.results, available)
+	}
+}
+
+// availability returns the lowest and the highest result that a read may have had since the round opened.
+// The reads of a round observe different states, so a later change must not count until all have observed it.
+func (r *read) availability() (lowest, highest int) {
+	if r.index <= r.notifier.round.index {
+		return r.available, r.available
+	}
+	return r.lowest, r.highest
+}
+
+// pruneTurns ends the turns of the waiters that have left, when the round with this index opens.
+//
+// A waiter whose turn was granted before expiry moves to the end, so that a slow write does not block
+// the others. The waiters of a stalled client or peer are canceled by their port or source.
+func (l *line) pruneTurns(index uint64, expiry time.Time) {
+	l.turns = slices.DeleteFunc(l.turns, func(w *watcher) bool {
+		switch {
+		case l.hasLeft(w):
+			l.noteTaken(index)
+		case w.turn.grantedAt.Before(expiry):
+			w.turn = turn{}
+			l.waiters.MoveToBack(w.queued)
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// noteTaken records that a turn has ended by this index. Two postponed executions of a read may each
+// observe a job that an earlier waiter then takes, which must not count as one job that remains.
+func (l *line) noteTaken(index uint64) {
+	if !l.hasOvertaking {
+		l.takenAt = index
+	}
+}
+
+// front returns the waiters whose reads must not be postponed: those that have a turn or need a
+// first response, and the next ones that may get a turn.
+func (l *line) front() []*watcher {
+	front := slices.DeleteFunc(slices.Concat(l.turns, l.unserved), l.hasLeft)
+	for e, wanted := l.waiters.Front(), l.spare; e != nil && wanted >= 0; e = e.Next() {
+		if w := e.Value.(*watcher); w.isEvaluated && !w.hasTurn() {
+			front = append(front, w)
+			wanted--
+		}
+	}
+	return front
+}
+
+// reviewTurns revokes the turns whose writes cannot proceed, and repeats the others after a change,
+// because their writes may have failed between two rounds.
+func (l *line) reviewTurns() {
+	l.turns = slices.DeleteFunc(l.turns, func(w *watcher) bool {
+		if l.hasLeft(w) {
+			return false
+		}
+		if _, highest := w.read.availability(); highest <= 0 {
+			w.turn = turn{} // the waiter keeps its position
+			l.noteTaken(w.read.index)
+		} else if w.read.available > 0 && w.turn.index < w.read.index {
+			w.serveLocked()
+		}
+		return !w.hasTurn()
+	})
+}
+
+// grantTurns grants turns in order, and reports whether it has stopped at the first waiter without
+// a turn, because its read is due.
+func (l *line) grantTurns() (isFrontDue bool) {
+	most := 0
+	for available := range l.results {
+		most = max(most, available)
+	}
+
+	l.spare = 0
+	isOvertaking := false
+	for e := l.waiters.Front(); e != nil; e = e.Next() {
+		w := e.Value.(*watcher)
+		if !w.isEvaluated || w.hasTurn() {
+			continue
+		}
+		if w.read.isDue {
+			return !isOvertaking // no later waiter may overtake this one
+		}
+		if len(l.turns) >= most {
+			break
+		}
+
+		available := w.read.available
+		if isOvertaking {
+			available, _ = w.read.availability()
+		}
+		if len(l.turns) >= available {
+			isOvertaking = true
+			continue
+		}
+
+		w.turn.grantedAt, l.turns = time.Now(), append(l.turns, w)
+		w.serveLocked()
+		l.spare = available - len(l.turns)
+		if isOvertaking {
+			l.overtakenAt = w.turn.grantedAt
+		}
+	}
+	return false
+}
+
+// answerUnserved sends their first responses to the waiters for which no turn is left.
+func (l *line) answerUnserved() {
+	l.unserved = slices.DeleteFunc(l.unserved, func(w *watcher) bool {
+		if l.hasLeft(w) || w.isServed {
+			return true
+		}
+		if !w.read.isDue && w.read.available <= len(l.turns) {
+			w.serveLocked()
+		}
+		return w.isServed
+	})
+}
+
+// serveLocked queues the current response. That of a waiter tells whether it has a turn.
+func (w *watcher) serveLocked() {
+	w.turn.index, w.isServed = w.read.index, true
+	w.notifyLocked(true)
+}
