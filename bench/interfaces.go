@@ -67,6 +67,8 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 	add(web[:1], " (on disk)", []string{"-tables=[state]\nstorage = \"disk\"\n"}, put, page, batch, keyed, few, many, catchUp)
 	add(web[:1], " (24 shards)", []string{"-tables=[shards]\ncount = 24\n"}, put, page, batch, keyed, few, many, catchUp)
 
+	s.jobs = append(s.jobs, waiterJobs(chosen, baseline)...)
+
 	line := func(row trial.Row, metric string) report.Line { return report.Line{Row: row.Name, Metric: metric} }
 	s.render = func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"interfaces": r.Interfaces(
