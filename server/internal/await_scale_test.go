@@ -72,13 +72,14 @@ func (c *crowd) pass(queue string) int {
 	}
 }
 
+// In one queue, each job invalidates all conditions twice: when it arrives, and when it is taken.
 func TestJobEvaluatesFewConditions(t *testing.T) {
-	const waiters, jobs = 600, 200
+	const waiters, jobs = 600, 100
 	for name, test := range map[string]struct {
 		queueOf func(int) string
 		most    int64
 	}{
-		"one queue":     {func(int) string { return "q" }, waiters * jobs / 4},
+		"one queue":     {func(int) string { return "q" }, waiters * jobs},
 		"distinct keys": {func(i int) string { return fmt.Sprint(i) }, 3 * jobs},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,8 +95,9 @@ func TestJobEvaluatesFewConditions(t *testing.T) {
 						t.Fatalf("waiter %d has taken job %d", number, i)
 					}
 				}
-				if got := c.evaluations.Load(); got > test.most {
-					t.Errorf("%d jobs took %d evaluations, want at most %d", jobs, got, test.most)
+				got := c.evaluations.Load()
+				if t.Logf("%d jobs took %d evaluations", jobs, got); got > test.most {
+					t.Errorf("want at most %d", test.most)
 				}
 			})
 		})
