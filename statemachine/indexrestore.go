@@ -171,7 +171,10 @@ func (log *rowLog) end(restores bool) {
 	}
 	log.copies.forget(log.count)
 	for n := max(log.count-loggedRows, 0); n < log.count; n++ {
-		log.release(n % loggedRows)
+		// The garbage collector frees the records that are not reused.
+		if i := n % loggedRows; i < reusedRows || log.isRefused {
+			log.release(i)
+		}
 	}
 
 	if log.isRefused {
