@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/test/fulltest"
 )
@@ -45,7 +46,7 @@ func TestLargeMapsAreWrittenInOrder(t *testing.T) {
 	}
 }
 
-// Both encoders order the entries of a map like a plain sort of their encodings.
+// All encoders order the entries of a map like a plain sort of their encodings.
 func TestMapOrderMatchesReference(t *testing.T) {
 	type pair struct {
 		Name string
@@ -71,6 +72,17 @@ func TestMapOrderMatchesReference(t *testing.T) {
 				checkMapOrder(t, "text and bytes", draws, func() string { return text("\x00ab\xff", random.IntN(30)) })
 				checkMapOrder(t, "long prefix", draws, func() string { return longPrefix + text("abc", 12) })
 				checkMapOrder(t, "skewed digits", draws, func() string { return text("aaaaaaaaaaaaaaab", 80) })
+				checkMapOrder(t, "rare outliers", draws, func() string {
+					key := []byte("name-" + text("0123456789", 9))
+					if random.IntN(1000) == 0 {
+						key[random.IntN(len(key))] = byte(random.IntN(128))
+					}
+					return string(key)
+				})
+				checkMapOrder(t, "many branches", draws, func() string { // more than abbreviationsMax
+					shared := random.IntN(len(longPrefix))
+					return longPrefix[:shared] + text("\x00\x7f", 2*len(longPrefix)-shared)
+				})
 				checkMapOrder(t, "array", draws, func() [2]int64 { return [2]int64{random.Int64N(3), number()} })
 				checkMapOrder(t, "struct", draws, func() pair { return pair{text("ab", random.IntN(12)), int8(random.IntN(50))} })
 				checkMapOrder(t, "marshaler", draws, func() port { return port(random.IntN(1 << 16)) })
@@ -106,6 +118,40 @@ func checkMapOrder[K comparable](t *testing.T, name string, draws int, draw func
 	}
 	if got, err := of.Append(nil, variableOf(state)); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s: Append differs from the reference for %d keys; error %v", name, len(state), err)
+	}
+	if _, isCustom := any(draw()).(port); isCustom {
+		return // such a map is not copied
+	}
+	if got, err := writeCopy(t, state); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%s: a copy differs from the reference for %d keys; error %v", name, len(state), err)
+	}
+}
+
+// writeCopy encodes a plain Go map through Freezer.Copy.
+func writeCopy(t *testing.T, state any) ([]byte, error) {
+	view := value.NewFreezer(typeOf(t, state)).Copy(variableOf(state), func(int64) func() { return func() {} })
+	defer view.Close()
+	var out bytes.Buffer
+	err := view.Write(&out)
+	return out.Bytes(), err
+}
+
+// magnitude has one encoding for a number and its negation.
+type magnitude int
+
+func (m magnitude) MarshalText() ([]byte, error) { return fmt.Append(nil, int(max(m, -m))), nil }
+func (m *magnitude) UnmarshalText([]byte) error  { return nil }
+
+func TestTwoKeysWithOneEncodingAreRejected(t *testing.T) {
+	for _, count := range []magnitude{2, 100, 10_000} {
+		state := map[magnitude]bool{-count / 2: true}
+		for key := range count {
+			state[key] = true
+		}
+		_, err := typeOf(t, state).Append(nil, variableOf(state))
+		if err == nil || !strings.Contains(err.Error(), "one encoding") {
+			t.Errorf("%d keys: got error %v, want one about equal encodings", count, err)
+		}
 	}
 }
 

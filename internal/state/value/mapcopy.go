@@ -1,7 +1,6 @@
 package value
 
 import (
-	"math"
 	"reflect"
 	"slices"
 	"unsafe"
@@ -51,13 +50,13 @@ func (m mapCopies) plan(t *Type, at unsafe.Pointer) (bytes int64) {
 	}
 
 	v := t.variable(at)
-	if !t.isPlainMap() || v.Len() == 0 || uint64(v.Len()) > math.MaxUint32 { // the limit of mapEntry.elem
+	if !t.isPlainMap() || v.Len() == 0 {
 		return bytes
 	}
 
-	entry := reflect.StructOf([]reflect.StructField{{Name: "Elem", Type: t.elem.goType}, {Name: "Key", Type: t.key.goType}})
+	entry := t.entryType()
 	m[at] = &mapCopy{of: t, entry: entry, entries: v}
-	return int64(v.Len())*int64(entry.Size()) + t.sortBytes(v)
+	return int64(v.Len()) * (int64(entry.Size()) + sortItemBytes)
 }
 
 func (t *Type) isPlainMap() bool { return t.kind == kindMap && t.key.isPlain() && t.elem.isPlain() }
@@ -67,7 +66,18 @@ func (t *Type) hasPlainMap() bool {
 	return t.isPlainMap() || slices.ContainsFunc(t.fields, func(f field) bool { return f.hasPlainMap() })
 }
 
-// The indexes of the fields of mapCopy.entry. The element is first, so it has the entry's address, and an empty one needs no padding.
+// entryType returns a struct type that holds an entry of the Go map type t.
+func (t *Type) entryType() reflect.Type {
+	return reflect.StructOf([]reflect.StructField{{Name: "Elem", Type: t.elem.goType}, {Name: "Key", Type: t.key.goType}})
+}
+
+// setEntry stores the current entry of iter in a variable of entryType.
+func setEntry(entry reflect.Value, iter *reflect.MapIter) {
+	entry.Field(copiedKey).SetIterKey(iter)
+	entry.Field(copiedElem).SetIterValue(iter)
+}
+
+// The indexes of the fields of entryType. The element is first, so it has the entry's address, and an empty one needs no padding.
 const copiedElem, copiedKey = 0, 1
 
 // mapCopy is the part of a Frozen that holds a plain Go map.
@@ -94,9 +104,7 @@ func (c *mapCopy) fill() {
 		count, iter := c.entries.Len(), c.entries.MapRange()
 		c.entries = reflect.MakeSlice(reflect.SliceOf(c.entry), count, count)
 		for i := 0; iter.Next(); i++ {
-			entry := c.entries.Index(i)
-			entry.Field(copiedKey).SetIterKey(iter)
-			entry.Field(copiedElem).SetIterValue(iter)
+			setEntry(c.entries.Index(i), iter)
 		}
 	}
 }
@@ -117,6 +125,9 @@ func entriesOf[E any](m map[string]E) reflect.Value {
 // write encodes the copy, and releases it.
 func (c *mapCopy) write(e *encoder) {
 	e.omitsZeros = true
-	c.of.encodeMap(e, c.entries)
+	e.head(majorMap, uint64(c.entries.Len()))
+	s := c.of.newSorter(e, c.entries, c.entry.Field(copiedKey).Offset)
+	s.sort(s.items, 0)
+	s.write(e, s.items)
 	e.omitsZeros, c.entries = false, reflect.Value{}
 }

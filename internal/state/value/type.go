@@ -9,7 +9,7 @@
 // # Files
 //
 //	types           type.go, memory.go (unsafe access), marshaler.go (types with their own marshal methods)
-//	encoding        encode.go, gomap.go, element.go, depth.go (cycles and nesting)
+//	encoding        encode.go, gomap.go, mapsort.go, element.go, depth.go (cycles and nesting)
 //	decoding        decode.go, decoder.go, budget.go (memory for untrusted input), key.go (one field of an encoded value)
 //	client formats  args.go and tree.go (RESP), json.go, jsonparser.go, jsonencode.go, query.go, schema.go (OpenAPI)
 //	JSON options    tag.go, httpform.go, hidden.go, methods.go, standard.go
