@@ -1,8 +1,6 @@
 package value
 
 import (
-	"cmp"
-	"fmt"
 	"math"
 	"math/bits"
 )
@@ -52,9 +50,4 @@ func DecodingBytes(size, largestItem int) int64 {
 	const syntaxFactor = 32 // for an argument list, or the names of a JSON object and the growth of lists
 	items := min(int64(size)*int64(largestItem), int64(budgetFor(size)))
 	return syntaxFactor*int64(size) + items
-}
-
-func errOverBudget(name string) error {
-	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
-		cmp.Or(name, "the arguments"), untrustedBytes>>20, untrustedFactor)
 }

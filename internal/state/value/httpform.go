@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unsafe"
 )
 
 // The values of the struct tag connect that select the JSON form of a field. The stored encoding and RESP ignore them.
@@ -221,11 +222,6 @@ func (b *formBuilder) rejectCollisions(fields []field, path string) {
 	}
 }
 
-func taggedName(f reflect.StructField) string {
-	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-	return name
-}
-
 // isHidden reports whether encoding/json skips a field.
 func isHidden(f reflect.StructField) bool { return f.Tag.Get("json") == "-" }
 
@@ -236,4 +232,30 @@ func isFlattened(f reflect.StructField) bool {
 		t = t.Elem()
 	}
 	return f.Anonymous && t.Kind() == reflect.Struct && taggedName(f) == ""
+}
+
+// HasInput reports whether the type is anything but a struct whose fields all have one of the given
+// Go indexes.
+func (t *Type) HasInput(ignored []int) bool {
+	isInput := func(f field) bool { return !slices.Contains(ignored, f.index) }
+	return t.kind != kindStruct || slices.ContainsFunc(t.fields, isInput)
+}
+
+// WithoutField returns a copy of a struct type that ignores the field with the given Go index. The copy is for text formats
+// only, because the binary encoding identifies fields by position.
+func (t *Type) WithoutField(index int) *Type {
+	without := *t
+	without.fields = slices.DeleteFunc(slices.Clone(t.fields), func(f field) bool { return f.index == index })
+	return &without
+}
+
+// ElemOfField returns the element type of the list in a struct's field.
+func (t *Type) ElemOfField(name string) *Type { return t.fieldOf(name).elem }
+
+// in returns the field's variable in an addressable struct.
+func (f *field) in(v reflect.Value) reflect.Value {
+	if !f.isStandard { // only a standard field can belong to a flattened struct
+		return v.Field(f.index)
+	}
+	return f.variable(unsafe.Add(address(v), f.offset))
 }

@@ -11,7 +11,6 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
-	"unsafe"
 )
 
 // ParseJSON decodes JSON into v, which must be addressable and zero. Field names are case-insensitive, and unknown fields are
@@ -93,9 +92,6 @@ func (p *parser) scalar(t *Type, raw jsontext.Value, v reflect.Value) error {
 	}
 	return t.wrongJSON(raw, p.path())
 }
-
-// view returns b as a string without copying it.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // shortNumber matches the JSON numbers that are cheap to evaluate exactly.
 var shortNumber = regexp.MustCompile(`^-?[0-9.]{1,100}([eE][+-]?0*[0-9]{1,2})?$`)

@@ -2,6 +2,7 @@ package value
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"errors"
@@ -190,4 +191,9 @@ func shortPath(name string) string {
 		return name
 	}
 	return "…" + strings.ToValidUTF8(name[len(name)-pathBytes/2:], "")
+}
+
+func errOverBudget(name string) error {
+	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
+		cmp.Or(name, "the arguments"), untrustedBytes>>20, untrustedFactor)
 }

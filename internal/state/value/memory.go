@@ -16,14 +16,6 @@ func address(v reflect.Value) unsafe.Pointer { return unsafe.Pointer(v.UnsafeAdd
 // variable is the inverse of address.
 func (t *Type) variable(at unsafe.Pointer) reflect.Value { return reflect.NewAt(t.goType, at).Elem() }
 
-// in returns the field's variable in an addressable struct.
-func (f *field) in(v reflect.Value) reflect.Value {
-	if !f.isStandard { // only a standard field can belong to a flattened struct
-		return v.Field(f.index)
-	}
-	return f.variable(unsafe.Add(address(v), f.offset))
-}
-
 // pointer returns a typed pointer to the variable, for calling its methods.
 func (t *Type) pointer(at unsafe.Pointer) any { return reflect.NewAt(t.goType, at).Interface() }
 
@@ -121,3 +113,13 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	}
 	return t.variable(at).IsZero()
 }
+
+// addressable returns a copy of v on which pointer methods can be called.
+func addressable(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
+}
+
+// view returns b as a string without copying it.
+func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -10,15 +10,6 @@ import (
 // valid in both forms. So a []byte parameter needs a tag, or base64Suffix at the end of its name.
 const base64Suffix = ":base64"
 
-// The values of the struct tag connect that select the form of a []byte field in a query string.
-const (
-	RawTag    = "raw"
-	Base64Tag = "base64"
-)
-
-// IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
-func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
-
 // parameters returns the query parameters that ParseFields accepts.
 func (t *Type) parameters() []field {
 	if t.kind != kindStruct {

@@ -84,3 +84,45 @@ func middleKey(low, high reflect.Value) reflect.Value {
 	}
 	return middle.Convert(low.Type())
 }
+
+// subtractSize subtracts the approximate size of v from limit, and stops once the result is negative. Unless measuresSorted is
+// set, a Sorted with entries exceeds every limit, so that its rows have the same form at any size. [Type.Sample] depends on the sizes.
+func (t *Type) subtractSize(v reflect.Value, limit int, measuresSorted bool) int {
+	const overhead = 8
+	if limit -= overhead; limit < 0 || !v.IsValid() {
+		return limit
+	}
+	switch t.kind {
+	case kindString, kindBytes:
+		return limit - v.Len()
+	case kindPointer:
+		return t.elem.subtractSize(v.Elem(), limit, measuresSorted)
+	case kindSorted:
+		s := t.sorted(address(v))
+		if s.Len() > 0 && !measuresSorted {
+			return -1
+		}
+		s.EachFrom(reflect.Value{}, func(key, elem reflect.Value) bool {
+			limit = t.subtractEntry(key, elem, limit, measuresSorted)
+			return limit >= 0
+		})
+	case kindStruct:
+		for _, f := range t.fields {
+			limit = f.subtractSize(v.Field(f.index), limit, measuresSorted)
+		}
+	case kindSlice, kindArray:
+		for i := 0; i < v.Len() && limit >= 0; i++ {
+			limit = t.elem.subtractSize(v.Index(i), limit, measuresSorted)
+		}
+	case kindMap:
+		for entry := v.MapRange(); limit >= 0 && entry.Next(); {
+			limit = t.subtractEntry(addressable(entry.Key()), addressable(entry.Value()), limit, measuresSorted)
+		}
+	}
+	return limit
+}
+
+// subtractEntry is like subtractSize, for an entry of the map t.
+func (t *Type) subtractEntry(key, elem reflect.Value, limit int, measuresSorted bool) int {
+	return t.elem.subtractSize(elem, t.key.subtractSize(key, limit, measuresSorted), measuresSorted)
+}

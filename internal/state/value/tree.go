@@ -197,13 +197,6 @@ func hasReplacement(text string) bool {
 	return strings.ContainsRune(text, utf8.RuneError) || strings.Contains(text, `\ufffd`)
 }
 
-// addressable returns a copy of v on which pointer methods can be called.
-func addressable(v reflect.Value) reflect.Value {
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	return c
-}
-
 // keyName returns the name of the map entry whose key is v.
 func (t *Type) keyName(v reflect.Value) string {
 	if !t.isStandard {

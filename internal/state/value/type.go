@@ -29,7 +29,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -341,27 +340,6 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 	}
 }
 
-// FieldName returns the name by which clients refer to a field.
-func FieldName(f reflect.StructField) string {
-	name := taggedName(f)
-	if name == "" || name == "-" {
-		return lowerFirst(f.Name)
-	}
-	return name
-}
-
-// lowerFirst makes the first word of a Go name lower case: "UserID" is "userID", and "ID" is "id".
-func lowerFirst(name string) string {
-	upper := 0
-	for upper < len(name) && 'A' <= name[upper] && name[upper] <= 'Z' {
-		upper++
-	}
-	if upper > 1 && upper < len(name) {
-		upper-- // the last capital starts the next word
-	}
-	return strings.ToLower(name[:upper]) + name[upper:]
-}
-
 // HasCustom reports whether the type contains a custom marshaler, which may fail to decode its own output.
 func (t *Type) HasCustom() bool { return t.contains(map[*Type]bool{}, (*Type).isCustom) }
 
@@ -381,24 +359,6 @@ func (t *Type) contains(seen map[*Type]bool, matches func(*Type) bool) bool {
 
 // IsStruct reports whether the type is a struct that is encoded field by field.
 func (t *Type) IsStruct() bool { return t.kind == kindStruct }
-
-// HasInput reports whether the type is anything but a struct whose fields all have one of the given
-// Go indexes.
-func (t *Type) HasInput(ignored []int) bool {
-	isInput := func(f field) bool { return !slices.Contains(ignored, f.index) }
-	return t.kind != kindStruct || slices.ContainsFunc(t.fields, isInput)
-}
-
-// WithoutField returns a copy of a struct type that ignores the field with the given Go index. The copy is for text formats
-// only, because the binary encoding identifies fields by position.
-func (t *Type) WithoutField(index int) *Type {
-	without := *t
-	without.fields = slices.DeleteFunc(slices.Clone(t.fields), func(f field) bool { return f.index == index })
-	return &without
-}
-
-// ElemOfField returns the element type of the list in a struct's field.
-func (t *Type) ElemOfField(name string) *Type { return t.fieldOf(name).elem }
 
 // Go returns the Go type.
 func (t *Type) Go() reflect.Type { return t.goType }

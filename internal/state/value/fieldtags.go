@@ -1,0 +1,41 @@
+package value
+
+import (
+	"reflect"
+	"strings"
+)
+
+// The values of the struct tag connect that select the form of a []byte field in a query string.
+const (
+	RawTag    = "raw"
+	Base64Tag = "base64"
+)
+
+// IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
+func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
+
+// FieldName returns the name by which clients refer to a field.
+func FieldName(f reflect.StructField) string {
+	name := taggedName(f)
+	if name == "" || name == "-" {
+		return lowerFirst(f.Name)
+	}
+	return name
+}
+
+func taggedName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
+}
+
+// lowerFirst makes the first word of a Go name lower case: "UserID" is "userID", and "ID" is "id".
+func lowerFirst(name string) string {
+	upper := 0
+	for upper < len(name) && 'A' <= name[upper] && name[upper] <= 'Z' {
+		upper++
+	}
+	if upper > 1 && upper < len(name) {
+		upper-- // the last capital starts the next word
+	}
+	return strings.ToLower(name[:upper]) + name[upper:]
+}
