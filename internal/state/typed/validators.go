@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // contextValidator is a common form of Validate that Connect does not call. Other signatures are
@@ -28,14 +30,15 @@ func (d *Declaration) CheckValidators() error {
 	case i > 0:
 		return fmt.Errorf("command %s: the method Validate of %v would never be called, because it is "+
 			"nested in the arguments %v: give the arguments a named type with a method Validate() error, "+
-			"which checks the parts that the command uses", d.Name, components[i], d.args.Go())
+			"which checks the parts that the command uses", d.Name, components[i].Go(), d.args.Go())
 	}
 	return nil
 }
 
 // hasUncalledValidate reports whether t, as a part of the arguments, has a method Validate other than
 // that of Paging, which validatePaging calls.
-func hasUncalledValidate(t reflect.Type) bool {
+func hasUncalledValidate(component *value.Type) bool {
+	t := component.Go()
 	switch pointer := reflect.PointerTo(t); {
 	case pointer.Implements(reflect.TypeFor[contextValidator]()):
 		return true

@@ -64,7 +64,7 @@ func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 	for _, arg := range args {
 		size += len(arg) + 1
 	}
-	mem := budgetFor(size)
+	mem := BudgetFor(size)
 	if t.kind != kindStruct {
 		return t.parseRest(args, v, t.goType.String(), &mem)
 	}
@@ -85,11 +85,11 @@ func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 }
 
 // parseRest decodes all of args into a slice, or the first one into any other type.
-func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *budget) error {
+func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *Budget) error {
 	if !t.isVariadic() {
 		return t.parseArg(args[0], v, place{name: name}, mem)
 	}
-	if !mem.spend(uint64(len(args)), t.elem.size) {
+	if !mem.Spend(uint64(len(args)), t.elem.size) {
 		return errOverBudget(name)
 	}
 	v.Set(reflect.MakeSlice(t.goType, len(args), len(args)))
@@ -102,11 +102,11 @@ func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *budge
 }
 
 // parseArg decodes one argument. Composite values are given as JSON. v does not alias arg.
-func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *budget) error {
+func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *Budget) error {
 	var err error
 	switch {
 	case t.kind == kindPointer:
-		if !mem.spend(1, t.elem.size) {
+		if !mem.Spend(1, t.elem.size) {
 			return errOverBudget(name.String())
 		}
 		v.Set(reflect.New(t.elem.goType))
@@ -181,10 +181,10 @@ func (t *Type) mismatch(name, shown string, err error) error {
 
 func (t *Type) parseText(text string, v reflect.Value) error {
 	if t.kind == kindText {
-		return t.read(address(v), []byte(text), false)
+		return t.Unmarshal([]byte(text), v, true)
 	}
 	if t.isText && t.kind != kindTime {
-		unwrap(v)
+		Unwrap(v)
 		return v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text))
 	}
 	bits := 0
@@ -248,7 +248,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 			size += len(arg) + 1
 		}
 	}
-	mem := budgetFor(size)
+	mem := BudgetFor(size)
 	var seen []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), sanitize(key)

@@ -68,12 +68,12 @@ func (b *browser) visit(l located, resume []string, depth int) error {
 	case len(resume) > 0:
 		return b.split(target, resume, "", depth)
 	case !l.v.IsValid():
-	case isComposite && (l.path == "" || l.subtractSize(l.v, rowBytes, false) < 0):
+	case isComposite && (l.path == "" || l.Exceeds(l.v, rowBytes)):
 		return b.split(target, nil, "", depth)
 	default:
 		var encoded []byte
 		// A composite has just been measured.
-		if isComposite || l.subtractSize(l.v, valueBytesMax, false) >= 0 {
+		if isComposite || !l.Exceeds(l.v, valueBytesMax) {
 			encoded = l.AppendJSON(b.scratch[:0], l.v)
 			b.scratch = encoded
 		}

@@ -5,27 +5,29 @@ import (
 	"math/bits"
 )
 
-// budget is the memory still available for slice elements, map entries and pointer targets. An item can use far more memory than
+// Budget is the memory still available for slice elements, map entries and pointer targets. An item can use far more memory than
 // its one or two input bytes, so each untrusted input is decoded under a single budget, regardless of its format.
-type budget uint64
+type Budget uint64
 
 const (
-	untrustedBytes  = 16 << 20
-	untrustedFactor = 32 // additional bytes for each byte of input
+	// UntrustedBytes is the budget of any input, and UntrustedFactor is added for each of its bytes.
+	UntrustedBytes  = 16 << 20
+	UntrustedFactor = 32
 
 	// noBudgetLimit applies to input that was already validated or that the service produced.
-	noBudgetLimit budget = math.MaxUint64
+	noBudgetLimit Budget = math.MaxUint64
 )
 
-func budgetFor(size int) budget { return untrustedBytes + untrustedFactor*budget(size) }
+// BudgetFor returns the budget for size bytes of untrusted input.
+func BudgetFor(size int) Budget { return UntrustedBytes + UntrustedFactor*Budget(size) }
 
-// spend deducts count*size bytes, or returns false if that exceeds the budget.
-func (r *budget) spend(count uint64, size uintptr) bool {
+// Spend deducts count*size bytes, or returns false if that exceeds the budget.
+func (r *Budget) Spend(count uint64, size uintptr) bool {
 	high, need := bits.Mul64(count, uint64(size))
-	if high != 0 || budget(need) > *r {
+	if high != 0 || Budget(need) > *r {
 		return false
 	}
-	*r -= budget(need)
+	*r -= Budget(need)
 	return true
 }
 
@@ -48,6 +50,6 @@ func (t *Type) LargestItem() int { return int(t.largestItem) }
 // DecodingBytes estimates the peak memory needed to decode size bytes of untrusted input, in any format.
 func DecodingBytes(size, largestItem int) int64 {
 	const syntaxFactor = 32 // for an argument list, or the names of a JSON object and the growth of lists
-	items := min(int64(size)*int64(largestItem), int64(budgetFor(size)))
+	items := min(int64(size)*int64(largestItem), int64(BudgetFor(size)))
 	return syntaxFactor*int64(size) + items
 }

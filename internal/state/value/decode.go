@@ -37,7 +37,7 @@ func (t *Type) parseKnown(src []byte, v reflect.Value, aliases bool) error {
 // input, but much more memory. Parse itself has no budget, because a command that was accepted once must decode on
 // every machine.
 func (t *Type) ParseUntrusted(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, omitsZeros: true, budget: budgetFor(len(src))}, v)
+	return t.parseAll(&decoder{buffer: src, omitsZeros: true, budget: BudgetFor(len(src))}, v)
 }
 
 func (t *Type) parseAll(d *decoder, v reflect.Value) error {
@@ -97,7 +97,7 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	case kindBinary, kindText:
 		t.decodeCustom(d, at)
 	default:
-		if d.depth >= depthMax && d.err == nil {
+		if d.depth >= DepthMax && d.err == nil {
 			d.err = depthError(d.depth, d.isState)
 		}
 		if d.err != nil {

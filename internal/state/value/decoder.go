@@ -37,7 +37,7 @@ type decoder struct {
 	owner        owner      // see inner.go
 	ignoresPaths bool       // inner pointers become copies
 	discarded    int        // the number of bytes that precede buffer
-	budget       budget
+	budget       Budget
 	depth        int
 	err          error
 }
@@ -122,7 +122,7 @@ func (d *decoder) expect(want byte, t *Type) uint64 {
 
 // reserve charges an allocation to the memory budget before it is made.
 func (d *decoder) reserve(count uint64, size uintptr) {
-	if !d.budget.spend(count, size) {
+	if !d.budget.Spend(count, size) {
 		d.fail("too many items for the size of the input")
 	}
 }
@@ -215,7 +215,7 @@ func (d *decoder) time(t *Type) time.Time {
 
 // skip discards one item of any type.
 func (d *decoder) skip() {
-	if d.depth == depthMax {
+	if d.depth == DepthMax {
 		d.fail("nested too deeply")
 		return
 	}

@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// depthMax limits the nesting of arguments and responses. It must be the same on all nodes.
-	depthMax = 1000
+	// DepthMax limits the nesting of arguments and responses. It must be the same on all nodes.
+	DepthMax = 1000
 	// stateDepthMax limits the nesting of a state, which commands can deepen incrementally. Each level uses less than 1 KiB of
 	// stack, and Go allows 250 MB per goroutine on 32-bit systems.
 	stateDepthMax = 100_000
 )
 
 var (
-	errDepth      = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", depthMax)
+	errDepth      = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", DepthMax)
 	errStateDepth = fmt.Errorf("value: the state is nested deeper than %d: use a slice or a Map instead of a long linked list", stateDepthMax)
 )
 
-// depthError returns the error, if any, for a composite value at a depth of at least depthMax.
+// depthError returns the error, if any, for a composite value at a depth of at least DepthMax.
 func depthError(depth int, isState bool) error {
 	switch {
 	case !isState:
@@ -51,7 +51,7 @@ func (t *Type) checkDepth(e *encoder, at unsafe.Pointer) {
 		this.at = v.UnsafePointer()
 	}
 	// Floyd's cycle detection: in a cycle, the values at some depths i and 2i are identical.
-	i := e.depth - depthMax
+	i := e.depth - DepthMax
 	e.path = append(e.path[:i], this)
 	if i > 0 && e.path[i/2] == this {
 		e.fail(fmt.Errorf("value: %v is part of a cycle of pointers: refer to values by key", e.field))

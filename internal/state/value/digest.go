@@ -325,7 +325,7 @@ func formOf(t reflect.Type, seen map[reflect.Type]uint64) uint64 {
 	}
 	seen[t] = uint64(len(seen))
 	sum := Mix(0, uint64(t.Kind()))
-	if hasBinary(t) || hasText(t) {
+	if hasBinary(t) || HasText(t) {
 		sum = Mix(sum, 1)
 	}
 	if t == reflect.TypeFor[time.Time]() { // its fields may change with the version of Go

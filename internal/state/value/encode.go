@@ -88,7 +88,7 @@ type encoder struct {
 	limit      int       // size limit in bytes, or 0; see isTooLong
 	cowState   *cowState // set only while encoding elements of a frozen state
 	depth      int
-	path       []ancestor // ancestors of the current value, starting at depthMax
+	path       []ancestor // ancestors of the current value, starting at DepthMax
 	err        error      // the first error
 
 	notes   Notes    // see note.go
@@ -194,7 +194,7 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 			t.encodeCustom(e, at)
 		}
 	default:
-		if e.depth >= depthMax {
+		if e.depth >= DepthMax {
 			t.checkDepth(e, at)
 		}
 		if e.err != nil {

@@ -54,7 +54,7 @@ func (d *decoder) sum(textSum func([]byte) uint64) (sum uint64) {
 	default:
 		return Mix(uint64(major), n)
 	}
-	if d.depth == depthMax {
+	if d.depth == DepthMax {
 		d.fail("nested too deeply")
 	}
 	d.depth++

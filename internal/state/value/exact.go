@@ -110,7 +110,7 @@ func (t *Type) decodeExact(d *decoder, at unsafe.Pointer) {
 		return
 	}
 	t.variable(at).SetZero()
-	underlying := address(unwrap(t.variable(at)))
+	underlying := address(Unwrap(t.variable(at)))
 	if t.underlying.kind != kindBinary {
 		t.underlying.decode(d, underlying)
 	} else if err := (*big.Float)(underlying).GobDecode(d.next(d.expect(majorBytes, t))); err != nil {

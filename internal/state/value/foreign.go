@@ -28,8 +28,8 @@ func isForeign(t reflect.Type) bool {
 // They are not part of a Layout, because that is stored, and compared between binaries.
 func (t *Type) ForeignTypes() (names []string) {
 	for _, part := range t.Components() {
-		if isForeign(part) {
-			names = append(names, part.String())
+		if isForeign(part.goType) {
+			names = append(names, part.goType.String())
 		}
 	}
 	return names

@@ -19,13 +19,13 @@ func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	mem := budgetFor(len(src))
+	mem := BudgetFor(len(src))
 	return t.parseJSON(src, v, place{}, &mem)
 }
 
 // parseJSON decodes a document in one pass. It returns the first error in the text, except that a
 // syntax error takes precedence wherever it is.
-func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *budget) error {
+func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *Budget) error {
 	p := newParser(src, name, mem)
 	defer p.release()
 
@@ -43,12 +43,12 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *budget) e
 func (p *parser) value(t *Type, v reflect.Value) error {
 	next := p.PeekKind()
 	switch {
-	case p.StackDepth() > depthMax:
+	case p.StackDepth() > DepthMax:
 		return errJSONDepth
 	case t.isStandard:
 		return p.standard(t, v, false)
 	case t.kind == kindPointer && next != 'n':
-		if !p.mem.spend(1, t.elem.size) {
+		if !p.mem.Spend(1, t.elem.size) {
 			return cmp.Or(p.SkipValue(), errOverBudget(p.path()))
 		}
 		v.Set(reflect.New(t.elem.goType))
@@ -124,7 +124,7 @@ func (p *parser) string(t *Type, raw jsontext.Value, v reflect.Value) error {
 		} else if t.kind == kindBytes {
 			v.SetBytes(b)
 		} else {
-			err = t.read(address(v), b, false)
+			err = t.Unmarshal(b, v, false)
 		}
 	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
 		err = t.parseText(view(text), v)
@@ -140,10 +140,10 @@ func (p *parser) string(t *Type, raw jsontext.Value, v reflect.Value) error {
 
 // list decodes a slice or an array. It only counts the elements that do not fit.
 func (p *parser) list(t *Type, v reflect.Value) error {
-	isTooLong := func(count int) bool { return uint64(count)*uint64(t.elem.size) > untrustedBytes }
+	isTooLong := func(count int) bool { return uint64(count)*uint64(t.elem.size) > UntrustedBytes }
 	start, count := p.open(), 0
 	for ; p.PeekKind() != ']'; count++ {
-		if t.kind == kindSlice && !isTooLong(count+1) && p.mem.spend(1, t.elem.size) {
+		if t.kind == kindSlice && !isTooLong(count+1) && p.mem.Spend(1, t.elem.size) {
 			extend(v, t.elem.size)
 		}
 		var err error
@@ -164,7 +164,7 @@ func (p *parser) list(t *Type, v reflect.Value) error {
 		return t.wrongJSON(p.src[start:p.InputOffset()], p.path())
 	case count > v.Len() && isTooLong(count):
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory",
-			cmp.Or(p.path(), "the arguments"), count, untrustedBytes>>20)
+			cmp.Or(p.path(), "the arguments"), count, UntrustedBytes>>20)
 	case count > v.Len():
 		return errOverBudget(p.path())
 	case t.kind == kindSlice && count == 0:
@@ -215,7 +215,7 @@ func (p *parser) entries(t *Type, v reflect.Value) error {
 		v.Set(reflect.MakeMap(t.goType))
 	}
 	return p.members(func(name []byte) error {
-		if !p.mem.spend(1, t.entrySize()) {
+		if !p.mem.Spend(1, t.entrySize()) {
 			return errOverBudget(p.path())
 		}
 

@@ -19,7 +19,7 @@ type parser struct {
 	input bytes.Buffer // a Decoder reads this type without copying
 	src   []byte
 	root  place
-	mem   *budget
+	mem   *Budget
 }
 
 var (
@@ -29,17 +29,17 @@ var (
 	// accepts duplicates.
 	allowDuplicates = jsontext.AllowDuplicateNames(true)
 
-	errJSONDepth = fmt.Errorf("nested deeper than %d", depthMax)
+	errJSONDepth = fmt.Errorf("nested deeper than %d", DepthMax)
 	errExtraJSON = errors.New("unexpected data after the value")
 )
 
-func newParser(src []byte, root place, mem *budget) *parser {
+func newParser(src []byte, root place, mem *Budget) *parser {
 	p := parsers.Get().(*parser)
 	p.reset(src, root, mem)
 	return p
 }
 
-func (p *parser) reset(src []byte, root place, mem *budget) {
+func (p *parser) reset(src []byte, root place, mem *Budget) {
 	p.input, p.src, p.root, p.mem = *bytes.NewBuffer(src), src, root, mem
 	p.Reset(&p.input, allowDuplicates)
 }
@@ -93,7 +93,7 @@ func (p *parser) skip() (raw jsontext.Value, items uint64, err error) {
 
 		isEnd := token.Kind() == ']' || token.Kind() == '}'
 		isName := container == '{' && length%2 == 0
-		if !isEnd && outer > depthMax {
+		if !isEnd && outer > DepthMax {
 			return nil, 0, errJSONDepth
 		}
 		if !isEnd && !isName && outer > depth {
@@ -195,5 +195,5 @@ func shortPath(name string) string {
 
 func errOverBudget(name string) error {
 	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
-		cmp.Or(name, "the arguments"), untrustedBytes>>20, untrustedFactor)
+		cmp.Or(name, "the arguments"), UntrustedBytes>>20, UntrustedFactor)
 }

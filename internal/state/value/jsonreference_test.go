@@ -31,7 +31,7 @@ func (t *Type) ReferenceParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	return t.parseByTree(src, v, "", new(budgetFor(len(src))))
+	return t.parseByTree(src, v, "", new(BudgetFor(len(src))))
 }
 
 // ReferenceAppendJSON is the reference for AppendJSON.
@@ -47,7 +47,7 @@ type jsonMember struct {
 	source              []byte // the text of Value, in a result of readJSON
 }
 
-func (t *Type) parseByTree(src []byte, v reflect.Value, name string, mem *budget) error {
+func (t *Type) parseByTree(src []byte, v reflect.Value, name string, mem *Budget) error {
 	tree, err := decodeJSON(src)
 	if _, isSyntax := errors.AsType[*json.SyntaxError](err); isSyntax || err == io.ErrUnexpectedEOF {
 		err = json.Unmarshal(src, new(json.RawMessage)) // names the character at the reported position
@@ -122,8 +122,8 @@ func readJSON(d *json.Decoder, src []byte, depth int) (any, error) {
 		return nil, io.ErrUnexpectedEOF
 	case err != nil:
 		return nil, err
-	case depth > depthMax:
-		return nil, fmt.Errorf("nested deeper than %d", depthMax)
+	case depth > DepthMax:
+		return nil, fmt.Errorf("nested deeper than %d", DepthMax)
 	case token == json.Delim('['):
 		list := []any{}
 		for d.More() {
@@ -165,7 +165,7 @@ func prefix(name string) string {
 
 // fromJSON converts a result of readJSON into v. name is the value's path, for error messages.
 // source is its text.
-func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, mem *budget) error {
+func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, mem *Budget) error {
 	if t.isStandard {
 		return t.fromStandard(tree, source, v, name, mem)
 	}
@@ -173,7 +173,7 @@ func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, m
 		if tree == nil {
 			return nil
 		}
-		if !mem.spend(1, t.elem.size) {
+		if !mem.Spend(1, t.elem.size) {
 			return errOverBudget(name)
 		}
 		v.Set(reflect.New(t.elem.goType))
@@ -228,7 +228,7 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 			v.SetBytes(b)
 			return nil
 		}
-		err = t.read(address(v), b, false)
+		err = t.Unmarshal(b, v, false)
 	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
 		err = t.parseText(text, v)
 	default:
@@ -240,12 +240,12 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	return nil
 }
 
-func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string, mem *budget) error {
+func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string, mem *Budget) error {
 	switch {
-	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > untrustedBytes:
+	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > UntrustedBytes:
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
-			untrustedBytes>>20)
-	case t.kind == kindSlice && !mem.spend(uint64(len(list)), t.elem.size):
+			UntrustedBytes>>20)
+	case t.kind == kindSlice && !mem.Spend(uint64(len(list)), t.elem.size):
 		return errOverBudget(name)
 	case t.kind == kindSlice:
 		v.Set(reflect.MakeSlice(t.goType, len(list), len(list)))
@@ -264,7 +264,7 @@ func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string,
 }
 
 // fromObject processes the members in name order, so that the reported error is deterministic.
-func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem *budget) error {
+func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem *Budget) error {
 	switch t.kind {
 	case kindMap:
 		v.Set(reflect.MakeMap(t.goType))
@@ -299,8 +299,8 @@ func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem
 	return nil
 }
 
-func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *budget) error {
-	if !mem.spend(1, t.entrySize()) {
+func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *Budget) error {
+	if !mem.Spend(1, t.entrySize()) {
 		return errOverBudget(name)
 	}
 	var k, elem reflect.Value
@@ -325,7 +325,7 @@ func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *budget)
 }
 
 // fromMember converts the value of an object's member into the field's variable.
-func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *budget) error {
+func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *Budget) error {
 	switch {
 	case !f.isStandard:
 		return f.fromJSON(f.unquote(m.Value), m.source, v, name, mem)
@@ -337,13 +337,13 @@ func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *budg
 }
 
 // fromStandard decodes source into v. tree is the result of readJSON for the value.
-func (t *Type) fromStandard(tree any, source []byte, v reflect.Value, name string, mem *budget) error {
+func (t *Type) fromStandard(tree any, source []byte, v reflect.Value, name string, mem *Budget) error {
 	// An UnmarshalJSON method can put any item anywhere in the value, so each is charged as the type's largest.
-	if !mem.spend(1+countItems(tree), t.largestItem) {
+	if !mem.Spend(1+countItems(tree), t.largestItem) {
 		return errOverBudget(name)
 	}
-	if tree != nil && t.kind == kindJSON && wrapsMarshalerPointer(v.Type()) {
-		unwrap(v)
+	if tree != nil && t.kind == kindJSON && WrapsMarshalerPointer(v.Type()) {
+		Unwrap(v)
 	}
 	if err := json.Unmarshal(source, v.Addr().Interface()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -480,16 +480,16 @@ func (t *Type) jsonOfMap(v reflect.Value) any {
 		key []byte
 		jsonMember
 	}
-	sorted, keys := make([]encodedMember, 0, v.Len()), encoder{}
+	sorted, keys := make([]encodedMember, 0, v.Len()), []byte{}
 	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	for iter := v.MapRange(); iter.Next(); {
 		key.SetIterKey(iter)
 		elem.SetIterValue(iter)
-		start := len(keys.out)
+		start := len(keys)
 		if !t.key.isStandard {
-			t.key.encode(&keys, address(key))
+			keys = t.key.AppendSortKey(keys, key)
 		}
-		sorted = append(sorted, encodedMember{keys.out[start:], jsonMember{Name: t.key.jsonKey(key), Value: t.elem.jsonTree(elem)}})
+		sorted = append(sorted, encodedMember{keys[start:], jsonMember{Name: t.key.jsonKey(key), Value: t.elem.jsonTree(elem)}})
 	}
 	slices.SortFunc(sorted, func(a, b encodedMember) int { return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(a.Name, b.Name)) })
 	members := make([]jsonMember, len(sorted))

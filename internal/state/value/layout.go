@@ -3,7 +3,6 @@ package value
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 )
 
@@ -223,13 +222,13 @@ func (l Layout) Format(at int) string {
 	return "struct{" + strings.Join(fields, "; ") + "}"
 }
 
-// Components returns the Go type itself, followed by those of its fields, keys and elements at any
-// depth, each once. It does not enter types with marshal methods.
-func (t *Type) Components() []reflect.Type {
+// Components returns the type of each part of the Layout: t itself, followed by its fields, keys and
+// elements at any depth, each once. It does not enter types with marshal methods.
+func (t *Type) Components() []*Type {
 	_, parts := t.layoutWithParts()
-	components := make([]reflect.Type, len(parts))
+	components := make([]*Type, len(parts))
 	for part, i := range parts {
-		components[i] = part.goType
+		components[i] = part
 	}
 	return components
 }

@@ -140,7 +140,7 @@ func (t *Type) read(at unsafe.Pointer, encoded []byte, allowZero bool) error {
 	if !isWrapper(t.goType) {
 		return t.unmarshal(at, encoded)
 	}
-	inner := unwrap(t.variable(at))
+	inner := Unwrap(t.variable(at))
 	err := t.unmarshal(at, encoded)
 	if instant, ok := inner.Addr().Interface().(*time.Time); ok {
 		*instant = withFixedZone(*instant)
@@ -161,16 +161,16 @@ func wrapped(t reflect.Type) reflect.Type {
 	return t
 }
 
-// wrapsMarshalerPointer reports whether t wraps a pointer to a type with a custom marshaler. Unmarshaling allocates a new value
+// WrapsMarshalerPointer reports whether t wraps a pointer to a type with a custom marshaler. Unmarshaling allocates a new value
 // each time, so a decoded map key of this type would never equal another key.
-func wrapsMarshalerPointer(t reflect.Type) bool {
+func WrapsMarshalerPointer(t reflect.Type) bool {
 	t = wrapped(t)
-	return t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || hasText(t.Elem()))
+	return t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || HasText(t.Elem()))
 }
 
-// unwrap returns the value embedded in a wrapper. It allocates nil pointers, because methods such as big.Int.UnmarshalText need a
+// Unwrap returns the value embedded in a wrapper. It allocates nil pointers, because methods such as big.Int.UnmarshalText need a
 // receiver.
-func unwrap(v reflect.Value) reflect.Value {
+func Unwrap(v reflect.Value) reflect.Value {
 	for isWrapper(v.Type()) {
 		inner := v.Field(0)
 		v = reflect.NewAt(inner.Type(), inner.Addr().UnsafePointer()).Elem() // settable even if the field is unexported

@@ -109,7 +109,7 @@ func (t *Type) jsonIsText() (isText bool) {
 			isText = false
 		}
 	}()
-	if !hasText(t.goType) {
+	if !HasText(t.goType) {
 		return false
 	}
 

@@ -70,7 +70,7 @@ func (t *Type) KeyText(key reflect.Value) string {
 func (t *Type) parseSegment(segment string) (reflect.Value, error) {
 	switch {
 	case t.key != nil:
-		key, mem := reflect.New(t.key.goType).Elem(), budgetFor(len(segment))
+		key, mem := reflect.New(t.key.goType).Elem(), BudgetFor(len(segment))
 		if c, ok := key.Interface().(composite); ok && t.key.kind == kindString {
 			_, parse := c.Syntax()
 			key.SetString(parse(segment))
@@ -100,7 +100,7 @@ type located struct {
 
 // indirect follows pointers, and gives a Listed the types that it is listed with.
 func (l located) indirect() located {
-	for depth := 0; l.kind == kindPointer && depth < depthMax; depth++ {
+	for depth := 0; l.kind == kindPointer && depth < DepthMax; depth++ {
 		l.Type, l.v = l.elem, reflect.Indirect(l.v)
 	}
 	if listed, ok := l.listed(); ok {

@@ -28,7 +28,7 @@ func (e *encoder) visitPart(t *Type, in *field, at unsafe.Pointer) {
 	if in != nil {
 		e.field = e.field.enter(in)
 	}
-	if e.depth >= depthMax {
+	if e.depth >= DepthMax {
 		t.checkDepth(e, at)
 	}
 	if t.class != nil {

@@ -91,7 +91,7 @@ type shapeParser struct {
 }
 
 func (p *shapeParser) parse() *shape {
-	if p.rest == "" || p.depth == depthMax {
+	if p.rest == "" || p.depth == DepthMax {
 		p.rest = ""
 		return &shape{}
 	}
@@ -144,7 +144,7 @@ func (s *shape) check(d *decoder) {
 	if d.err != nil || d.isNull() {
 		return
 	}
-	if d.depth == depthMax {
+	if d.depth == DepthMax {
 		d.err = errDepth
 		return
 	}

@@ -40,15 +40,15 @@ func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
 		return err
 	}
 	// An UnmarshalJSON method can put any item anywhere in the value, so each is charged as the type's largest.
-	if !p.mem.spend(1+items, t.largestItem) {
+	if !p.mem.Spend(1+items, t.largestItem) {
 		return errOverBudget(p.path())
 	}
 
 	if isQuoted { // encoding/json applies the option only to a field of a struct
 		holder := reflect.StructOf([]reflect.StructField{{Name: "Value", Type: t.goType, Tag: `json:",string"`}})
 		raw, v = fmt.Appendf(nil, `{"Value":%s}`, []byte(raw)), reflect.NewAt(holder, address(v)).Elem()
-	} else if raw.Kind() != 'n' && t.kind == kindJSON && wrapsMarshalerPointer(t.goType) {
-		unwrap(v)
+	} else if raw.Kind() != 'n' && t.kind == kindJSON && WrapsMarshalerPointer(t.goType) {
+		Unwrap(v)
 	}
 	if err := json.Unmarshal(raw, v.Addr().Interface()); err != nil {
 		return fmt.Errorf("%s: %w", p.path(), err)
@@ -57,7 +57,7 @@ func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
 }
 
 // parseCustomArg decodes a query parameter with encoding/json. It holds JSON, but a string needs no quotes.
-func (t *Type) parseCustomArg(arg []byte, v reflect.Value, name place, mem *budget) error {
+func (t *Type) parseCustomArg(arg []byte, v reflect.Value, name place, mem *Budget) error {
 	if t.isText { // even "null" is a text
 		arg = AppendString(nil, string(arg))
 	}

@@ -177,16 +177,17 @@ type namedEntry struct {
 // namedEntries sorts the entries of a Go map by encoded key. Inside a field with JSONTag it sorts them by name, like
 // encoding/json: the kind of such a key describes its JSON, so it cannot be encoded.
 func (t *Type) namedEntries(v reflect.Value) []namedEntry {
-	entries, keys := make([]namedEntry, 0, v.Len()), encoder{}
+	var keys []byte
+	entries := make([]namedEntry, 0, v.Len())
 	key, elems := reflect.New(t.key.goType).Elem(), reflect.MakeSlice(t.elems, v.Len(), v.Len())
 	for iter := v.MapRange(); iter.Next(); {
-		start, elem := len(keys.out), elems.Index(len(entries))
+		start, elem := len(keys), elems.Index(len(entries))
 		key.SetIterKey(iter)
 		elem.SetIterValue(iter)
 		if !t.key.isStandard {
-			t.key.encode(&keys, address(key))
+			keys = t.key.AppendSortKey(keys, key)
 		}
-		entries = append(entries, namedEntry{keys.out[start:], t.key.keyName(key), elem})
+		entries = append(entries, namedEntry{keys[start:], t.key.keyName(key), elem})
 	}
 	slices.SortFunc(entries, func(a, b namedEntry) int { return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(a.name, b.name)) })
 	return entries

@@ -198,7 +198,7 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	result.zeroForm = sync.OnceValue(result.newZeroForm) // lazy: package variables may not be initialized yet
 	result.unpadded = sync.OnceValue(func() []extent { return appendUnpadded(nil, t, 0) })
 	b.known[t] = result
-	result.isText = hasText(t)
+	result.isText = HasText(t)
 	if embedded := promotedMarshaler(t); embedded != nil {
 		b.reject(path, fmt.Sprintf("the marshal methods of the embedded %v would omit the other fields; use a named field", embedded))
 		return result
@@ -227,14 +227,15 @@ func hasBinary(t reflect.Type) bool {
 	return hasMethods[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler](t)
 }
 
-func hasText(t reflect.Type) bool {
+// HasText reports whether a pointer to t has MarshalText and UnmarshalText.
+func HasText(t reflect.Type) bool {
 	return hasMethods[encoding.TextMarshaler, encoding.TextUnmarshaler](t)
 }
 
 // promotedMarshaler returns the type of an embedded field whose promoted marshaler would drop the struct's other fields, or nil.
 // Reflection cannot distinguish promoted methods from the struct's own, so both cases are rejected.
 func promotedMarshaler(t reflect.Type) reflect.Type {
-	if t.Kind() != reflect.Struct || !hasBinary(t) && !hasText(t) {
+	if t.Kind() != reflect.Struct || !hasBinary(t) && !HasText(t) {
 		return nil
 	}
 	for f := range t.Fields() {
@@ -243,7 +244,7 @@ func promotedMarshaler(t reflect.Type) reflect.Type {
 			of = of.Elem()
 		}
 		switch {
-		case !f.Anonymous || !hasBinary(of) && !hasText(of):
+		case !f.Anonymous || !hasBinary(of) && !HasText(of):
 		case t.NumField() > 1:
 			return f.Type
 		default:
@@ -302,7 +303,7 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 // make a decoded key impossible to look up, as with a NaN or a pointer.
 func (t *Type) isInvalidInKey() bool {
 	isInvalidKind := slices.Contains([]kind{kindFloat32, kindFloat64, kindPointer, kindTime}, t.kind)
-	return isInvalidKind || (t.isCustom() && wrapsMarshalerPointer(t.goType))
+	return isInvalidKind || (t.isCustom() && WrapsMarshalerPointer(t.goType))
 }
 
 // findInline returns the first type that matches among t and those that it stores inline, in structs
