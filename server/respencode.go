@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -48,7 +49,7 @@ func (w *responseEncoder) append(dst []byte, v reflect.Value) []byte {
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return w.version.AppendUint(dst, v.Uint())
 	case reflect.Float32:
-		return w.version.AppendFloat(dst, value.Shortest(v.Float()))
+		return w.version.AppendFloat(dst, jsonform.Shortest(v.Float()))
 	case reflect.Float64:
 		return w.version.AppendFloat(dst, v.Float())
 	case reflect.String:

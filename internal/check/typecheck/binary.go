@@ -11,9 +11,9 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/rollout"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/typediff"
-	"github.com/connectraft/connect/internal/state/value"
 )
 
 // ErrNoTypes is the result of the flag -types for a RESP service.
@@ -108,7 +108,7 @@ func (b *Binary) CheckURLs(member *admin.Status, check *admin.UpgradeCheckRespon
 		for _, name := range b.Commands[command].UntaggedBytes {
 			check.Clients.Breaking = append(check.Clients.Breaking, fmt.Sprintf(
 				"in %s, the []byte %s now gets status 400 in a URL: %s",
-				argumentsSubject(command), name, value.UntaggedBytesAdvice(name)))
+				argumentsSubject(command), name, jsonform.UntaggedBytesAdvice(name)))
 		}
 	}
 }

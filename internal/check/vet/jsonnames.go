@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -51,7 +52,7 @@ func (p *program) checkJSONNames(t types.Type, seen map[types.Type]bool) {
 	case *types.Struct:
 		for i := range t.NumFields() {
 			f, tag := t.Field(i), reflect.StructTag(t.Tag(i))
-			if f.Exported() && tag.Get("json") != "-" && tag.Get("connect") != value.JSONTag {
+			if f.Exported() && tag.Get("json") != "-" && tag.Get("connect") != jsonform.JSONTag {
 				p.checkJSONName(f, tag)
 				p.checkJSONNames(f.Type(), seen)
 			}

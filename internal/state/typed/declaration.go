@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -68,8 +69,6 @@ type Declaration struct {
 	Query *Declaration
 
 	args, response *value.Type
-	redisResponse  *value.Type  // see value.Type.RedisForm
-	clientArgs     *value.Type  // args without the user and roles fields
 	userField      []int        // index of the field tagged connect:"user", or nil
 	rolesField     []int        // index of the field tagged connect:"roles", or nil
 	hasCustom      bool         // args have their own marshalers, which may not round-trip
@@ -82,9 +81,13 @@ type Declaration struct {
 	// Layouts describes the argument and response types of a valid command, for CheckLayouts.
 	Layouts func() string
 
-	// httpArgs and httpResponse return the results of value.Type.HTTPForm. They are lazy, because that
+	argsForm, responseForm *jsonform.Type // show all fields
+	redisResponse          *jsonform.Type // see jsonform.Type.RedisForm
+	clientArgs             *jsonform.Type // argsForm without the user and roles fields
+
+	// httpArgs and httpResponse return the results of jsonform.Type.HTTPForm. They are lazy, because that
 	// calls marshal methods, whose package variables may not be initialized yet.
-	httpArgs, httpResponse func() (*value.Type, error)
+	httpArgs, httpResponse func() (*jsonform.Type, error)
 }
 
 // Validator may be implemented by a command's argument type.
@@ -107,6 +110,7 @@ func Declare(name string, isRead bool, args, response reflect.Type) *Declaration
 	}
 	d.args, errs[1] = value.Of(args)
 	d.response, errs[2] = value.Of(response)
+	d.argsForm, d.responseForm = jsonform.Of(d.args), jsonform.Of(d.response)
 	if errs[1] != nil || errs[2] != nil {
 		errs[4] = errors.New("export all fields; instead of an interface, use a struct with one pointer per alternative; " +
 			"for protobuf or another encoding, use []byte")
@@ -115,10 +119,10 @@ func Declare(name string, isRead bool, args, response reflect.Type) *Declaration
 		errs[1] = d.findIdentityFields()
 	}
 	if errs[1] == nil && errs[2] == nil {
-		d.httpArgs = sync.OnceValues(func() (*value.Type, error) { return d.args.HTTPForm(value.Input) })
-		d.httpResponse = sync.OnceValues(func() (*value.Type, error) { return d.response.HTTPForm(value.Output) })
-		d.redisResponse = d.response.RedisForm()
-		d.HasHidden = d.clientArgs.HasHidden() || d.response.HasHidden()
+		d.httpArgs = sync.OnceValues(func() (*jsonform.Type, error) { return d.argsForm.HTTPForm(jsonform.Input) })
+		d.httpResponse = sync.OnceValues(func() (*jsonform.Type, error) { return d.responseForm.HTTPForm(jsonform.Output) })
+		d.redisResponse = d.responseForm.RedisForm()
+		d.HasHidden = d.clientArgs.HasHidden() || d.responseForm.HasHidden()
 	}
 	if args.Kind() == reflect.Pointer && errs[1] == nil { // otherwise its target would be rejected too
 		errs[3] = fmt.Errorf("%v: arguments cannot be a pointer, because a caller could pass nil: want %v", args, args.Elem())

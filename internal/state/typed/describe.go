@@ -20,7 +20,7 @@ func (d *Declaration) Describe(command []byte) string {
 	if err != nil {
 		return fmt.Sprintf("%s %x", d.Name, command)
 	}
-	return d.Name + " " + string(d.args.AppendJSON(nil, v))
+	return d.Name + " " + string(d.argsForm.AppendJSON(nil, v))
 }
 
 // DescribeResponse formats an encoded response for display.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/engine/firstbyte"
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
@@ -107,9 +107,9 @@ func (d *Declaration) parseResponse(src []byte, response reflect.Value, parse fu
 	return failure, nil
 }
 
-// Tree decodes a response into the form of value.Type.Tree; see format.
+// Tree decodes a response into the form of jsonform.Type.Tree; see format.
 func (d *Declaration) Tree(src []byte) (tree any, failure *Failure, err error) {
-	failure, err = d.format(src, func(v reflect.Value) { tree = d.response.Tree(v) })
+	failure, err = d.format(src, func(v reflect.Value) { tree = d.responseForm.Tree(v) })
 	return tree, failure, err
 }
 
@@ -121,13 +121,13 @@ func (d *Declaration) RedisTree(src []byte) (tree any, failure *Failure, err err
 
 // JSON is like Tree, but returns JSON for an operator, which shows all fields.
 func (d *Declaration) JSON(src []byte) (text []byte, failure *Failure, err error) {
-	failure, err = d.format(src, func(v reflect.Value) { text = d.response.AppendJSON(nil, v) })
+	failure, err = d.format(src, func(v reflect.Value) { text = d.responseForm.AppendJSON(nil, v) })
 	return text, failure, err
 }
 
 // FormatHTTP decodes a response, and passes it to write with the type that applies the JSON tags
 // and methods; see format.
-func (d *Declaration) FormatHTTP(src []byte, write func(*value.Type, reflect.Value)) (*Failure, error) {
+func (d *Declaration) FormatHTTP(src []byte, write func(*jsonform.Type, reflect.Value)) (*Failure, error) {
 	form, err := d.httpResponse()
 	if err != nil { // a Redis client can subscribe without an HTTP port
 		return nil, err
@@ -142,7 +142,7 @@ func (d *Declaration) format(src []byte, write func(response reflect.Value)) (_ 
 	defer func() {
 		switch v := recover().(type) {
 		case nil:
-		case value.MarshalError:
+		case jsonform.MarshalError:
 			err = fmt.Errorf("encode the response to '%s': %w", d.Name, v)
 		default:
 			err = fmt.Errorf("the service panicked while formatting the response to '%s': %v", d.Name, v)

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 )
 
 // JSONErr returns an error if the types of a valid command have no safe JSON form. The other
@@ -18,7 +18,7 @@ func (d *Declaration) JSONErr() error {
 }
 
 // HTTPResponse is like Response, for HTTP clients.
-func (d *Declaration) HTTPResponse() *value.Type {
+func (d *Declaration) HTTPResponse() *jsonform.Type {
 	form, _ := d.httpResponse()
 	return form
 }

@@ -3,6 +3,7 @@ package typed
 import (
 	"slices"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -19,14 +20,14 @@ type Signature struct {
 	IsAllShards bool   `json:"all_shards,omitempty"`
 	// IdentityFields holds the positions of the user and roles fields in Args.
 	IdentityFields []int `json:"identity_fields,omitempty"`
-	// UntaggedBytes is the result of value.Type.UntaggedBytes for a read that HTTP clients can call.
+	// UntaggedBytes is the result of jsonform.Type.UntaggedBytes for a read that HTTP clients can call.
 	UntaggedBytes []string `json:"untagged_bytes,omitempty"`
 }
 
 // Signature returns the signature of a valid command.
 func (d *Declaration) Signature() Signature {
 	s := Signature{IsRead: d.IsRead}
-	s.Args, s.Response = d.args.ClientLayout(value.Input), d.response.ClientLayout(value.Output)
+	s.Args, s.Response = d.argsForm.ClientLayout(jsonform.Input), d.responseForm.ClientLayout(jsonform.Output)
 	s.MinArgs, s.MaxArgs = d.Arity()
 	s.Key, s.IsAllShards = d.KeySignature(), d.IsAllShards
 	for _, index := range slices.Concat(d.userField, d.rolesField) { // not the position, because a layout omits fields named _

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 )
 
 // Identity describes an authenticated client. It is zero if authentication is disabled.
@@ -24,7 +24,7 @@ const (
 // findIdentityFields finds the tagged fields. A misspelled or misplaced tag is an error, because ignoring it would let
 // clients choose a value that the service trusts.
 func (d *Declaration) findIdentityFields() error {
-	d.clientArgs = d.args
+	d.clientArgs = d.argsForm
 	args := d.args.Go()
 	if !d.args.IsStruct() {
 		return rejectNestedTags(args, map[reflect.Type]bool{})
@@ -33,7 +33,7 @@ func (d *Declaration) findIdentityFields() error {
 		if err := rejectNestedTags(f.Type, map[reflect.Type]bool{}); err != nil {
 			return err
 		}
-		if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !value.IsFormTag(tag) {
+		if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !jsonform.IsFormTag(tag) {
 			if err := d.addIdentityField(f, tag); err != nil {
 				return fmt.Errorf("%v.%s: %w", args, f.Name, err)
 			}
@@ -75,7 +75,7 @@ func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 		return rejectNestedTags(t.Elem(), seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !value.IsFormTag(tag) {
+			if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !jsonform.IsFormTag(tag) {
 				return fmt.Errorf(`%v.%s: connect:%q is unknown, or must be on a direct field of an argument struct without marshal methods: `+
 					`want "raw", "base64", "json" or "plain" here`, t, f.Name, tag)
 			}
@@ -107,7 +107,7 @@ func (d *Declaration) WithoutRoles(command []byte) ([]byte, error) {
 }
 
 // ClientArgs describes the arguments that a client supplies, which exclude the user and roles fields.
-func (d *Declaration) ClientArgs() *value.Type { return d.clientArgs }
+func (d *Declaration) ClientArgs() *jsonform.Type { return d.clientArgs }
 
 // Reencode is like Check, but sets the user and roles fields and returns the resulting command.
 func (d *Declaration) Reencode(encodedArgs []byte, caller Identity) ([]byte, error) {

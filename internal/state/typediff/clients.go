@@ -16,7 +16,7 @@ type ClientChanges struct {
 	Warnings []string
 }
 
-// CompareForClients compares two results of [value.Type.ClientLayout].
+// CompareForClients compares two results of jsonform.Type.ClientLayout.
 func CompareForClients(old, next value.Layout, isResponse bool) ClientChanges {
 	c := clientComparer{Comparison: Compare(old, next), isResponse: isResponse, seen: map[*pair]bool{}}
 	for _, d := range c.Differences {

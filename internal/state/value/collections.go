@@ -45,7 +45,7 @@ func eachCollection(state any, visit func(path string, v reflect.Value)) {
 			walk(path, v.Elem(), depth+1)
 		case kind == reflect.Struct:
 			for i := range v.NumField() {
-				if f := v.Type().Field(i); !tagOptionsOf(f).isUnchecked && f.Tag.Get("json") != "-" {
+				if f := v.Type().Field(i); !hasUncheckedTag(f) && f.Tag.Get("json") != "-" {
 					walk(path+"."+f.Name, v.Field(i), depth+1)
 				}
 			}

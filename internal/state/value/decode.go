@@ -202,7 +202,7 @@ func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 	// Moving the first entries once is faster than growing the map step by step.
 	isPlausible := uint64(v.Len()) == first // false after an error or a duplicate key
 	if d.isState && count >= largeMapEntries && isPlausible {
-		decoded := addressable(v).MapRange()
+		decoded := Addressable(v).MapRange()
 		// Go rounds a size hint up to a power of two, which doubles all tables at once. A map that grows
 		// splits them one by one, and has split nearly all of them only at a fifteenth more entries.
 		v.Set(reflect.MakeMapWithSize(t.goType, int(count/16*15)))

@@ -18,7 +18,7 @@ type deepCopier struct {
 // than budget bytes, or if v has references that a copy would not preserve: to the state, to one target
 // twice, or to something that may have other users.
 func deepCopy(v, state reflect.Value, budget int) (_ reflect.Value, hasReferences bool) {
-	c, result := deepCopier{state, budget, map[unsafe.Pointer]bool{}}, addressable(v)
+	c, result := deepCopier{state, budget, map[unsafe.Pointer]bool{}}, Addressable(v)
 	if isCopied := c.detach(result); !isCopied {
 		return reflect.Value{}, true
 	}
@@ -58,7 +58,7 @@ func (c *deepCopier) detachEach(count int, child func(int) reflect.Value) bool {
 
 // replace sets a pointer, slice or map that is not nil to a copy, and reports whether it could.
 func (c *deepCopier) replace(v reflect.Value) bool {
-	t, at, original := v.Type(), v.UnsafePointer(), addressable(v)
+	t, at, original := v.Type(), v.UnsafePointer(), Addressable(v)
 	size := int(t.Elem().Size())
 	if t.Kind() == reflect.Slice {
 		size *= v.Cap()
@@ -73,7 +73,7 @@ func (c *deepCopier) replace(v reflect.Value) bool {
 
 	switch t.Kind() {
 	case reflect.Pointer:
-		v.Set(addressable(original.Elem()).Addr())
+		v.Set(Addressable(original.Elem()).Addr())
 		return c.detach(v.Elem())
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(t, original.Len(), original.Cap()))
@@ -81,7 +81,7 @@ func (c *deepCopier) replace(v reflect.Value) bool {
 	}
 	v.Set(reflect.MakeMap(t))
 	for key, elem := range original.Seq2() {
-		key, elem = addressable(key), addressable(elem)
+		key, elem = Addressable(key), Addressable(elem)
 		if isCopied := c.detach(key) && c.detach(elem); !isCopied {
 			return false
 		}

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file has the struct tags that affect which types are valid, and how a type is described.
+// Package jsonform has the others.
+
 // The values of the struct tag connect that select the form of a []byte field in a query string.
 const (
 	RawTag    = "raw"
@@ -16,14 +19,15 @@ func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
 
 // FieldName returns the name by which clients refer to a field.
 func FieldName(f reflect.StructField) string {
-	name := taggedName(f)
+	name := TaggedName(f)
 	if name == "" || name == "-" {
 		return lowerFirst(f.Name)
 	}
 	return name
 }
 
-func taggedName(f reflect.StructField) string {
+// TaggedName returns the name in the json tag of a field, or "".
+func TaggedName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	return name
 }
@@ -39,3 +43,18 @@ func lowerFirst(name string) string {
 	}
 	return strings.ToLower(name[:upper]) + name[upper:]
 }
+
+// takesBytes reports whether t is a []byte, a pointer to one, or a slice of either.
+func (t *Type) takesBytes() bool {
+	if t.kind == kindSlice {
+		t = t.elem
+	}
+	for t.kind == kindPointer {
+		t = t.elem
+	}
+	return t.kind == kindBytes
+}
+
+// hasUncheckedTag reports whether f has the tag snapshot:"unchecked", which accepts what a snapshot
+// loses. The tag has its own key, because argument types reject unknown connect tags.
+func hasUncheckedTag(f reflect.StructField) bool { return f.Tag.Get("snapshot") == "unchecked" }

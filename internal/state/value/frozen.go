@@ -118,7 +118,7 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, in *field, depth i
 	switch {
 	case z.fields.isFull:
 	case t.isPlain():
-		plain := addressable(t.variable(at))
+		plain := Addressable(t.variable(at))
 		z.parts = append(z.parts, func(e *encoder) { t.encode(e, address(plain)) })
 	case t.kind == kindStruct:
 		z.parts = append(z.parts, func(e *encoder) { e.head(majorArray, uint64(len(t.fields))) })

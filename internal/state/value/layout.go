@@ -32,7 +32,7 @@ type Part struct {
 	Fields []string `json:"fields,omitempty"` // the Go names of the fields of a struct
 	Of     []int    `json:"of,omitempty"`     // indexes of the types of the fields, of the element, or of key and element
 
-	// [Type.ClientLayout] sets JSONForm and JSONFields. [Type.StoredLayout] sets only the names in
+	// jsonform.Type.ClientLayout sets JSONForm and JSONFields. [Type.StoredLayout] sets only the names in
 	// JSONFields, which may be shorter than Fields in a result of typediff.Comparison.Merged.
 	JSONForm   string      `json:"json_form,omitempty"`
 	JSONFields []JSONField `json:"json_fields,omitempty"`
@@ -43,7 +43,7 @@ type JSONField struct {
 	Name       string `json:"name"`
 	IsQuoted   bool   `json:"quoted,omitempty"`
 	IsOptional bool   `json:"optional,omitempty"`
-	IsStandard bool   `json:"standard,omitempty"` // has JSONTag
+	IsStandard bool   `json:"standard,omitempty"` // has jsonform.JSONTag
 	// IsUnnamed is set only by [Type.StoredLayout], for a field that is hidden, or embedded without a
 	// name in its tag. Name is then derived from a Go name.
 	IsUnnamed bool `json:"unnamed,omitempty"`
@@ -92,8 +92,8 @@ func (t *Type) StoredLayout() Layout {
 	for part, i := range parts {
 		for _, f := range part.fields {
 			declared := part.goType.Field(f.index)
-			isNamedByType := declared.Anonymous && taggedName(declared) == ""
-			field := JSONField{Name: f.name, IsUnnamed: isHidden(declared) || isNamedByType}
+			isNamedByType := declared.Anonymous && TaggedName(declared) == ""
+			field := JSONField{Name: f.name, IsUnnamed: declared.Tag.Get("json") == "-" || isNamedByType}
 			l[i].JSONFields = append(l[i].JSONFields, field)
 		}
 	}

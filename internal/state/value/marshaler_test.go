@@ -145,10 +145,6 @@ func TestEmbeddedPointers(t *testing.T) {
 	if err := of.Parse(encoded, reflect.ValueOf(new(account)).Elem()); err == nil {
 		t.Error("Parse accepted arguments without a limit")
 	}
-	got = account{}
-	if err := of.ParseJSON([]byte(`{"total": "5"}`), reflect.ValueOf(&got).Elem()); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("JSON: %v, %v, want %v", got, err, want)
-	}
 }
 
 // Write fails if a type cannot unmarshal its own output.

@@ -114,8 +114,8 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	return t.variable(at).IsZero()
 }
 
-// addressable returns a copy of v on which pointer methods can be called.
-func addressable(v reflect.Value) reflect.Value {
+// Addressable returns a copy of v on which pointer methods can be called.
+func Addressable(v reflect.Value) reflect.Value {
 	c := reflect.New(v.Type()).Elem()
 	c.Set(v)
 	return c

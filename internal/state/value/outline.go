@@ -149,7 +149,7 @@ func (o *Outline) CopyIndirectMaps() error {
 	e := o.newEncoder()
 	defer e.sharing.release()
 	e.omitsZeros = true
-	e.field = &field{tag: tagOptions{isUnchecked: true}} // a loss must not fail the command
+	e.field = &field{hasUncheckedTag: true} // a loss must not fail the command
 	if err := e.scan(scanOf(pieces)); err != nil {
 		return err
 	}

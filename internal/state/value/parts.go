@@ -33,7 +33,7 @@ type Saved struct {
 // NewSaved copies a plain variable, which must be addressable.
 func NewSaved(v reflect.Value) *Saved {
 	memory := func(v reflect.Value) []byte { return unsafe.Slice((*byte)(address(v)), v.Type().Size()) }
-	c := addressable(v)
+	c := Addressable(v)
 	return &Saved{variable: v, copy: c, now: memory(v), before: memory(c)}
 }
 

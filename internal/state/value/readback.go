@@ -51,7 +51,7 @@ func (r *ReadBack) add(p part, state reflect.Value) {
 	case p.size == 0: // its unmarshaler can only change something outside the state
 	case p.kind == kindStruct:
 		for _, f := range p.fields {
-			isChecked := p.isChecked && !f.tag.isUnchecked
+			isChecked := p.isChecked && !f.hasUncheckedTag
 			r.add(part{Type: f.Type, offset: p.offset + f.offset, path: p.pathOf(p.path, f), isChecked: isChecked}, state)
 		}
 	case p.kind == kindArray && p.hasInlineCustom:

@@ -218,13 +218,13 @@ func (s *rowSampler) addFromGoMap(limit int, r row) {
 		key.SetIterKey(iter)
 		hash := Mix(seed, s.keySum(r, key)) >> 32
 		if hash*read>>32 <= wanted {
-			keys[hash] = addressable(key)
+			keys[hash] = Addressable(key)
 		}
 	}
 
 	for i, hash := range slices.Sorted(maps.Keys(keys)) {
 		if s.work < limit {
-			s.addEntry(s.share(limit, len(keys)-i), r, keys[hash], addressable(v.MapIndex(keys[hash])))
+			s.addEntry(s.share(limit, len(keys)-i), r, keys[hash], Addressable(v.MapIndex(keys[hash])))
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (t *Type) subtractSize(v reflect.Value, limit int, measuresSorted bool) int
 		}
 	case kindMap:
 		for entry := v.MapRange(); limit >= 0 && entry.Next(); {
-			limit = t.subtractEntry(addressable(entry.Key()), addressable(entry.Value()), limit, measuresSorted)
+			limit = t.subtractEntry(Addressable(entry.Key()), Addressable(entry.Value()), limit, measuresSorted)
 		}
 	}
 	return limit

@@ -1,6 +1,7 @@
-// Package value encodes Go values using reflection: as CBOR (RFC 8949) for the log and the network, and as positional text
-// arguments or JSON for clients. It also has what needs the memory layout of a state: views for snapshots, and checksums. Package
-// typediff compares the versions of a type.
+// Package value encodes Go values using reflection, as CBOR (RFC 8949) for the log and the network.
+// It also has what needs the memory layout of a state: views for snapshots, and checksums. Package
+// jsonform has JSON and the other text forms for clients, and package typediff compares the versions
+// of a type.
 //
 // A struct is encoded as an array of its fields in declaration order, so fields can be renamed or appended. Integers, strings and
 // lists use the standard CBOR forms. A time is an array of Unix seconds and nanoseconds, and a duration is a count of
@@ -8,19 +9,17 @@
 //
 // # Files
 //
-//	types           type.go, memory.go (unsafe access), marshaler.go (types with their own marshal methods)
+//	types           type.go, fieldtags.go, memory.go (unsafe access), marshaler.go (types with their own marshal methods)
 //	encoding        encode.go, gomap.go, mapsort.go, element.go, depth.go (cycles and nesting)
 //	decoding        decode.go, decoder.go, budget.go (memory for untrusted input), key.go (one field of an encoded value)
-//	client formats  args.go and tree.go (RESP), json.go, jsonparser.go, jsonencode.go, query.go, schema.go (OpenAPI)
-//	JSON options    tag.go, httpform.go, hidden.go, methods.go, standard.go
 //	Maps            sorted.go, outline.go, parts.go, verbatim.go
 //	snapshots       freezer.go (start here), frozen.go, guard.go, preimage.go, references.go, mapcopy.go
 //	exact states    note.go (start here), zone.go, fieldsform.go, inner.go
 //	sharing         sharing.go (start here), scan.go, class.go, bitmap.go, links.go, reach.go
 //	state checks    exact.go, readback.go, deepcopy.go, collections.go
 //	checksums       digest.go (start here), sample.go, rows.go, fieldsum.go, added.go, enums.go, cut.go, encodedsum.go
-//	descriptions    layout.go (start here), clientlayout.go, shape.go, scanner.go, initial.go, foreign.go
-//	inspection      browse.go, path.go
+//	descriptions    layout.go (start here), shape.go, scanner.go, initial.go, foreign.go
+//	for jsonform    clientaccess.go
 package value
 
 import (
@@ -33,8 +32,8 @@ import (
 	"time"
 )
 
-// kind selects the encoding of a Type. The order matters: the text formats and schemas test ranges of kinds, such as the
-// numbers from kindInt to kindFloat64, and the composite kinds from kindStruct on.
+// kind selects the encoding of a Type. The order matters: some functions test ranges of kinds, such as
+// the booleans, numbers and strings up to kindString.
 type kind uint8
 
 const (
@@ -49,7 +48,6 @@ const (
 	kindDuration
 	kindBinary // has MarshalBinary and UnmarshalBinary
 	kindText   // has MarshalText and UnmarshalText
-	kindJSON   // only in a result of HTTPForm: has MarshalJSON or UnmarshalJSON, and any JSON form
 	kindStruct
 	kindSlice
 	kindArray
@@ -71,20 +69,12 @@ type Type struct {
 	goType reflect.Type
 	size   uintptr // goType.Size()
 	kind   kind
-	isText bool // has MarshalText and UnmarshalText, regardless of kind; for kindJSON, see jsonIsText
 	fields []field
 	key    *Type        // key type of a map
 	elem   *Type        // element type of a slice, array, map or pointer
 	elems  reflect.Type // []elem, for Go maps
 
-	// isStandard is set only in a result of HTTPForm, if encoding/json converts the values.
-	isStandard bool
-	// isConverted is set if that is because of the type's own methods, and not because of a tag.
-	isConverted bool
-	// mode is set only in a result of HTTPForm or RedisForm.
-	mode formMode
-
-	largestItem uintptr // the maximum itemSize of all parts; set only in the result of Of, or with isStandard
+	largestItem uintptr // the maximum itemSize of all parts; set only in the result of Of
 
 	zeroForm        func() *zeroForm // kindBinary and kindText only
 	underlying      *Type            // kindBinary and kindText only; see underlyingOf
@@ -119,8 +109,9 @@ type field struct {
 	index  int
 	offset uintptr
 	name   string // see FieldName
-	tag    tagOptions
 	path   string // one way to reach the field, such as "main.State.Rows[].Due"
+
+	hasUncheckedTag bool
 }
 
 // String names the field in messages. f is nil for a state that is not a struct.
@@ -132,7 +123,7 @@ func (f *field) String() string {
 }
 
 // isUnchecked reports whether the field has the tag snapshot:"unchecked". f may be nil.
-func (f *field) isUnchecked() bool { return f != nil && f.tag.isUnchecked }
+func (f *field) isUnchecked() bool { return f != nil && f.hasUncheckedTag }
 
 // enter returns the value of encoder.field inside a field of a struct that f contains. f may be nil.
 func (f *field) enter(inner *field) *field {
@@ -198,7 +189,6 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	result.zeroForm = sync.OnceValue(result.newZeroForm) // lazy: package variables may not be initialized yet
 	result.unpadded = sync.OnceValue(func() []extent { return appendUnpadded(nil, t, 0) })
 	b.known[t] = result
-	result.isText = HasText(t)
 	if embedded := promotedMarshaler(t); embedded != nil {
 		b.reject(path, fmt.Sprintf("the marshal methods of the embedded %v would omit the other fields; use a named field", embedded))
 		return result
@@ -209,10 +199,10 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	case t == reflect.TypeFor[time.Duration]():
 		result.kind = kindDuration
 	case t.Kind() == reflect.Pointer: // checked before marshalers, because a pointer inherits its target's methods
-		result.kind, result.isText, result.elem = kindPointer, false, b.of(t.Elem(), path)
+		result.kind, result.elem = kindPointer, b.of(t.Elem(), path)
 	case hasBinary(t):
 		result.kind, result.underlying, result.hasPointers = kindBinary, b.underlyingOf(t, path), hasPointers(t)
-	case result.isText:
+	case HasText(t):
 		result.kind, result.underlying, result.hasPointers = kindText, b.underlyingOf(t, path), hasPointers(t)
 	default:
 		b.compose(result, t, path)
@@ -333,8 +323,9 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 			b.reject(at, "an unexported field cannot be stored")
 			continue
 		}
-		next := field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset, name: FieldName(f), tag: tagOptionsOf(f), path: at}
-		if tag := next.tag.inURL; IsURLTag(tag) && next.argType().kind != kindBytes {
+		next := field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset, name: FieldName(f), path: at,
+			hasUncheckedTag: hasUncheckedTag(f)}
+		if tag := f.Tag.Get("connect"); IsURLTag(tag) && !next.takesBytes() {
 			b.reject(at, fmt.Sprintf("the tag connect:%q requires a []byte field", tag))
 		}
 		result.fields = append(result.fields, next)

@@ -223,10 +223,6 @@ func TestMemoryAmplificationIsRejected(t *testing.T) {
 		if err := of.ParseUntrusted(src, v); (err != nil) != wantErr {
 			t.Errorf("%d items: %v", count, err)
 		}
-		text := "[" + strings.Repeat("{},", count-1) + "{}]"
-		if err := of.ParseJSON([]byte(text), v); (err != nil) != wantErr {
-			t.Errorf("%d items in JSON: %v", count, err)
-		}
 		list = nil
 	}
 }

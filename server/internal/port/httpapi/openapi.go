@@ -8,15 +8,15 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/typed"
-	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
 
 // openAPIName is the path of the OpenAPI document. A command with this name takes precedence.
 const openAPIName = "openapi.json"
 
-type object = value.Object
+type object = jsonform.Object
 
 // openAPIHandler serves the OpenAPI document, which is built on first use.
 func (a *api) openAPIHandler() http.HandlerFunc {
@@ -29,7 +29,7 @@ func (a *api) openAPIHandler() http.HandlerFunc {
 
 // openAPI describes the commands of this binary in OpenAPI 3.1.
 func (a *api) openAPI() object {
-	b, schemas := a.backend, value.NewSchemas()
+	b, schemas := a.backend, jsonform.NewSchemas()
 	schemas.Components["Error"] = object{"type": "object", "required": []string{"code", "text"},
 		"properties": object{"code": object{"type": "string"}, "text": object{"type": "string"}}}
 
@@ -68,7 +68,7 @@ func (a *api) security(roles []string) (schemes object, alternatives []object) {
 }
 
 // operation describes one method of a command.
-func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method string) object {
+func (a *api) operation(schemas *jsonform.Schemas, d *typed.Declaration, method string) object {
 	result := schemas.Output(d.HTTPResponse())
 	parameters := []object{}
 	if a.backend.ShardCount() == 0 {
@@ -120,7 +120,7 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 			"description": "Set to true if the error describes only this attempt, because a key does not store it."}}
 	}
 
-	args, _ := d.ClientArgs().HTTPForm(value.Input) // the node has checked it at startup
+	args, _ := d.ClientArgs().HTTPForm(jsonform.Input) // the node has checked it at startup
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
@@ -166,7 +166,7 @@ func (a *api) errorResponses(isRead bool, method string) object {
 
 // errorSchema describes the output of commands.FailureJSON. It adds the error to the given optional properties.
 func errorSchema(properties object) object {
-	properties["error"] = value.Ref("Error")
+	properties["error"] = jsonform.Ref("Error")
 	return object{"type": "object", "properties": properties, "required": []string{"error"}}
 }
 

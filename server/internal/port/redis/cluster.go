@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
@@ -73,7 +73,7 @@ func (t topology) shard() []endpoint { return append([]endpoint{t.self()}, t.oth
 func (t topology) clusterSlots() []any {
 	all := []any{int64(0), int64(slots - 1)}
 	for _, e := range t.shard() {
-		all = append(all, []any{e.host, e.port, e.id, []value.Member{}})
+		all = append(all, []any{e.host, e.port, e.id, []jsonform.Member{}})
 	}
 	return []any{all}
 }
@@ -122,9 +122,9 @@ func (p *Protocol) clusterEnabled() int {
 func handleReadMode(_ *connection, dst []byte, _ [][]byte) []byte { return resp.AppendOK(dst) }
 
 // fields builds a reply map from alternating names and values.
-func fields(pairs ...any) (list []value.Member) {
+func fields(pairs ...any) (list []jsonform.Member) {
 	for pair := range slices.Chunk(pairs, 2) {
-		list = append(list, value.Member{Name: pair[0].(string), Value: pair[1]})
+		list = append(list, jsonform.Member{Name: pair[0].(string), Value: pair[1]})
 	}
 	return list
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -57,7 +57,7 @@ func handleSentinel(c *connection, dst []byte, argv [][]byte) []byte {
 	return commands.AppendTree(dst, c.client.version, list)
 }
 
-func (t topology) describeMaster(name string) []value.Member {
+func (t topology) describeMaster(name string) []jsonform.Member {
 	flags := "master"
 	if !t.canBeMaster() {
 		flags += ",s_down" // redis-py tries the next sentinel on this flag, but not on an error
@@ -66,7 +66,7 @@ func (t topology) describeMaster(name string) []value.Member {
 		fields("num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(t.otherMembers())), "config-epoch", "0")...)
 }
 
-func (e endpoint) describe(name, flags string) []value.Member {
+func (e endpoint) describe(name, flags string) []jsonform.Member {
 	return fields("name", name, "ip", e.host, "port", fmt.Sprint(e.port), "runid", e.id, "flags", flags)
 }
 

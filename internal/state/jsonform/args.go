@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Arity returns the minimum and maximum number of positional arguments for a value. Each struct field takes one, in order. A
@@ -64,7 +66,7 @@ func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 	for _, arg := range args {
 		size += len(arg) + 1
 	}
-	mem := BudgetFor(size)
+	mem := value.BudgetFor(size)
 	if t.kind != kindStruct {
 		return t.parseRest(args, v, t.goType.String(), &mem)
 	}
@@ -85,7 +87,7 @@ func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 }
 
 // parseRest decodes all of args into a slice, or the first one into any other type.
-func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *value.Budget) error {
 	if !t.isVariadic() {
 		return t.parseArg(args[0], v, place{name: name}, mem)
 	}
@@ -102,7 +104,7 @@ func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *Budge
 }
 
 // parseArg decodes one argument. Composite values are given as JSON. v does not alias arg.
-func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *Budget) error {
+func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *value.Budget) error {
 	var err error
 	switch {
 	case t.kind == kindPointer:
@@ -181,10 +183,10 @@ func (t *Type) mismatch(name, shown string, err error) error {
 
 func (t *Type) parseText(text string, v reflect.Value) error {
 	if t.kind == kindText {
-		return t.Unmarshal([]byte(text), v, true)
+		return t.stored.Unmarshal([]byte(text), v, true)
 	}
 	if t.isText && t.kind != kindTime {
-		Unwrap(v)
+		value.Unwrap(v)
 		return v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text))
 	}
 	bits := 0
@@ -248,7 +250,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 			size += len(arg) + 1
 		}
 	}
-	mem := BudgetFor(size)
+	mem := value.BudgetFor(size)
 	var seen []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), sanitize(key)

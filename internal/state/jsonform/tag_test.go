@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"encoding/json"
@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 )
 
 // negativeIsZero has an IsZero method that differs from the comparison with the zero value.
@@ -38,10 +38,7 @@ type taggedFields struct {
 }
 
 func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
-	typ, err := value.Of(reflect.TypeFor[taggedFields]())
-	if err != nil {
-		t.Fatal(err)
-	}
+	typ := typeOf(t, taggedFields{})
 	for _, v := range []taggedFields{
 		{},
 		{List: []int{}, Nil: []int{}, Map: map[string]int{}, Text: "12", Method: -1, Maybe: new(negativeIsZero(-1))},
@@ -56,7 +53,7 @@ func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
 		if got := typ.AppendJSON(nil, reflect.ValueOf(&v).Elem()); string(got) != string(want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		if n := len(tree.([]value.Member)); n != typ.Go().NumField() {
+		if n := len(tree.([]jsonform.Member)); n != reflect.TypeOf(v).NumField() {
 			t.Errorf("the tree used for RESP has only %d fields", n)
 		}
 		var got, expected taggedFields
@@ -69,7 +66,7 @@ func TestTagOptionsAgreeWithEncodingJSON(t *testing.T) {
 	}
 
 	var got taggedFields
-	err = typ.ParseJSON([]byte(`{"id":7,"text":"12"}`), reflect.ValueOf(&got).Elem())
+	err := typ.ParseJSON([]byte(`{"id":7,"text":"12"}`), reflect.ValueOf(&got).Elem())
 	if err != nil || got.ID != 7 || got.Text != "12" {
 		t.Errorf("ParseJSON of values without the extra quotes = %+v, %v; want ID 7 and Text 12", got, err)
 	}

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // parser reads the tokens of one JSON document, and locates errors. json.go has the methods that
@@ -19,7 +21,7 @@ type parser struct {
 	input bytes.Buffer // a Decoder reads this type without copying
 	src   []byte
 	root  place
-	mem   *Budget
+	mem   *value.Budget
 }
 
 var (
@@ -29,17 +31,17 @@ var (
 	// accepts duplicates.
 	allowDuplicates = jsontext.AllowDuplicateNames(true)
 
-	errJSONDepth = fmt.Errorf("nested deeper than %d", DepthMax)
+	errJSONDepth = fmt.Errorf("nested deeper than %d", value.DepthMax)
 	errExtraJSON = errors.New("unexpected data after the value")
 )
 
-func newParser(src []byte, root place, mem *Budget) *parser {
+func newParser(src []byte, root place, mem *value.Budget) *parser {
 	p := parsers.Get().(*parser)
 	p.reset(src, root, mem)
 	return p
 }
 
-func (p *parser) reset(src []byte, root place, mem *Budget) {
+func (p *parser) reset(src []byte, root place, mem *value.Budget) {
 	p.input, p.src, p.root, p.mem = *bytes.NewBuffer(src), src, root, mem
 	p.Reset(&p.input, allowDuplicates)
 }
@@ -93,7 +95,7 @@ func (p *parser) skip() (raw jsontext.Value, items uint64, err error) {
 
 		isEnd := token.Kind() == ']' || token.Kind() == '}'
 		isName := container == '{' && length%2 == 0
-		if !isEnd && outer > DepthMax {
+		if !isEnd && outer > value.DepthMax {
 			return nil, 0, errJSONDepth
 		}
 		if !isEnd && !isName && outer > depth {
@@ -195,5 +197,5 @@ func shortPath(name string) string {
 
 func errOverBudget(name string) error {
 	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
-		cmp.Or(name, "the arguments"), UntrustedBytes>>20, UntrustedFactor)
+		cmp.Or(name, "the arguments"), value.UntrustedBytes>>20, value.UntrustedFactor)
 }

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/protocol/listing"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 const (
@@ -68,12 +69,12 @@ func (b *browser) visit(l located, resume []string, depth int) error {
 	case len(resume) > 0:
 		return b.split(target, resume, "", depth)
 	case !l.v.IsValid():
-	case isComposite && (l.path == "" || l.Exceeds(l.v, rowBytes)):
+	case isComposite && (l.path == "" || l.stored.Exceeds(l.v, rowBytes)):
 		return b.split(target, nil, "", depth)
 	default:
 		var encoded []byte
 		// A composite has just been measured.
-		if isComposite || !l.Exceeds(l.v, valueBytesMax) {
+		if isComposite || !l.stored.Exceeds(l.v, valueBytesMax) {
 			encoded = l.AppendJSON(b.scratch[:0], l.v)
 			b.scratch = encoded
 		}
@@ -143,7 +144,7 @@ func (l located) children(first reflect.Value) iter.Seq2[reflect.Value, located]
 			if listed, ok := l.listed(); ok {
 				listed.EachListed(first, yieldEntry)
 			} else {
-				l.sorted(address(l.v)).EachFrom(first, yieldEntry)
+				sorted(l.v).EachFrom(first, yieldEntry)
 			}
 		case kindMap:
 			l.eachOfGoMap(first, yieldEntry)
@@ -163,7 +164,7 @@ func (l located) children(first reflect.Value) iter.Seq2[reflect.Value, located]
 	}
 }
 
-// eachOfGoMap is like [Sorted.EachFrom].
+// eachOfGoMap is like [value.Sorted.EachFrom].
 func (l located) eachOfGoMap(first reflect.Value, yield func(key, elem reflect.Value) bool) {
 	keys := make(map[string]reflect.Value, l.v.Len())
 	for _, key := range l.v.MapKeys() {
@@ -174,7 +175,7 @@ func (l located) eachOfGoMap(first reflect.Value, yield func(key, elem reflect.V
 		start, _ = slices.BinarySearch(order, l.sortKey(first))
 	}
 	for _, sortKey := range order[start:] {
-		if key := keys[sortKey]; !yield(addressable(key), addressable(l.v.MapIndex(key))) {
+		if key := keys[sortKey]; !yield(value.Addressable(key), value.Addressable(l.v.MapIndex(key))) {
 			return
 		}
 	}
@@ -190,5 +191,5 @@ func (t *Type) sortKey(key reflect.Value) string {
 	case key.Kind() == reflect.String:
 		return key.String()
 	}
-	return t.key.KeyText(addressable(key))
+	return t.key.KeyText(value.Addressable(key))
 }

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -12,16 +12,13 @@ import (
 // RESP always include all fields.
 type tagOptions struct {
 	quoted, omitEmpty, omitZero bool
-	inURL                       string // the field's connect tag; see RawTag and JSONTag
-	// isUnchecked is set by the tag snapshot:"unchecked", which accepts what a snapshot loses. It has its own key, because
-	// argument types reject unknown connect tags.
-	isUnchecked bool
+	inURL                       string // the field's connect tag; see value.RawTag and JSONTag
 }
 
 func tagOptionsOf(f reflect.StructField) tagOptions {
 	options := strings.Split(f.Tag.Get("json"), ",")[1:]
 	return tagOptions{quoted: slices.Contains(options, "string"), omitEmpty: slices.Contains(options, "omitempty"),
-		omitZero: slices.Contains(options, "omitzero"), inURL: f.Tag.Get("connect"), isUnchecked: f.Tag.Get("snapshot") == "unchecked"}
+		omitZero: slices.Contains(options, "omitzero"), inURL: f.Tag.Get("connect")}
 }
 
 // quotedType returns the type of the value that the option "string" puts inside a JSON string, or nil. The option applies to

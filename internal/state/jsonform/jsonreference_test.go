@@ -2,7 +2,7 @@
 // and its dependencies again. scripts/prove.sh sets it.
 //go:build jsonreference
 
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -21,6 +21,8 @@ import (
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // This file is the reference for the JSON forms. It converts through a tree of interface values,
@@ -31,7 +33,7 @@ func (t *Type) ReferenceParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	return t.parseByTree(src, v, "", new(BudgetFor(len(src))))
+	return t.parseByTree(src, v, "", new(value.BudgetFor(len(src))))
 }
 
 // ReferenceAppendJSON is the reference for AppendJSON.
@@ -47,7 +49,7 @@ type jsonMember struct {
 	source              []byte // the text of Value, in a result of readJSON
 }
 
-func (t *Type) parseByTree(src []byte, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) parseByTree(src []byte, v reflect.Value, name string, mem *value.Budget) error {
 	tree, err := decodeJSON(src)
 	if _, isSyntax := errors.AsType[*json.SyntaxError](err); isSyntax || err == io.ErrUnexpectedEOF {
 		err = json.Unmarshal(src, new(json.RawMessage)) // names the character at the reported position
@@ -122,8 +124,8 @@ func readJSON(d *json.Decoder, src []byte, depth int) (any, error) {
 		return nil, io.ErrUnexpectedEOF
 	case err != nil:
 		return nil, err
-	case depth > DepthMax:
-		return nil, fmt.Errorf("nested deeper than %d", DepthMax)
+	case depth > value.DepthMax:
+		return nil, fmt.Errorf("nested deeper than %d", value.DepthMax)
 	case token == json.Delim('['):
 		list := []any{}
 		for d.More() {
@@ -165,7 +167,7 @@ func prefix(name string) string {
 
 // fromJSON converts a result of readJSON into v. name is the value's path, for error messages.
 // source is its text.
-func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, mem *value.Budget) error {
 	if t.isStandard {
 		return t.fromStandard(tree, source, v, name, mem)
 	}
@@ -228,7 +230,7 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 			v.SetBytes(b)
 			return nil
 		}
-		err = t.Unmarshal(b, v, false)
+		err = t.stored.Unmarshal(b, v, false)
 	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
 		err = t.parseText(text, v)
 	default:
@@ -240,11 +242,11 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	return nil
 }
 
-func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string, mem *value.Budget) error {
 	switch {
-	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > UntrustedBytes:
+	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > value.UntrustedBytes:
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
-			UntrustedBytes>>20)
+			value.UntrustedBytes>>20)
 	case t.kind == kindSlice && !mem.Spend(uint64(len(list)), t.elem.size):
 		return errOverBudget(name)
 	case t.kind == kindSlice:
@@ -264,7 +266,7 @@ func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string,
 }
 
 // fromObject processes the members in name order, so that the reported error is deterministic.
-func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem *value.Budget) error {
 	switch t.kind {
 	case kindMap:
 		v.Set(reflect.MakeMap(t.goType))
@@ -299,14 +301,14 @@ func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem
 	return nil
 }
 
-func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *value.Budget) error {
 	if !mem.Spend(1, t.entrySize()) {
 		return errOverBudget(name)
 	}
 	var k, elem reflect.Value
 	put := func() { v.SetMapIndex(k, elem) }
 	if t.kind == kindSorted {
-		k, elem, put = t.sorted(address(v)).Entry()
+		k, elem, put = sorted(v).Entry()
 	} else {
 		k, elem = reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	}
@@ -325,7 +327,7 @@ func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *Budget)
 }
 
 // fromMember converts the value of an object's member into the field's variable.
-func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *Budget) error {
+func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *value.Budget) error {
 	switch {
 	case !f.isStandard:
 		return f.fromJSON(f.unquote(m.Value), m.source, v, name, mem)
@@ -337,13 +339,13 @@ func (f *field) fromMember(m jsonMember, v reflect.Value, name string, mem *Budg
 }
 
 // fromStandard decodes source into v. tree is the result of readJSON for the value.
-func (t *Type) fromStandard(tree any, source []byte, v reflect.Value, name string, mem *Budget) error {
+func (t *Type) fromStandard(tree any, source []byte, v reflect.Value, name string, mem *value.Budget) error {
 	// An UnmarshalJSON method can put any item anywhere in the value, so each is charged as the type's largest.
 	if !mem.Spend(1+countItems(tree), t.largestItem) {
 		return errOverBudget(name)
 	}
-	if tree != nil && t.kind == kindJSON && WrapsMarshalerPointer(v.Type()) {
-		Unwrap(v)
+	if tree != nil && t.kind == kindJSON && value.WrapsMarshalerPointer(v.Type()) {
+		value.Unwrap(v)
 	}
 	if err := json.Unmarshal(source, v.Addr().Interface()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -487,7 +489,7 @@ func (t *Type) jsonOfMap(v reflect.Value) any {
 		elem.SetIterValue(iter)
 		start := len(keys)
 		if !t.key.isStandard {
-			keys = t.key.AppendSortKey(keys, key)
+			keys = t.key.stored.AppendSortKey(keys, key)
 		}
 		sorted = append(sorted, encodedMember{keys[start:], jsonMember{Name: t.key.jsonKey(key), Value: t.elem.jsonTree(elem)}})
 	}
@@ -534,7 +536,7 @@ func (t *Type) checkKeys(entries []jsonMember) {
 }
 
 func (t *Type) jsonOfSorted(v reflect.Value) any {
-	s := t.sorted(address(v))
+	s := sorted(v)
 	members := make([]jsonMember, 0, s.Len())
 	s.Each(func(key, elem reflect.Value) {
 		members = append(members, jsonMember{Name: t.key.jsonKey(key), Value: t.elem.jsonTree(elem)})

@@ -1,10 +1,11 @@
 //go:build jsonreference
 
-package value_test
+package jsonform_test
 
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"math/big"
@@ -16,9 +17,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
+
+// level is an enum whose zero value can be marshaled but not unmarshaled.
+type level int
+
+func (l level) MarshalText() ([]byte, error) { return []byte([]string{"", "low", "high"}[l]), nil }
+
+func (l *level) UnmarshalText(text []byte) error {
+	for i, name := range []string{"low", "high"} {
+		if name == string(text) {
+			*l = level(i + 1)
+			return nil
+		}
+	}
+	return errors.New("unknown level")
+}
 
 // mixedType returns a type in which fields have any combination of tags.
 func (g structGenerator) mixedType(depth int) reflect.Type {
@@ -100,7 +117,7 @@ func (g structGenerator) fillParts(v reflect.Value) {
 func outputOf(appendJSON func([]byte, reflect.Value) []byte, v reflect.Value) (text string) {
 	defer func() {
 		if err := recover(); err != nil {
-			_ = err.(value.MarshalError)
+			_ = err.(jsonform.MarshalError)
 			text = "failed"
 		}
 	}()
@@ -108,12 +125,12 @@ func outputOf(appendJSON func([]byte, reflect.Value) []byte, v reflect.Value) (t
 }
 
 // parseBoth compares the results of both parsers, and returns their errors.
-func parseBoth(t *testing.T, stored, form *value.Type, src string) (got, want error) {
+func parseBoth(t *testing.T, stored *value.Type, form *jsonform.Type, src string) (got, want error) {
 	t.Helper()
-	gotValue, wantValue := reflect.New(form.Go()).Elem(), reflect.New(form.Go()).Elem()
+	gotValue, wantValue := reflect.New(stored.Go()).Elem(), reflect.New(stored.Go()).Elem()
 	got, want = form.ParseJSON([]byte(src), gotValue), form.ReferenceParseJSON([]byte(src), wantValue)
 	if (got == nil) != (want == nil) {
-		t.Fatalf("%v from %q:\n got %v\nwant %v", form.Go(), src, got, want)
+		t.Fatalf("%v from %q:\n got %v\nwant %v", stored.Go(), src, got, want)
 	}
 
 	// The memory of a Map depends on the order of insertion, but its encoding does not.
@@ -121,7 +138,7 @@ func parseBoth(t *testing.T, stored, form *value.Type, src string) (got, want er
 	wantBytes, _ := stored.Append(nil, wantValue)
 	isEqual := reflect.DeepEqual(gotValue.Interface(), wantValue.Interface()) || err == nil && bytes.Equal(gotBytes, wantBytes)
 	if got == nil && !isEqual {
-		t.Fatalf("%v from %q:\n got %+v\nwant %+v", form.Go(), src, gotValue, wantValue)
+		t.Fatalf("%v from %q:\n got %+v\nwant %+v", stored.Go(), src, gotValue, wantValue)
 	}
 	return got, want
 }
@@ -142,11 +159,12 @@ func FuzzJSON(f *testing.F) {
 		g := structGenerator{rand.New(rand.NewPCG(seed, 1))}
 		v := reflect.New(g.mixedType(0)).Elem()
 		g.fillExtremes(v)
-		stored := typeOf(t, v.Interface())
-		g.compareForms(t, stored, stored, stored, v, text)
+		stored := storedOf(t, v.Interface())
+		form := jsonform.Of(stored)
+		g.compareForms(t, stored, form, form, v, text)
 
-		input, inputErr := stored.HTTPForm(value.Input)
-		output, outputErr := stored.HTTPForm(value.Output)
+		input, inputErr := form.HTTPForm(jsonform.Input)
+		output, outputErr := form.HTTPForm(jsonform.Output)
 		if inputErr == nil && outputErr == nil {
 			g.compareForms(t, stored, input, output, v, text)
 		}
@@ -154,7 +172,7 @@ func FuzzJSON(f *testing.F) {
 }
 
 // compareForms encodes v, and decodes the result after replacing parts of it with text and with samples.
-func (g structGenerator) compareForms(t *testing.T, stored, input, output *value.Type, v reflect.Value, text string) {
+func (g structGenerator) compareForms(t *testing.T, stored *value.Type, input, output *jsonform.Type, v reflect.Value, text string) {
 	encoded := outputOf(output.ReferenceAppendJSON, v)
 	if got := outputOf(output.AppendJSON, v); got != encoded {
 		t.Fatalf("%v:\n got %s\nwant %s", v.Type(), got, encoded)
@@ -187,7 +205,7 @@ func TestJSONLimits(t *testing.T) {
 		Tagged   []page `connect:"json"`
 		Pair     [2]int
 	}
-	stored, form := typeOf(t, args{}), httpForm[args](t, value.Input)
+	stored, form := storedOf(t, args{}), httpForm[args](t, jsonform.Input)
 	sources := []string{`{"pair":[1]}`, `{"pair":[1, 2, [3]]}`, `{"pair":[1,2],"pair":[1,2]}`, `{"pair":[1,`, `{"pair"`}
 	for _, depth := range []int{1000, 1001, 20_000} {
 		for _, name := range []string{"nested", "raw", "unknown"} {
@@ -221,7 +239,7 @@ func BenchmarkJSON(b *testing.B) {
 		rows[i] = order{fmt.Sprint("order-", i), "customer-00042", "customer-00042@example.com", "12 Harbour Road, Portsmouth",
 			"open", 1000 + i, i % 9, 0.15, true, []string{"web", "priority", "gift-wrap"}, time.Unix(1<<30, 0).UTC()}
 	}
-	form, _ := value.Of(reflect.TypeOf(rows))
+	form := typeOf(b, rows)
 	text := form.AppendJSON(nil, reflect.ValueOf(&rows).Elem())
 
 	for _, test := range []struct {

@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"bytes"
@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/typediff"
-	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -122,7 +122,7 @@ func served(t *testing.T, response any, isRedis bool) (text string) {
 	t.Helper()
 	v := reflect.New(reflect.TypeOf(response)).Elem()
 	v.Set(reflect.ValueOf(response))
-	form, err := typeOf(t, response).HTTPForm(value.Output)
+	form, err := typeOf(t, response).HTTPForm(jsonform.Output)
 	if isRedis {
 		form, err = typeOf(t, response).RedisForm(), nil
 	}
@@ -132,7 +132,7 @@ func served(t *testing.T, response any, isRedis bool) (text string) {
 
 	defer func() {
 		if err := recover(); err != nil {
-			text = "failed: " + err.(value.MarshalError).Error()
+			text = "failed: " + err.(jsonform.MarshalError).Error()
 		}
 	}()
 	return string(form.AppendJSON(nil, v))
@@ -225,7 +225,7 @@ func TestClientLayoutShowsChangedForms(t *testing.T) {
 		Hash  string `json:"-"`
 		Same  decimal
 	}
-	old, next := typeOf(t, before{}).ClientLayout(value.Input), typeOf(t, after{}).ClientLayout(value.Input)
+	old, next := typeOf(t, before{}).ClientLayout(jsonform.Input), typeOf(t, after{}).ClientLayout(jsonform.Input)
 	if got := typediff.CompareForClients(old, next, false).Breaking; len(got) != 3 {
 		t.Errorf("got %q, want a change for each of the first three fields", got)
 	}
@@ -233,7 +233,7 @@ func TestClientLayoutShowsChangedForms(t *testing.T) {
 
 func TestClientLayoutMarksMethodsThatDifferFromTheTextForm(t *testing.T) {
 	for example, want := range map[any]bool{price(0): true, rank(0): true, boxedRank{}: true, namedRank(0): false} {
-		if got := typeOf(t, example).ClientLayout(value.Input)[0].JSONForm; (got == "json") != want {
+		if got := typeOf(t, example).ClientLayout(jsonform.Input)[0].JSONForm; (got == "json") != want {
 			t.Errorf("%T has the form %q", example, got)
 		}
 	}
@@ -243,7 +243,7 @@ func TestATextFormInAURLIsNeverJSON(t *testing.T) {
 	for _, text := range []string{"null", `"4"`, "4.50"} {
 		var got struct{ Amount decimal }
 		v := reflect.ValueOf(&got).Elem()
-		err := httpFormOf(t, v.Type(), value.Input).ParseFields(url.Values{"amount": {text}}, v)
+		err := httpFormOf(t, v.Type(), jsonform.Input).ParseFields(url.Values{"amount": {text}}, v)
 		if err != nil || got.Amount.Digits != text {
 			t.Errorf("%s: got %+v, %v", text, got, err)
 		}

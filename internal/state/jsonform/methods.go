@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"math/big"
 	"reflect"
 	"runtime"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // This file determines which of a type's methods apply to JSON.
@@ -45,7 +47,7 @@ func (d Direction) method(t *Type) reflect.Type {
 // string, which JavaScript does not round. A struct that embeds a Map has that Map's methods
 // unintentionally.
 func (d Direction) converts(t *Type) bool {
-	embedsMap := reflect.PointerTo(t.goType).Implements(reflect.TypeFor[Container]())
+	embedsMap := reflect.PointerTo(t.goType).Implements(reflect.TypeFor[value.Container]())
 	switch method := d.method(t); {
 	case t.kind == kindTime, t.goType == reflect.TypeFor[big.Int]():
 		return false
@@ -109,7 +111,7 @@ func (t *Type) jsonIsText() (isText bool) {
 			isText = false
 		}
 	}()
-	if !HasText(t.goType) {
+	if !value.HasText(t.goType) {
 		return false
 	}
 

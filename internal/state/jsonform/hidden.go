@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 // HasHidden reports whether the encoding of a value can contain a field that json:"-" hides from
 // HTTP clients.

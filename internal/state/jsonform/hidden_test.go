@@ -1,9 +1,10 @@
-package value_test
+package jsonform_test
 
 import (
 	"reflect"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -55,7 +56,7 @@ func TestHasHidden(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := of.HasHidden(); got != want {
+		if got := jsonform.Of(of).HasHidden(); got != want {
 			t.Errorf("%v: got %t, want %t", goType, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"encoding/json"
@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -49,7 +50,7 @@ func TestMethodsOfJSONV2(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		form, err := stored.HTTPForm(value.Output)
+		form, err := jsonform.Of(stored).HTTPForm(jsonform.Output)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Object is a JSON object in an OpenAPI 3.1 document.
@@ -232,7 +234,7 @@ func (s *Schemas) Parameters(args *Type) []Object {
 	var parameters []Object
 	for _, f := range args.parameters() {
 		name := f.name
-		if f.argType().kind == kindBytes && f.tag.inURL != Base64Tag {
+		if f.argType().kind == kindBytes && f.tag.inURL != value.Base64Tag {
 			name += base64Suffix
 		}
 		schema := s.parameter(&f)

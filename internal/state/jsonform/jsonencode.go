@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"encoding/base64"
@@ -27,9 +27,9 @@ func (t *Type) appendJSON(dst []byte, at unsafe.Pointer) []byte {
 	case kindBool:
 		return strconv.AppendBool(dst, *(*bool)(at))
 	case kindInt:
-		return strconv.AppendInt(dst, t.Int(at), 10)
+		return strconv.AppendInt(dst, t.stored.Int(at), 10)
 	case kindUint:
-		return strconv.AppendUint(dst, t.Uint(at), 10)
+		return strconv.AppendUint(dst, t.stored.Uint(at), 10)
 	case kindFloat32:
 		return appendFloat(dst, Shortest(float64(*(*float32)(at))))
 	case kindFloat64:

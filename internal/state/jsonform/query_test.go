@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"net/url"
@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 )
 
 func TestBytesInAQueryString(t *testing.T) {
@@ -76,7 +76,7 @@ func TestTagsSelectTheFormOfBytes(t *testing.T) {
 	}
 
 	for i, name := range []string{"key:base64", "start:base64", "next"} {
-		if got := value.NewSchemas().Parameters(of)[i]["name"]; got != name {
+		if got := jsonform.NewSchemas().Parameters(of)[i]["name"]; got != name {
 			t.Errorf("got the OpenAPI parameter %q, want %q", got, name)
 		}
 	}

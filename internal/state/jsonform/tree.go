@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -159,7 +159,7 @@ func (t *Type) eachEntry(v reflect.Value, f func(name string, elem reflect.Value
 	}
 
 	if t.kind == kindSorted {
-		t.sorted(address(v)).Each(func(key, elem reflect.Value) { visit(t.key.keyName(key), elem) })
+		sorted(v).Each(func(key, elem reflect.Value) { visit(t.key.keyName(key), elem) })
 		return
 	}
 	for _, entry := range t.namedEntries(v) {
@@ -185,7 +185,7 @@ func (t *Type) namedEntries(v reflect.Value) []namedEntry {
 		key.SetIterKey(iter)
 		elem.SetIterValue(iter)
 		if !t.key.isStandard {
-			keys = t.key.AppendSortKey(keys, key)
+			keys = t.key.stored.AppendSortKey(keys, key)
 		}
 		entries = append(entries, namedEntry{keys[start:], t.key.keyName(key), elem})
 	}

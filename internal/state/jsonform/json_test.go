@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"bytes"
@@ -14,7 +14,24 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/internal/state/jsonform"
+	"github.com/connectraft/connect/internal/state/value"
 )
+
+func storedOf(t testing.TB, v any) *value.Type {
+	t.Helper()
+	stored, err := value.Of(reflect.TypeOf(v))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return stored
+}
+
+func typeOf(t testing.TB, v any) *jsonform.Type {
+	t.Helper()
+	return jsonform.Of(storedOf(t, v))
+}
 
 type reserve struct {
 	Seat, Who string
@@ -214,11 +231,11 @@ func TestTypesWithMarshalers(t *testing.T) {
 	if err := of.ParseArgs(words, reflect.ValueOf(&a).Elem()); err != nil {
 		t.Fatal(err)
 	}
-	encoded, err := of.Append(nil, reflect.ValueOf(&a).Elem())
+	encoded, err := storedOf(t, a).Append(nil, reflect.ValueOf(&a).Elem())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := of.Parse(encoded, reflect.ValueOf(&decoded).Elem()); err != nil || !reflect.DeepEqual(a, decoded) {
+	if err := storedOf(t, a).Parse(encoded, reflect.ValueOf(&decoded).Elem()); err != nil || !reflect.DeepEqual(a, decoded) {
 		t.Errorf("got %+v, %v, want %+v", decoded, err, a)
 	}
 	want := `{"from":"127.0.0.1","total":"123456789012345678901234567890","at":"2026-01-02T01:04:05Z"}`
@@ -233,6 +250,12 @@ func TestJSONRejectsTwoNamesOfOneKey(t *testing.T) {
 	if want := "1m is specified 2 times: want one value"; err == nil || err.Error() != want {
 		t.Errorf("got %v and the error %v, want %q", counts, err, want)
 	}
+}
+
+// page takes 64 KiB, so 256 of them exhaust the base memory budget of an input.
+type page struct {
+	Below []page
+	Cells [1 << 13]int64
 }
 
 func repeated(item string, count int) string {
@@ -285,5 +308,28 @@ func TestLongPathsAreTruncated(t *testing.T) {
 	err := typeOf(t, tree{}).ParseJSON([]byte(src), reflect.ValueOf(new(tree)).Elem())
 	if err == nil || len(err.Error()) > 400 || !strings.Contains(err.Error(), "branch.leaf") {
 		t.Errorf("got %v, want the end of the path", err)
+	}
+}
+
+// Short input is rejected if it would decode to a very large value.
+func TestMemoryAmplificationIsRejected(t *testing.T) {
+	type wide struct{ Columns [8]string }
+	for count, wantErr := range map[int]bool{1000: false, 1 << 20: true} {
+		var list []wide
+		err := typeOf(t, list).ParseJSON([]byte("["+repeated("{}", count)+"]"), reflect.ValueOf(&list).Elem())
+		if (err != nil) != wantErr {
+			t.Errorf("%d items: %v", count, err)
+		}
+	}
+}
+
+// Decoding allocates a new value for an embedded pointer.
+func TestEmbeddedPointers(t *testing.T) {
+	type amount struct{ *big.Int }
+	type account struct{ Limit, Total amount }
+	var got account
+	err := typeOf(t, got).ParseJSON([]byte(`{"total": "5"}`), reflect.ValueOf(&got).Elem())
+	if want := (account{Total: amount{big.NewInt(5)}}); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }

@@ -1,9 +1,11 @@
-package value
+package jsonform
 
 import (
 	"encoding/base64"
 	"fmt"
 	"strings"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Bytes are base64 in JSON, but in a query string clients also send raw text, and many values are
@@ -21,7 +23,7 @@ func (t *Type) parameters() []field {
 // UntaggedBytes returns the names of the query parameters that need base64Suffix.
 func (t *Type) UntaggedBytes() (names []string) {
 	for _, f := range t.parameters() {
-		if f.argType().kind == kindBytes && !IsURLTag(f.tag.inURL) {
+		if f.argType().kind == kindBytes && !value.IsURLTag(f.tag.inURL) {
 			names = append(names, f.name)
 		}
 	}
@@ -31,7 +33,7 @@ func (t *Type) UntaggedBytes() (names []string) {
 // UntaggedBytesAdvice returns the remedies for a []byte parameter that has no tag.
 func UntaggedBytesAdvice(name string) string {
 	return fmt.Sprintf(`send base64 as %s%s, or declare it as a field with the tag connect:%q or connect:%q`,
-		name, base64Suffix, Base64Tag, RawTag)
+		name, base64Suffix, value.Base64Tag, value.RawTag)
 }
 
 // argType returns the type that parseRest decodes from each argument.
@@ -51,13 +53,13 @@ func (f *field) queryArg(key, text string) ([]byte, error) {
 	switch {
 	case t.kind != kindBytes && hasSuffix:
 		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", sanitize(key), base64Suffix)
-	case hasSuffix || f.tag.inURL == Base64Tag:
+	case hasSuffix || f.tag.inURL == value.Base64Tag:
 		decoded, err := base64.StdEncoding.DecodeString(restorePlus(text))
 		if err != nil {
 			return nil, t.parseError(sanitize(key), text, err)
 		}
 		return decoded, nil
-	case t.kind == kindBytes && f.tag.inURL != RawTag:
+	case t.kind == kindBytes && f.tag.inURL != value.RawTag:
 		name := sanitize(key)
 		return nil, fmt.Errorf("%s is a []byte, which could be raw text or base64 in a URL: %s",
 			name, UntaggedBytesAdvice(name))

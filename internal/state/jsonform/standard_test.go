@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"encoding/json"
@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/statemachine"
 )
 
 func httpJSON(t *testing.T, v reflect.Value) string {
 	t.Helper()
-	return string(httpFormOf(t, v.Type(), value.Output).AppendJSON(nil, v))
+	return string(httpFormOf(t, v.Type(), jsonform.Output).AppendJSON(nil, v))
 }
 
 func TestATaggedTimeMayHaveAnyYear(t *testing.T) {

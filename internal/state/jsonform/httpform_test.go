@@ -1,4 +1,4 @@
-package value_test
+package jsonform_test
 
 import (
 	"encoding/json"
@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/internal/state/typediff"
 	"github.com/connectraft/connect/internal/state/value"
 	"github.com/connectraft/connect/statemachine"
@@ -69,18 +70,18 @@ type (
 	}
 )
 
-func httpForm[T any](t *testing.T, d value.Direction) *value.Type {
+func httpForm[T any](t *testing.T, d jsonform.Direction) *jsonform.Type {
 	t.Helper()
 	return httpFormOf(t, reflect.TypeFor[T](), d)
 }
 
-func httpFormOf(t *testing.T, goType reflect.Type, d value.Direction) *value.Type {
+func httpFormOf(t *testing.T, goType reflect.Type, d jsonform.Direction) *jsonform.Type {
 	t.Helper()
 	stored, err := value.Of(goType)
 	if err != nil {
 		t.Fatal(err)
 	}
-	form, err := stored.HTTPForm(d)
+	form, err := jsonform.Of(stored).HTTPForm(d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,13 +181,13 @@ func TestTaggedStructsMatchEncodingJSON(t *testing.T) {
 		g.fill(v.Elem())
 
 		want, err := json.Marshal(v.Interface())
-		if got := httpFormOf(t, goType, value.Output).AppendJSON(nil, v.Elem()); err != nil || string(got) != string(want) {
+		if got := httpFormOf(t, goType, jsonform.Output).AppendJSON(nil, v.Elem()); err != nil || string(got) != string(want) {
 			t.Fatalf("seed %d: %v:\n got %s\nwant %s, %v", seed, goType, got, want, err)
 		}
 
 		request := g.mutate(t, want)
 		got, standard := reflect.New(goType), reflect.New(goType)
-		err, wantErr := httpFormOf(t, goType, value.Input).ParseJSON(request, got.Elem()), json.Unmarshal(request, standard.Interface())
+		err, wantErr := httpFormOf(t, goType, jsonform.Input).ParseJSON(request, got.Elem()), json.Unmarshal(request, standard.Interface())
 		if (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(got.Interface(), standard.Interface()) {
 			t.Fatalf("seed %d: %v from %s:\n got %+v, %v\nwant %+v, %v", seed, goType, request, got.Elem(), err, standard.Elem(), wantErr)
 		}
@@ -219,7 +220,7 @@ func TestTheJSONTagChangesNothingStored(t *testing.T) {
 			t.Fatal(err)
 		}
 		encoded, err := codec.Append(nil, v)
-		return []any{value.Form(v.Type()), codec.Shape(), codec.Digest(v), encoded, err, string(codec.AppendJSON(nil, v))}
+		return []any{value.Form(v.Type()), codec.Shape(), codec.Digest(v), encoded, err, string(jsonform.Of(codec).AppendJSON(nil, v))}
 	}
 
 	row := untagged{Audit{Salt: "salt"}, "secret", 150, []byte("{}")}
@@ -229,7 +230,7 @@ func TestTheJSONTagChangesNothingStored(t *testing.T) {
 
 	before, _ := value.Of(reflect.TypeFor[untagged]())
 	after, _ := value.Of(reflect.TypeFor[tagged]())
-	if changes := typediff.CompareForClients(before.ClientLayout(value.Output), after.ClientLayout(value.Output), true); len(changes.Breaking) < 3 {
+	if changes := typediff.CompareForClients(jsonform.Of(before).ClientLayout(jsonform.Output), jsonform.Of(after).ClientLayout(jsonform.Output), true); len(changes.Breaking) < 3 {
 		t.Errorf("got %q, want a change for clients in each field with the tag", changes)
 	}
 }
@@ -258,7 +259,7 @@ func TestTheBudgetCoversALargeTaggedListOfOrdinaryRows(t *testing.T) {
 	body, _ := json.Marshal(args) // about 1 MiB
 
 	v := reflect.New(reflect.TypeOf(args)).Elem()
-	if err := httpFormOf(t, v.Type(), value.Input).ParseJSON(body, v); err != nil {
+	if err := httpFormOf(t, v.Type(), jsonform.Input).ParseJSON(body, v); err != nil {
 		t.Error(err)
 	}
 }
@@ -275,7 +276,7 @@ func TestTaggedValuesCountAgainstTheBudget(t *testing.T) {
 		Doc      json.RawMessage                   `connect:"json"`
 		Optional optional[[]large]                 `connect:"json"`
 	}
-	form := httpForm[args](t, value.Input)
+	form := httpForm[args](t, jsonform.Input)
 	list := func(n int) string { return "[" + strings.Repeat("{},", n) + "{}]" }
 	for name, format := range map[string]string{"list": "%s", "pointers": "%s", "nested": `[{"rows":%s}]`, "map": `{"a":%s}`,
 		"sorted": `{"a":%s}`, "doc": "%s", "optional": "%s"} {
@@ -344,7 +345,7 @@ func TestUnsupportedUsesOfTheJSONTag(t *testing.T) {
 	} {
 		stored, err := value.Of(reflect.TypeOf(v))
 		if err == nil {
-			_, err = stored.HTTPForm(value.Output)
+			_, err = jsonform.Of(stored).HTTPForm(jsonform.Output)
 		}
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%T: got %v, want %s", v, err, want)
@@ -366,8 +367,8 @@ func TestAMarshalersErrorIsNeverATaggedValue(t *testing.T) {
 		Keys  map[unprintable]int `connect:"json"`
 	}
 	fails := func(r row) (hasFailed bool) {
-		defer func() { _, hasFailed = recover().(value.MarshalError) }()
-		httpForm[row](t, value.Output).AppendJSON(nil, reflect.ValueOf(&r).Elem())
+		defer func() { _, hasFailed = recover().(jsonform.MarshalError) }()
+		httpForm[row](t, jsonform.Output).AppendJSON(nil, reflect.ValueOf(&r).Elem())
 		return false
 	}
 	if fails(row{}) || !fails(row{Value: 1}) || !fails(row{Keys: map[unprintable]int{1: 1}}) {
@@ -384,7 +385,7 @@ func TestTheJSONTagAppliesToAQuery(t *testing.T) {
 		Name  lowered         `connect:"json"`
 		Exact json.Number     `connect:"json"`
 	}
-	form := httpForm[args](t, value.Input)
+	form := httpForm[args](t, jsonform.Input)
 	for query, want := range map[string]any{
 		"price=12&codes=1&codes=2": args{Price: new(euros(1200)), Codes: []code{1, 2}},
 		`doc={"a":1}&name=ANN`:     args{Doc: []byte(`{"a":1}`), Name: "ann"},
@@ -416,9 +417,9 @@ func TestSchemasOfTaggedFields(t *testing.T) {
 		ID     bool   `json:"-"`
 		Public string `json:"id,omitempty"`
 	}
-	schemas, input := value.NewSchemas(), httpForm[row](t, value.Input)
+	schemas, input := jsonform.NewSchemas(), httpForm[row](t, jsonform.Input)
 	schemas.Input(input)
-	schemas.Output(httpForm[row](t, value.Output))
+	schemas.Output(httpForm[row](t, jsonform.Output))
 	parameters := schemas.Parameters(input)
 
 	document, _ := json.Marshal([]any{schemas.Components, parameters})

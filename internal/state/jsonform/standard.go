@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // This file calls encoding/json, for fields with JSONTag and for types with their own JSON methods.
@@ -18,7 +20,7 @@ type MarshalError struct{ error }
 // encoding/json rejects a time whose year is outside 0 to 9999, but a client can store one: 9999-12-31T23:59:59-05:00 is in the year
 // 10000 in UTC. So after an error, appendJSON formats the times itself, and calls appendStandard for each of the other scalar parts.
 func (t *Type) appendStandard(dst []byte, at unsafe.Pointer, name string) []byte {
-	encoded, err := json.Marshal(t.pointer(at))
+	encoded, err := json.Marshal(reflect.NewAt(t.goType, at).Interface())
 	switch {
 	case err != nil && t.mayContainTime():
 		return t.appendJSON(dst, at)
@@ -47,8 +49,8 @@ func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
 	if isQuoted { // encoding/json applies the option only to a field of a struct
 		holder := reflect.StructOf([]reflect.StructField{{Name: "Value", Type: t.goType, Tag: `json:",string"`}})
 		raw, v = fmt.Appendf(nil, `{"Value":%s}`, []byte(raw)), reflect.NewAt(holder, address(v)).Elem()
-	} else if raw.Kind() != 'n' && t.kind == kindJSON && WrapsMarshalerPointer(t.goType) {
-		Unwrap(v)
+	} else if raw.Kind() != 'n' && t.kind == kindJSON && value.WrapsMarshalerPointer(t.goType) {
+		value.Unwrap(v)
 	}
 	if err := json.Unmarshal(raw, v.Addr().Interface()); err != nil {
 		return fmt.Errorf("%s: %w", p.path(), err)
@@ -57,7 +59,7 @@ func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
 }
 
 // parseCustomArg decodes a query parameter with encoding/json. It holds JSON, but a string needs no quotes.
-func (t *Type) parseCustomArg(arg []byte, v reflect.Value, name place, mem *Budget) error {
+func (t *Type) parseCustomArg(arg []byte, v reflect.Value, name place, mem *value.Budget) error {
 	if t.isText { // even "null" is a text
 		arg = AppendString(nil, string(arg))
 	}

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // ParseJSON decodes JSON into v, which must be addressable and zero. Field names are case-insensitive, and unknown fields are
@@ -19,13 +21,13 @@ func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	mem := BudgetFor(len(src))
+	mem := value.BudgetFor(len(src))
 	return t.parseJSON(src, v, place{}, &mem)
 }
 
 // parseJSON decodes a document in one pass. It returns the first error in the text, except that a
 // syntax error takes precedence wherever it is.
-func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *Budget) error {
+func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *value.Budget) error {
 	p := newParser(src, name, mem)
 	defer p.release()
 
@@ -43,7 +45,7 @@ func (t *Type) parseJSON(src []byte, v reflect.Value, name place, mem *Budget) e
 func (p *parser) value(t *Type, v reflect.Value) error {
 	next := p.PeekKind()
 	switch {
-	case p.StackDepth() > DepthMax:
+	case p.StackDepth() > value.DepthMax:
 		return errJSONDepth
 	case t.isStandard:
 		return p.standard(t, v, false)
@@ -124,7 +126,7 @@ func (p *parser) string(t *Type, raw jsontext.Value, v reflect.Value) error {
 		} else if t.kind == kindBytes {
 			v.SetBytes(b)
 		} else {
-			err = t.Unmarshal(b, v, false)
+			err = t.stored.Unmarshal(b, v, false)
 		}
 	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
 		err = t.parseText(view(text), v)
@@ -140,7 +142,7 @@ func (p *parser) string(t *Type, raw jsontext.Value, v reflect.Value) error {
 
 // list decodes a slice or an array. It only counts the elements that do not fit.
 func (p *parser) list(t *Type, v reflect.Value) error {
-	isTooLong := func(count int) bool { return uint64(count)*uint64(t.elem.size) > UntrustedBytes }
+	isTooLong := func(count int) bool { return uint64(count)*uint64(t.elem.size) > value.UntrustedBytes }
 	start, count := p.open(), 0
 	for ; p.PeekKind() != ']'; count++ {
 		if t.kind == kindSlice && !isTooLong(count+1) && p.mem.Spend(1, t.elem.size) {
@@ -164,7 +166,7 @@ func (p *parser) list(t *Type, v reflect.Value) error {
 		return t.wrongJSON(p.src[start:p.InputOffset()], p.path())
 	case count > v.Len() && isTooLong(count):
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory",
-			cmp.Or(p.path(), "the arguments"), count, UntrustedBytes>>20)
+			cmp.Or(p.path(), "the arguments"), count, value.UntrustedBytes>>20)
 	case count > v.Len():
 		return errOverBudget(p.path())
 	case t.kind == kindSlice && count == 0:
@@ -239,15 +241,15 @@ func (p *parser) entries(t *Type, v reflect.Value) error {
 // entryCount returns the length of a Go map or a Sorted.
 func (t *Type) entryCount(v reflect.Value) int {
 	if t.kind == kindSorted {
-		return t.sorted(address(v)).Len()
+		return sorted(v).Len()
 	}
 	return v.Len()
 }
 
-// newEntry is like [Sorted.Entry], also for a Go map.
+// newEntry is like [value.Sorted.Entry], also for a Go map.
 func (t *Type) newEntry(v reflect.Value) (_, _ reflect.Value, put func()) {
 	if t.kind == kindSorted {
-		return t.sorted(address(v)).Entry()
+		return sorted(v).Entry()
 	}
 	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	return key, elem, func() { v.SetMapIndex(key, elem) }

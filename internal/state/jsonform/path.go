@@ -1,10 +1,12 @@
-package value
+package jsonform
 
 import (
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // splitPath returns the segments of a path: field names, keys and indexes, separated by slashes. A segment may be a Go string literal.
@@ -70,7 +72,7 @@ func (t *Type) KeyText(key reflect.Value) string {
 func (t *Type) parseSegment(segment string) (reflect.Value, error) {
 	switch {
 	case t.key != nil:
-		key, mem := reflect.New(t.key.goType).Elem(), BudgetFor(len(segment))
+		key, mem := reflect.New(t.key.goType).Elem(), value.BudgetFor(len(segment))
 		if c, ok := key.Interface().(composite); ok && t.key.kind == kindString {
 			_, parse := c.Syntax()
 			key.SetString(parse(segment))
@@ -100,21 +102,20 @@ type located struct {
 
 // indirect follows pointers, and gives a Listed the types that it is listed with.
 func (l located) indirect() located {
-	for depth := 0; l.kind == kindPointer && depth < DepthMax; depth++ {
+	for depth := 0; l.kind == kindPointer && depth < value.DepthMax; depth++ {
 		l.Type, l.v = l.elem, reflect.Indirect(l.v)
 	}
 	if listed, ok := l.listed(); ok {
 		key, elem := listed.ListedTypes()
 		l.Type = new(*l.Type)
-		l.key, _ = Of(key) // the stored types contain all their parts
-		l.elem, _ = Of(elem)
+		l.key, l.elem = ofComponent(key), ofComponent(elem)
 	}
 	return l
 }
 
 func (l located) listed() (listed Listed, ok bool) {
 	if l.kind == kindSorted && l.v.IsValid() {
-		listed, ok = l.sorted(address(l.v)).(Listed)
+		listed, ok = sorted(l.v).(Listed)
 	}
 	return listed, ok
 }
@@ -133,7 +134,7 @@ func (l located) child(segment string) (located, error) {
 	case !l.v.IsValid():
 	case l.kind == kindMap:
 		if elem := l.v.MapIndex(key); elem.IsValid() {
-			child.v = addressable(elem)
+			child.v = value.Addressable(elem)
 		}
 	default:
 		for firstKey, first := range l.children(key) {

@@ -1,4 +1,4 @@
-package value
+package jsonform
 
 import (
 	"cmp"
@@ -8,7 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unsafe"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // The values of the struct tag connect that select the JSON form of a field. The stored encoding and RESP ignore them.
@@ -20,9 +21,9 @@ const (
 )
 
 // IsFormTag reports whether the value of a connect tag only selects how clients write a field.
-func IsFormTag(tag string) bool { return tag == JSONTag || tag == PlainTag || IsURLTag(tag) }
+func IsFormTag(tag string) bool { return tag == JSONTag || tag == PlainTag || value.IsURLTag(tag) }
 
-// HTTPForm returns the type as HTTP clients see it. It lacks the hidden fields, and has the fields of a flattened struct in that
+// HTTPForm returns a result of Of as HTTP clients see it. It lacks the hidden fields, and has the fields of a flattened struct in that
 // struct's place. The result is only for ParseJSON and ParseFields, or for AppendJSON, and for Schemas.
 func (t *Type) HTTPForm(d Direction) (*Type, error) {
 	b := formBuilder{direction: d, known: map[formKey]*Type{}}
@@ -52,7 +53,7 @@ func (m formMode) within(f reflect.StructField) formMode {
 	case m == modeRedis || m == modeStandard:
 	case tag == JSONTag:
 		return modeStandard
-	case tag == PlainTag, IsURLTag(tag) && !isHidden(f): // a URL tag declares the field as bytes
+	case tag == PlainTag, value.IsURLTag(tag) && !isHidden(f): // a URL tag declares the field as bytes
 		return modePlain
 	}
 	return m
@@ -146,15 +147,14 @@ func (b *formBuilder) hasChangedPart(key *Type) bool {
 func hasHidden(t reflect.Type) bool {
 	isPlain := func(f reflect.StructField) bool { return modeDefault.within(f) == modePlain }
 	hides := func(f reflect.StructField) bool { return isHidden(f) && !isPlain(f) }
-	return ContainsType(t, func(part reflect.Type) bool {
+	return value.ContainsType(t, func(part reflect.Type) bool {
 		return part.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(part.Fields()), hides)
 	}, isPlain)
 }
 
 // standardize changes a copy of a type to the kind that describes its form in encoding/json.
 func (b *formBuilder) standardize(t *Type, path string) {
-	stored, _ := Of(t.goType) // valid, because the enclosing type is
-	t.isStandard, t.largestItem = true, stored.largestItem
+	t.isStandard, t.largestItem = true, uintptr(ofComponent(t.goType).LargestItem())
 
 	switch method := b.direction.method(t); {
 	case t.kind == kindTime:
@@ -189,7 +189,7 @@ func (b *formBuilder) fields(t *Type, outer formMode, path string) (fields []fie
 			f.Type = b.of(f.Type, mode, at)
 			fields = append(fields, f)
 		case !isFlattened(declared):
-			f.Type, f.name = b.of(f.Type, mode, at), cmp.Or(taggedName(declared), declared.Name)
+			f.Type, f.name = b.of(f.Type, mode, at), cmp.Or(value.TaggedName(declared), declared.Name)
 			fields = append(fields, f)
 		case f.kind != kindStruct || b.direction.method(f.Type) != nil:
 			b.reject(at, "an embedded pointer or type with marshal methods cannot be flattened; use a named field")
@@ -231,31 +231,5 @@ func isFlattened(f reflect.StructField) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return f.Anonymous && t.Kind() == reflect.Struct && taggedName(f) == ""
-}
-
-// HasInput reports whether the type is anything but a struct whose fields all have one of the given
-// Go indexes.
-func (t *Type) HasInput(ignored []int) bool {
-	isInput := func(f field) bool { return !slices.Contains(ignored, f.index) }
-	return t.kind != kindStruct || slices.ContainsFunc(t.fields, isInput)
-}
-
-// WithoutField returns a copy of a struct type that ignores the field with the given Go index. The copy is for text formats
-// only, because the binary encoding identifies fields by position.
-func (t *Type) WithoutField(index int) *Type {
-	without := *t
-	without.fields = slices.DeleteFunc(slices.Clone(t.fields), func(f field) bool { return f.index == index })
-	return &without
-}
-
-// ElemOfField returns the element type of the list in a struct's field.
-func (t *Type) ElemOfField(name string) *Type { return t.fieldOf(name).elem }
-
-// in returns the field's variable in an addressable struct.
-func (f *field) in(v reflect.Value) reflect.Value {
-	if !f.isStandard { // only a standard field can belong to a flattened struct
-		return v.Field(f.index)
-	}
-	return f.variable(unsafe.Add(address(v), f.offset))
+	return f.Anonymous && t.Kind() == reflect.Struct && value.TaggedName(f) == ""
 }
