@@ -40,6 +40,14 @@ func (t *Type) Append(dst []byte, v reflect.Value) ([]byte, error) {
 	return e.out, e.err
 }
 
+// AppendSortKey appends the bytes by which the keys of a Go map are ordered for clients. It is like
+// Append, but keeps trailing zero fields.
+func (t *Type) AppendSortKey(dst []byte, v reflect.Value) []byte {
+	e := encoder{out: dst}
+	t.encode(&e, address(v)) // a key that cannot be marshaled only changes its position
+	return e.out
+}
+
 // Write streams the encoding of the state v, which must be addressable. It includes all of v's own fields, because Read leaves
 // absent fields unchanged. Structs inside slices, maps and pointers are decoded into zeroed memory, so their trailing zero fields
 // are omitted as in Append.

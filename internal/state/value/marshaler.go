@@ -126,6 +126,16 @@ func (t *Type) decodeCustom(d *decoder, at unsafe.Pointer) {
 	}
 }
 
+// Unmarshal decodes v, which must be addressable, with the method by which the type is stored, or
+// with UnmarshalText if isText is set. It returns a panic as an error.
+func (t *Type) Unmarshal(encoded []byte, v reflect.Value, isText bool) error {
+	if isText && t.kind != kindText {
+		t = new(*t) // only a client's form uses the text method
+		t.kind = kindText
+	}
+	return t.read(address(v), encoded, false)
+}
+
 // read unmarshals a value. With allowZero, it restores the zero value even if the unmarshaler rejects it, as for an enum without
 // a name for 0.
 func (t *Type) read(at unsafe.Pointer, encoded []byte, allowZero bool) error {

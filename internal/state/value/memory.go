@@ -60,6 +60,12 @@ func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
 	return t.uint(at) == n
 }
 
+// Int loads a signed integer from a variable of the type.
+func (t *Type) Int(at unsafe.Pointer) int64 { return t.int(at) }
+
+// Uint loads an unsigned integer from a variable of the type.
+func (t *Type) Uint(at unsafe.Pointer) uint64 { return t.uint(at) }
+
 // IsZero reports whether v, which must be addressable, equals the zero value after an encoding round trip.
 func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), &encoder{}) }
 

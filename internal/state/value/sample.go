@@ -85,6 +85,10 @@ func middleKey(low, high reflect.Value) reflect.Value {
 	return middle.Convert(low.Type())
 }
 
+// Exceeds reports whether v is larger than about limit bytes, or contains a Sorted with entries.
+// v must be addressable. The work is proportional to limit.
+func (t *Type) Exceeds(v reflect.Value, limit int) bool { return t.subtractSize(v, limit, false) < 0 }
+
 // subtractSize subtracts the approximate size of v from limit, and stops once the result is negative. Unless measuresSorted is
 // set, a Sorted with entries exceeds every limit, so that its rows have the same form at any size. [Type.Sample] depends on the sizes.
 func (t *Type) subtractSize(v reflect.Value, limit int, measuresSorted bool) int {

@@ -19,7 +19,6 @@
 //	state checks    exact.go, readback.go, deepcopy.go, collections.go
 //	checksums       digest.go (start here), sample.go, rows.go, fieldsum.go, added.go, enums.go, cut.go, encodedsum.go
 //	descriptions    layout.go (start here), shape.go, scanner.go, initial.go, foreign.go
-//	for jsonform    clientaccess.go
 package value
 
 import (
