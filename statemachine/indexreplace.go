@@ -10,6 +10,7 @@ import (
 	"weak"
 
 	"github.com/connectraft/connect/internal/engine/contract"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // This file handles a Table with indexes that a command replaces as a whole.
@@ -116,7 +117,7 @@ func (t *tableIndexes) separateOnDisk() {
 	entry, _, _ := t.rows.newEntry()
 	own.link = nil
 	t.rows.scanInto(entry, nil, nil, scanOptions{}, func() bool {
-		entries = append(entries, copyOf(reflect.ValueOf(entry).Elem()).Addr().Interface())
+		entries = append(entries, value.Addressable(reflect.ValueOf(entry).Elem()).Addr().Interface())
 		return true
 	})
 

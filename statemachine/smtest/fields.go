@@ -115,9 +115,7 @@ func (w fieldWalk) addPointer(path string, v reflect.Value) {
 
 func (w fieldWalk) addStruct(path string, v reflect.Value) {
 	if !v.CanAddr() {
-		addressable := reflect.New(v.Type()).Elem()
-		addressable.Set(v)
-		v = addressable
+		v = value.Addressable(v)
 	}
 	switch s := v.Addr().Interface().(type) {
 	case *time.Time:

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // probeKind selects the commands that a probe adds to the generated ones.
@@ -61,8 +62,7 @@ func (k probeKind) vary(v reflect.Value, depth int, try func()) {
 	if !v.CanSet() {
 		return
 	}
-	drawn := reflect.New(v.Type()).Elem()
-	drawn.Set(v)
+	drawn := value.Addressable(v)
 	for _, replacement := range k.replacements(v) {
 		v.Set(replacement.Convert(v.Type()))
 		try()
