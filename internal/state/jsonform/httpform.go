@@ -23,8 +23,9 @@ const (
 // IsFormTag reports whether the value of a connect tag only selects how clients write a field.
 func IsFormTag(tag string) bool { return tag == JSONTag || tag == PlainTag || value.IsURLTag(tag) }
 
-// HTTPForm returns a result of Of as HTTP clients see it. It lacks the hidden fields, and has the fields of a flattened struct in that
-// struct's place. The result is only for ParseJSON and ParseFields, or for AppendJSON, and for Schemas.
+// HTTPForm returns a result of Of as HTTP clients see it. It lacks the hidden fields, and has the
+// fields of a flattened struct in that struct's place. The result is only for ParseJSON and
+// ParseFields, or for AppendJSON, and for Schemas.
 func (t *Type) HTTPForm(d Direction) (*Type, error) {
 	b := formBuilder{direction: d, known: map[formKey]*Type{}}
 	form := b.of(t, modeDefault, t.goType.String())

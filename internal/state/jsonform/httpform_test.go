@@ -228,9 +228,9 @@ func TestTheJSONTagChangesNothingStored(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 
-	before, _ := value.Of(reflect.TypeFor[untagged]())
-	after, _ := value.Of(reflect.TypeFor[tagged]())
-	if changes := typediff.CompareForClients(jsonform.Of(before).ClientLayout(jsonform.Output), jsonform.Of(after).ClientLayout(jsonform.Output), true); len(changes.Breaking) < 3 {
+	before := typeOf(t, untagged{}).ClientLayout(jsonform.Output)
+	after := typeOf(t, tagged{}).ClientLayout(jsonform.Output)
+	if changes := typediff.CompareForClients(before, after, true); len(changes.Breaking) < 3 {
 		t.Errorf("got %q, want a change for clients in each field with the tag", changes)
 	}
 }
