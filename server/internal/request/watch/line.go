@@ -28,7 +28,7 @@ type line struct {
 	// spare is how many more turns the read of the latest grant would have allowed.
 	spare int
 
-	changedAt   uint64 // the last index at which a read observed a change
+	changedAt   uint64 // the highest index at which a read observed a change
 	takenAt     uint64 // see noteTaken
 	overtakenAt time.Time
 	// hasOvertaking is set if a waiter has recently overtaken another. The arguments then matter, so
@@ -57,7 +57,7 @@ func (l *line) record(r *read, available int, index uint64) {
 		r.lowest = 0
 	}
 	if r.lowest != r.highest {
-		l.changedAt = index
+		l.changedAt = max(l.changedAt, index)
 	}
 	r.available = available
 }
