@@ -44,7 +44,10 @@ var areas = []area{
 const allBefore = "*"
 
 // harnesses exist only to test other packages. No service links them.
-var harnesses = []string{"internal/lint", "internal/test", "scripts", "statemachine/smtest"}
+var harnesses = []string{
+	"internal/engine/sim", "internal/lint", "internal/system/crashfs", "internal/test", "scripts",
+	"statemachine/smtest",
+}
 
 func isHarness(pkg string) bool { return within(pkg, harnesses...) }
 
