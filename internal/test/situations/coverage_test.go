@@ -54,7 +54,7 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 	t.Parallel()
 	changes := regexp.MustCompile(`(?m)^[^/\n]*"[^"\n]*(connect (member|recover|restore)|--attempt|or replace it).*`)
 	for _, pattern := range []string{"docs/monitoring/alerts.yml", "node/*.go", "node/internal/*/*.go", "transport/*.go",
-		"internal/engine/*/*.go", "internal/engine/raft/*/*.go", "internal/engine/identity/*/*.go",
+		"internal/engine/*/*.go", "internal/engine/*/*/*.go",
 		"internal/check/divergence/*.go", "internal/check/replaycheck/*.go",
 		"server/*.go", "server/internal/*/*/*.go", "server/internal/*/*/*/*.go"} {
 		files, err := filepath.Glob("../../../" + pattern)
