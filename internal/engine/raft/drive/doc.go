@@ -63,7 +63,7 @@
 //	log retention   pins.go, logreaders.go, catchuplog.go
 //	on-disk state   diskstate.go, statecommits.go, backgroundcommits.go, postponedcommits.go, statefile.go, compaction.go
 //	capacity        disk.go, shortage.go, spacelimit.go, quorumspace.go, memory.go
-//	sessions, keys  tables.go, tablebudget.go, sessionlimit.go
+//	sessions, keys  tables.go, tablebudget.go
 //	upgrades        format.go, serviceversion.go
 //	shards          dispatcher.go, shardview.go, tombstones.go
 package drive
