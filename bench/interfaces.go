@@ -19,7 +19,7 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		sizes = []int{30_000, 300_000}
 	}
 	row := func(name string, operation trial.Operation, plan load.Plan) trial.Row {
-		plan.Depth, plan.Keys = 1, max(1, plan.Keys)
+		plan.Depth, plan.Keys = max(1, plan.Depth), max(1, plan.Keys)
 		return trial.Row{Name: name, Operation: operation, Plan: plan}
 	}
 	var (
@@ -30,6 +30,9 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		few     = row("feed with 100 consumers", trial.FanOut, load.Plan{Clients: 100, Rate: 100})
 		many    = row("feed with 1,000 consumers", trial.FanOut, load.Plan{Clients: 1000, Rate: 100})
 		catchUp = row("feed catch-up, events", trial.CatchUp, load.Plan{Keys: min(100_000, slices.Max(sizes))})
+		inGo    = row("feed catch-up, Go client", trial.ClientCatchUp, catchUp.Plan)
+		writers = row("64 writers and a feed with 1,000 consumers", trial.FanOutWrites, load.Plan{Clients: 1000, Rate: 100, Depth: 64})
+		writer  = row("1 writer and a feed with 1,000 consumers", trial.FanOutWrites, many.Plan)
 		lock    = row("lock handoffs, 8 clients", trial.Lock, load.Plan{Clients: 8})
 	)
 	s := &study{name: "interfaces", details: func(r *report.Report) string { return r.Interfaces() }}
@@ -56,7 +59,10 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 	}
 	web := []string{"connect-typed", report.Etcd, "bare"}
 	add(web, "", nil, put, page, batch, keyed)
-	add([]string{"connect-typed", "nats"}, "", nil, few, many, catchUp)
+	add([]string{"connect-typed", "nats"}, "", nil, few, many, catchUp, inGo)
+	add(web[:1], "", nil, writers, writer)
+	large := load.Plan{Keys: max(1, catchUp.Keys/25), ValueBytes: 16_000}
+	add([]string{"connect-typed", "nats"}, " (16 KB)", nil, row(catchUp.Name, trial.CatchUp, large), row(inGo.Name, trial.ClientCatchUp, large))
 	add([]string{"connect-typed", report.Etcd}, "", nil, lock)
 	var operate trial.Row
 	for _, size := range slices.Sorted(slices.Values(sizes)) {
@@ -64,8 +70,8 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		add([]string{"connect-typed", report.Etcd}, "", nil, operate)
 	}
 	add(web, " (TLS)", []string{"-tls"}, put, keyed)
-	add(web[:1], " (on disk)", []string{"-tables=[state]\nstorage = \"disk\"\n"}, put, page, batch, keyed, few, many, catchUp)
-	add(web[:1], " (24 shards)", []string{"-tables=[shards]\ncount = 24\n"}, put, page, batch, keyed, few, many, catchUp)
+	add(web[:1], " (on disk)", []string{"-tables=[state]\nstorage = \"disk\"\n"}, put, page, batch, keyed, few, many, catchUp, inGo)
+	add(web[:1], " (24 shards)", []string{"-tables=[shards]\ncount = 24\n"}, put, page, batch, keyed, few, many, catchUp, inGo)
 
 	s.jobs = append(s.jobs, waiterJobs(chosen, baseline)...)
 
@@ -74,6 +80,7 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 		return report.Sections{"interfaces": r.Interfaces(
 			line(put, trial.PerSecond), line(page, trial.PerSecond), line(batch, trial.PerSecond),
 			line(few, trial.MedianDelay), line(few, trial.CPUPerEvent), line(many, trial.MedianDelay), line(catchUp, trial.PerSecond),
+			line(inGo, trial.PerSecond), line(writers, trial.WriteRatio),
 			line(lock, trial.PerSecond), line(operate, trial.ListTime), line(operate, trial.ReplayTime), line(operate, trial.SplitTime))}
 	}
 	return s

@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
 
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/statemachine"
 )
 
 const tlsTable = `[tls]
@@ -40,8 +43,8 @@ func (c *connect) start(ctx context.Context) error {
 	return trial.Await(ctx, "the leader accepts no write", func(ctx context.Context) error { return c.put(ctx, 0, "") })
 }
 
-func (c *connect) publish(ctx context.Context, topic string, count int) error {
-	return c.send(ctx, "/publish", topic, count)
+func (c *connect) publish(ctx context.Context, topic string, count, padding int) error {
+	return c.send(ctx, "/publish", topic, count, padding)
 }
 
 func (c *connect) subscribe(ctx context.Context, topic string) (func() error, error) {
@@ -62,6 +65,22 @@ func (c *connect) subscribe(ctx context.Context, topic string) (func() error, er
 			}
 		}
 	}, nil
+}
+
+// readInGo reads the first events of a topic with a new Go client, which decodes each of them.
+func (c *connect) readInGo(ctx context.Context, topic string, count int) error {
+	caller, err := client.Open(client.Options{Addresses: []string{c.leader.Client}})
+	if err != nil {
+		return err
+	}
+	defer caller.Close()
+
+	for event, err := range events.Events(ctx, caller, statemachine.FeedArgs{Topic: topic}) {
+		if err != nil || event.Offset == uint64(count) {
+			return err
+		}
+	}
+	return errors.New("the feed has ended")
 }
 
 func (c *connect) operate(ctx context.Context, rows int, outcome *trial.Outcome) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"time"
@@ -19,8 +20,9 @@ const feedTimeout = 2 * time.Minute
 // broker stores and delivers orders as events.
 type broker interface {
 	system
-	// publish appends events to a topic, and waits until they are durable. It is not safe for concurrent use.
-	publish(ctx context.Context, topic string, count int) error
+	// publish appends events to a topic, and waits until they are durable. padding is added to the size of each. It is
+	// not safe for concurrent use.
+	publish(ctx context.Context, topic string, count, padding int) error
 	// subscribe opens a connection that delivers a topic from its first event, until ctx is done. next waits for one event.
 	subscribe(ctx context.Context, topic string) (next func() error, _ error)
 }
@@ -29,19 +31,35 @@ type broker interface {
 func measureCatchUp(ctx context.Context, b broker, row trial.Row, outcome *trial.Outcome) error {
 	ctx, cancel := context.WithTimeout(ctx, feedTimeout)
 	defer cancel()
-	if err := b.publish(ctx, "backlog", row.Keys); err != nil {
+	topic := rand.Text()
+	if err := b.publish(ctx, topic, row.Keys, row.ValueBytes); err != nil {
 		return err
 	}
 	if err := trial.Settle(ctx, b.Processes()); err != nil {
 		return err
 	}
 
+	cpuBefore, _ := machine.TotalCPUTime(b.Processes()) // the second call reports an error
 	start := time.Now()
-	next, err := b.subscribe(ctx, "backlog")
+	if err := readBacklog(ctx, b, topic, row); err != nil {
+		return err
+	}
+	outcome.Record(trial.PerSecond, float64(row.Keys)/time.Since(start).Seconds())
+	cpuAfter, err := machine.TotalCPUTime(b.Processes())
+	outcome.Record(trial.CPUPerBacklogEvent, 1000*load.Milliseconds(cpuAfter-cpuBefore)/float64(row.Keys))
+	return err
+}
+
+// readBacklog connects, and receives the first row.Keys events of a topic.
+func readBacklog(ctx context.Context, b broker, topic string, row trial.Row) error {
+	if c, isConnect := b.(*connect); isConnect && row.Operation == trial.ClientCatchUp {
+		return c.readInGo(ctx, topic, row.Keys)
+	}
+
+	next, err := b.subscribe(ctx, topic)
 	for i := 0; err == nil && i < row.Keys; i++ {
 		err = next()
 	}
-	outcome.Record(trial.PerSecond, float64(row.Keys)/time.Since(start).Seconds())
 	return err
 }
 
@@ -80,7 +98,7 @@ func measureFanOut(ctx context.Context, b broker, row trial.Row, outcome *trial.
 			cpuBefore, _ = machine.TotalCPUTime(b.Processes()) // the second call reports an error
 		}
 		sent[n] = time.Now()
-		if err := b.publish(ctx, topic, 1); err != nil {
+		if err := b.publish(ctx, topic, 1, 0); err != nil {
 			return err
 		}
 	}
@@ -101,9 +119,71 @@ func measureFanOut(ctx context.Context, b broker, row trial.Row, outcome *trial.
 	return err
 }
 
+// writeSlices is the number of times that measureFanOutWrites alternates. Each slice is longer than a pause between two deliveries.
+const writeSlices = 3
+
+// measureFanOutWrites measures how much the load of measureFanOut slows down row.Depth writers of other data. The feed's publisher
+// always runs, and alternates between the consumers' topic and another one.
+func measureFanOutWrites(ctx context.Context, c *connect, row trial.Row, outcome *trial.Outcome) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*(row.WarmUp+row.Duration)+feedTimeout)
+	defer cancel()
+	consumed := rand.Text()
+	consumers, err := subscribeAll(ctx, c, consumed, row.Clients)
+	if err != nil {
+		return err
+	}
+
+	var without, with float64
+	for range writeSlices {
+		rate, err := writeDuringFanOut(ctx, c, row, "unconsumed", nil)
+		if err != nil {
+			return err
+		}
+		without += rate
+		if rate, err = writeDuringFanOut(ctx, c, row, consumed, consumers); err != nil {
+			return err
+		}
+		with += rate
+	}
+	outcome.Record(trial.PerSecond, with/writeSlices)
+	outcome.Record(trial.WriteRatio, with/without)
+	return nil
+}
+
+// writeDuringFanOut runs one slice of measureFanOutWrites, and returns the writers' rate once the consumers have received every event.
+func writeDuringFanOut(ctx context.Context, c *connect, row trial.Row, topic string, consumers []func() error) (float64, error) {
+	writes := trial.Row{Name: row.Name, Plan: load.Plan{Clients: row.Depth, Depth: 1, Keys: 10_000}}
+	interval := time.Duration(float64(time.Second) / row.Rate)
+	count := max(1, int(row.Duration/writeSlices/interval))
+	var running errgroup.Group
+	for _, next := range consumers {
+		running.Go(func() (err error) {
+			for i := 0; err == nil && i < count; i++ {
+				err = next()
+			}
+			return err
+		})
+	}
+
+	put := func(ctx context.Context, r load.Request) error { return c.put(ctx, r.Key, "") }
+	dial := func(context.Context, int) (load.Conn, error) { return &trial.Caller{Do: put}, nil }
+	result, err := writes.RunDuring(ctx, dial, func(func()) (err error) {
+		ticks := time.Tick(interval)
+		for i := 0; err == nil && i < count; i++ {
+			<-ticks
+			err = c.publish(ctx, topic, 1, 0)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return result.PerSecond, running.Wait()
+}
+
 // subscribeAll publishes one event, and returns when every consumer has received it.
 func subscribeAll(ctx context.Context, b broker, topic string, count int) ([]func() error, error) {
-	if err := b.publish(ctx, topic, 1); err != nil {
+	if err := b.publish(ctx, topic, 1, 0); err != nil {
 		return nil, err
 	}
 

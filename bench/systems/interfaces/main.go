@@ -88,8 +88,10 @@ func run(ctx context.Context, t *trial.Task, out io.Writer) (err error) {
 
 func measure(ctx context.Context, target system, row trial.Row, outcome *trial.Outcome) error {
 	switch row.Operation {
-	case trial.CatchUp:
+	case trial.CatchUp, trial.ClientCatchUp:
 		return measureCatchUp(ctx, target.(broker), row, outcome)
+	case trial.FanOutWrites:
+		return measureFanOutWrites(ctx, target.(*connect), row, outcome)
 	case trial.FanOut:
 		return measureFanOut(ctx, target.(broker), row, outcome)
 	case trial.Operate:

@@ -80,12 +80,13 @@ func (n *nats) start(ctx context.Context) error {
 	return err
 }
 
-func (n *nats) publish(ctx context.Context, topic string, count int) error {
+func (n *nats) publish(ctx context.Context, topic string, count, padding int) error {
 	defer context.AfterFunc(ctx, func() { _ = n.writer.conn.Close() })()
-	for from := 0; from < count; from += batchRows {
-		to := min(from+batchRows, count)
+	rows, format := rowsPerBatch(padding), paddedOrders(padding)
+	for from := 0; from < count; from += rows {
+		to := min(from+rows, count)
 		for i := from; i < to; i++ {
-			n.writer.send("topic."+topic, orderJSON(i))
+			n.writer.send("topic."+topic, format(i))
 		}
 		for range to - from {
 			if _, err := n.writer.receive(); err != nil {

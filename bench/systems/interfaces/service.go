@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +34,15 @@ func orderJSON(n int) string {
 	return fmt.Sprintf(`{"id":"%s","customer":"customer-%05d","email":"customer-%05[2]d@example.com",`+
 		`"address":"%[2]d Harbour Road, Flat 4, Portsmouth","status":"open","cents":%d,"quantity":%d,"discount":0.15,`+
 		`"paid":true,"tags":["web","priority","gift-wrap"],"created":"2026-01-01T00:00:00Z"}`, orderID(n), n%50_000, 1000+n, n%9)
+}
+
+// paddedOrders returns a function like orderJSON, whose orders are longer by a number of bytes.
+func paddedOrders(padding int) func(int) string {
+	if padding == 0 {
+		return orderJSON
+	}
+	longer := "Portsmouth" + strings.Repeat("x", padding)
+	return func(n int) string { return strings.Replace(orderJSON(n), "Portsmouth", longer, 1) }
 }
 
 // batch is the argument of the commands for many orders. With shards, its key alone selects the shard that stores them.
@@ -83,6 +93,8 @@ func (s *shop) Retain(owns func(key string) bool) {
 	s.Orders.DeleteFunc(func(id string, _ order) bool { return !owns(id) })
 }
 
+var events = statemachine.ReadFeed("events", func(s *shop) *statemachine.Feed[order] { return &s.Events })
+
 func service() server.Service {
 	return server.Typed(func() *shop { return new(shop) },
 		statemachine.Write("put", (*shop).put).Key("ID"),
@@ -90,7 +102,7 @@ func service() server.Service {
 		statemachine.Write("publish", (*shop).publish).Key("Key"),
 		statemachine.Read("list", (*shop).list).Key("Key"),
 		statemachine.Read("count", (*shop).count).AllShards(),
-		statemachine.ReadFeed("events", func(s *shop) *statemachine.Feed[order] { return &s.Events }))
+		events)
 }
 
 // serveBare serves the same methods with net/http and encoding/json alone.

@@ -24,6 +24,12 @@ const (
 	batchRows = 1800 // about 500 KB
 )
 
+// rowsPerBatch returns how many padded orders have the size of batchRows plain ones.
+func rowsPerBatch(padding int) int {
+	const orderBytes = 280
+	return max(1, batchRows*orderBytes/(orderBytes+padding))
+}
+
 // webServer stores orders over HTTP.
 type webServer interface {
 	system
@@ -147,19 +153,21 @@ func (c *shopClient) put(ctx context.Context, n int, key string) error {
 }
 
 func (c *shopClient) fill(ctx context.Context, count int) error {
-	return c.send(ctx, "/load", "all", count)
+	return c.send(ctx, "/load", "all", count, 0)
 }
 
 func (c *shopClient) page(ctx context.Context) (int64, error) {
 	return c.client.post(ctx, c.address+"/list", `{"key":"all"}`, nil)
 }
 
-// send passes the orders from 0 up to count to a command, in batches. It is not safe for concurrent use.
-func (c *shopClient) send(ctx context.Context, path, key string, count int) error {
-	for from := 0; from < count; from += batchRows {
-		if b, to := &c.body, min(from+batchRows, count); b.key != key || b.from != from || b.to != to {
+// send passes the orders from 0 up to count to a command, in batches. It is not safe for concurrent use. A key must always
+// have the same padding.
+func (c *shopClient) send(ctx context.Context, path, key string, count, padding int) error {
+	rows := rowsPerBatch(padding)
+	for from := 0; from < count; from += rows {
+		if b, to := &c.body, min(from+rows, count); b.key != key || b.from != from || b.to != to {
 			b.key, b.from, b.to = key, from, to
-			b.text = fmt.Sprintf(`{"key":%q,"orders":[%s]}`, key, joinRange(from, to, orderJSON))
+			b.text = fmt.Sprintf(`{"key":%q,"orders":[%s]}`, key, joinRange(from, to, paddedOrders(padding)))
 		}
 		if _, err := c.client.post(ctx, c.address+path, c.body.text, nil); err != nil {
 			return err
