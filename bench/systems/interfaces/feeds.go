@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -119,66 +120,75 @@ func measureFanOut(ctx context.Context, b broker, row trial.Row, outcome *trial.
 	return err
 }
 
-// writeSlices is the number of times that measureFanOutWrites alternates. Each slice is longer than a pause between two deliveries.
+// writeSlices is the number of times that measureFanOutWrites alternates.
 const writeSlices = 3
 
 // measureFanOutWrites measures how much the load of measureFanOut slows down row.Depth writers of other data. The feed's publisher
 // always runs, and alternates between the consumers' topic and another one.
 func measureFanOutWrites(ctx context.Context, c *connect, row trial.Row, outcome *trial.Outcome) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*(row.WarmUp+row.Duration)+feedTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*row.Duration+feedTimeout)
 	defer cancel()
 	consumed := rand.Text()
 	consumers, err := subscribeAll(ctx, c, consumed, row.Clients)
 	if err != nil {
 		return err
 	}
+	var received atomic.Int64
+	for _, next := range consumers {
+		go func() {
+			for next() == nil { // a consumer that fails leaves received too low
+				received.Add(1)
+			}
+		}()
+	}
 
+	// The first slice is a warm-up.
+	if _, _, err := writeAndPublish(ctx, c, row, "unconsumed"); err != nil {
+		return err
+	}
 	var without, with float64
 	for range writeSlices {
-		rate, err := writeDuringFanOut(ctx, c, row, "unconsumed", nil)
+		rate, _, err := writeAndPublish(ctx, c, row, "unconsumed")
 		if err != nil {
 			return err
 		}
 		without += rate
-		if rate, err = writeDuringFanOut(ctx, c, row, consumed, consumers); err != nil {
+
+		received.Store(0)
+		rate, published, err := writeAndPublish(ctx, c, row, consumed)
+		if err != nil {
 			return err
 		}
 		with += rate
+		if err := trial.Await(ctx, "the consumers lack events", func(context.Context) error {
+			if missing := int64(published*row.Clients) - received.Load(); missing != 0 {
+				return fmt.Errorf("%d are missing", missing)
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
 	}
 	outcome.Record(trial.PerSecond, with/writeSlices)
 	outcome.Record(trial.WriteRatio, with/without)
 	return nil
 }
 
-// writeDuringFanOut runs one slice of measureFanOutWrites, and returns the writers' rate once the consumers have received every event.
-func writeDuringFanOut(ctx context.Context, c *connect, row trial.Row, topic string, consumers []func() error) (float64, error) {
+// writeAndPublish runs one slice of measureFanOutWrites. It returns the writers' rate and the number of events.
+func writeAndPublish(ctx context.Context, c *connect, row trial.Row, topic string) (rate float64, published int, _ error) {
 	writes := trial.Row{Name: row.Name, Plan: load.Plan{Clients: row.Depth, Depth: 1, Keys: 10_000}}
-	interval := time.Duration(float64(time.Second) / row.Rate)
-	count := max(1, int(row.Duration/writeSlices/interval))
-	var running errgroup.Group
-	for _, next := range consumers {
-		running.Go(func() (err error) {
-			for i := 0; err == nil && i < count; i++ {
-				err = next()
-			}
-			return err
-		})
-	}
-
 	put := func(ctx context.Context, r load.Request) error { return c.put(ctx, r.Key, "") }
 	dial := func(context.Context, int) (load.Conn, error) { return &trial.Caller{Do: put}, nil }
+
 	result, err := writes.RunDuring(ctx, dial, func(func()) (err error) {
-		ticks := time.Tick(interval)
-		for i := 0; err == nil && i < count; i++ {
+		ticks := time.Tick(time.Duration(float64(time.Second) / row.Rate))
+		for start := time.Now(); err == nil && time.Since(start) < row.Duration/writeSlices; published++ {
 			<-ticks
 			err = c.publish(ctx, topic, 1, 0)
 		}
 		return err
 	})
-	if err != nil {
-		return 0, err
-	}
-	return result.PerSecond, running.Wait()
+	return result.PerSecond, published, err
 }
 
 // subscribeAll publishes one event, and returns when every consumer has received it.
