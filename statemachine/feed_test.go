@@ -220,6 +220,26 @@ func TestFeedPagesAreBounded(t *testing.T) {
 	})
 }
 
+// The events of a page are encoded separately. The limits cover each size of a list's head, and pages with and without More.
+func TestFeedPageHasTheEncodingOfItsType(t *testing.T) {
+	forEachStorage(t, func(t *testing.T, r *journalReplica) {
+		r.edit(journalEdit{Times: 299, Text: "line"})
+		r.edit(journalEdit{Times: 1}) // an event whose data is omitted
+		d := readJournal.Declaration()
+		for _, limit := range []int{1, 23, 24, 255, 256, 300} {
+			got := must[[]byte](t)(r.Query(must[sm.Request](t)(readJournal.With(sm.FeedArgs{Limit: limit})).Command))
+			page := must[sm.FeedPage[[]byte]](t)(readJournal.DecodeResponse(got))
+			want := must[[]byte](t)(d.AppendResponse(nil, reflect.ValueOf(&page).Elem(), nil))
+			if len(page.Events) != limit || !bytes.Equal(got, want) {
+				t.Fatalf("limit %d: got %d events in %x, want %x", limit, len(page.Events), got, want)
+			}
+			if cursor := d.FeedCursor(got); sm.Cursor(cursor) != page.Events[limit-1].Cursor {
+				t.Errorf("limit %d: got the cursor %q, want that of the last event", limit, cursor)
+			}
+		}
+	})
+}
+
 func TestFeedHidesTrimmedEventsFromCommands(t *testing.T) {
 	var f sm.Feed[uint64]
 	for i := range uint64(10) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/feed"
+	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -78,34 +79,52 @@ type FeedPage[E any] struct {
 	More bool
 }
 
-// page returns the events after a cursor. eventType describes FeedEvent[E].
-func (f *Feed[E]) page(a FeedArgs, eventType *value.Type) (FeedPage[E], error) {
+// encodedEvents holds the events of a page. They must be encoded to limit the page's size, so the response reuses that encoding.
+type encodedEvents struct {
+	count  int
+	buffer *[]byte // from readBuffers, or nil if there are no events
+}
+
+// moveInto returns the encoded page with the events, and resets e.
+func (e *encodedEvents) moveInto(response []byte) []byte {
+	if e.buffer == nil {
+		return response
+	}
+	response = typed.InsertFeedEvents(response, e.count, *e.buffer)
+	if cap(*e.buffer) <= maxReadBufferBytes {
+		readBuffers.Put(e.buffer)
+	}
+	*e = encodedEvents{}
+	return response
+}
+
+// page returns the page after a cursor, and separately its events. eventType describes FeedEvent[E].
+func (f *Feed[E]) page(a FeedArgs, eventType *value.Type) (FeedPage[E], encodedEvents, error) {
 	t := f.topic(a.Topic)
 	offset, err := f.resolve(a.Topic, &t, a.After)
 	if err != nil {
-		return FeedPage[E]{}, err
+		return FeedPage[E]{}, encodedEvents{}, err
 	}
 	if offset == t.Last {
-		return FeedPage[E]{Events: []FeedEvent[E]{}, Cursor: cursorOf(t.Last, t.LastAt)}, nil
+		return FeedPage[E]{Events: []FeedEvent[E]{}, Cursor: cursorOf(t.Last, t.LastAt)}, encodedEvents{}, nil
 	}
+
 	count := min(t.Last-offset, uint64(cmp.Or(a.Limit, pageEvents)), pageEvents)
-	page := FeedPage[E]{Events: make([]FeedEvent[E], 0, count)}
-	var encoded []byte
-	size := 0
+	events, event := encodedEvents{buffer: readBuffers.Get().(*[]byte)}, new(FeedEvent[E])
+	encoded := (*events.buffer)[:0]
 	for _, entry := range f.entries.Range(eventKey(a.Topic, offset+1), eventKey(a.Topic, offset+1+count)) {
 		offset++
-		page.Cursor = cursorOf(offset, entry.UnixNano)
-		page.Events = append(page.Events, FeedEvent[E]{offset, time.Unix(0, entry.UnixNano).UTC(), page.Cursor, entry.Event})
-		encoded, err = eventType.Append(encoded[:0], reflect.ValueOf(&page.Events[len(page.Events)-1]).Elem())
-		if err != nil {
-			return FeedPage[E]{}, fmt.Errorf("encode the event at offset %d: %w", offset, err)
+		events.count++
+		*event = FeedEvent[E]{offset, time.Unix(0, entry.UnixNano).UTC(), cursorOf(offset, entry.UnixNano), entry.Event}
+		if encoded, err = eventType.Append(encoded, reflect.ValueOf(event).Elem()); err != nil {
+			return FeedPage[E]{}, encodedEvents{}, fmt.Errorf("encode the event at offset %d: %w", offset, err)
 		}
-		if size += len(encoded); size >= pageBytes {
+		if len(encoded) >= pageBytes {
 			break
 		}
 	}
-	page.More = offset < t.Last
-	return page, nil
+	*events.buffer = encoded
+	return FeedPage[E]{Events: []FeedEvent[E]{}, Cursor: event.Cursor, More: offset < t.Last}, events, nil
 }
 
 // resolve verifies a cursor, and returns its offset. To a lagging replica, a valid cursor would appear to be beyond the end. So

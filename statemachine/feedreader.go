@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,20 +28,29 @@ type FeedReader[S, E any] struct {
 // timer or an effect cannot fail, so its append only causes a warning.
 func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S, E] {
 	r := new(FeedReader[S, E])
-	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // Read reports the error for the page's type
-	r.Command = Read(name, func(state S, args FeedArgs) (FeedPage[E], error) {
+	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // declare reports the error for the page's type
+	read := feedFunc[S, E](func(state S, args FeedArgs) (FeedPage[E], encodedEvents, error) {
 		if r.authorize != nil {
 			if err := r.authorize(state, args); err != nil {
-				return FeedPage[E]{}, err
+				return FeedPage[E]{}, encodedEvents{}, err
 			}
 		}
 		return field(state).page(args, eventType)
-	}).Key("Topic")
+	})
+	r.Command = declare[S, FeedArgs, FeedPage[E]](name, true, read, read).Key("Topic")
 	r.untyped.declaration.Source = feedSource[S]{r.Command, eventType, func(state S) feedField { return field(state) }}
 	if field == nil {
 		r.untyped.declaration.Err = fmt.Errorf("feed %s was declared with a nil function", name)
 	}
 	return r
+}
+
+// feedFunc is the commandFunc of a feed; see Feed.page.
+type feedFunc[S, E any] func(S, FeedArgs) (FeedPage[E], encodedEvents, error)
+
+func (f feedFunc[S, E]) call(state any, _ Meta, s *scratch) (err error) {
+	*s.answer.(*FeedPage[E]), s.events, err = f(as[S](state), *s.args.(*FeedArgs))
+	return err
 }
 
 // feedSource implements typed.FeedSource.
@@ -55,7 +65,7 @@ func (s feedSource[S]) feed(state any) feedField { return s.field(state.(S)) }
 
 // Authorize sets a function that rejects a consumer by returning an error. It runs before events are delivered, and for a waiting
 // consumer whenever the state that it accessed changes. It follows the rules of a [Read], and must not depend on args.After.
-// Authorize returns r.
+// A consumer with a long backlog may still receive one more page, which was read before the rejection. Authorize returns r.
 func (r *FeedReader[S, E]) Authorize(check func(state S, args FeedArgs) error) *FeedReader[S, E] {
 	r.authorize = check
 	return r
@@ -102,20 +112,27 @@ func (r *FeedReader[S, E]) Events(ctx context.Context, streamer Streamer, args F
 }
 
 // Pages is like [FeedReader.Events], but yields batches. The first page does not wait for events, so it may be empty.
+//
+// While the loop body handles a page of a long backlog, another goroutine requests the next one from streamer.
 func (r *FeedReader[S, E]) Pages(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[FeedPage[E], error] {
 	return func(yield func(FeedPage[E], error) bool) {
 		isFirst := true
-		err := feed.Consume(string(args.After), r.watchHead(ctx, streamer, args), func(after string, minIndex uint64) (string, error) {
-			page, err := r.readPage(ctx, streamer, args, Cursor(after), minIndex)
+		deliver := func(response []byte) error {
+			page, err := r.DecodeResponse(response)
 			if err != nil {
-				return "", err
+				return err
 			}
 			if isWanted := isFirst || len(page.Events) > 0; isWanted && !yield(page, nil) {
-				return "", feed.ErrStop
+				return feed.ErrStop
 			}
 			isFirst = false
-			return string(page.Cursor), nil
-		})
+			return nil
+		}
+		read := func(ctx context.Context, after string, minIndex uint64) (feed.Page, error) {
+			response, err := r.readPage(ctx, streamer, args, Cursor(after), minIndex)
+			return feed.Page{Cursor: r.untyped.declaration.FeedCursor(response), Deliver: func() error { return deliver(response) }}, err
+		}
+		err := feed.Consume(ctx, string(args.After), r.watchHead(ctx, streamer, args), read)
 		if err != nil {
 			yield(FeedPage[E]{}, err)
 		}
@@ -134,24 +151,24 @@ func (r *FeedReader[S, E]) watchHead(ctx context.Context, streamer Streamer, arg
 	}
 }
 
-// readPage reads one page, and waits if the cluster is unavailable. feed.Consume explains minIndex.
-func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args FeedArgs, after Cursor,
-	minIndex uint64) (FeedPage[E], error) {
+// readPage returns one encoded page, and waits if the cluster is unavailable. feed.Consume explains minIndex.
+func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args FeedArgs, after Cursor, minIndex uint64) ([]byte, error) {
 	args.After = after
 	request, err := r.With(args)
 	if err != nil {
-		return FeedPage[E]{}, err
+		return nil, err
 	}
-	request.minIndex = minIndex
-	encoded, err := streamer.Call(ctx, request)
+	call := request
+	call.minIndex = minIndex
+	response, err := streamer.Call(ctx, call)
 	if err == nil {
-		return r.DecodeResponse(encoded)
+		return response, nil
 	}
 	// The first response of a watch is linearizable, and the streamer retries it after every transient error.
-	for u, err := range r.untyped.updates(ctx, streamer, &args, false) {
+	for event, err := range streamer.Stream(ctx, request, false) {
 		if !errors.Is(err, ErrUnconfirmed) {
-			return as[FeedPage[E]](u.Answer), err
+			return bytes.Clone(event.Answer), err // the caller may change what it gets
 		}
 	}
-	return FeedPage[E]{}, err
+	return nil, err
 }

@@ -1,8 +1,9 @@
 package typed
 
 import (
-	"reflect"
+	"slices"
 
+	"github.com/connectraft/connect/internal/engine/contract"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -21,9 +22,19 @@ func (d *Declaration) IsFeed() bool {
 	return ok
 }
 
-// FeedCursor returns the cursor of an encoded page without events, or "" if the response is an error or nil.
+// FeedCursor returns the cursor of an encoded page, or "" if the response is an error or malformed. It does not decode the events.
 func (d *Declaration) FeedCursor(response []byte) string {
-	page := reflect.New(d.response.Go()).Elem()
-	_, _ = d.ParseResponse(response, page) // the page of an error is zero
-	return page.FieldByName("Cursor").String()
+	if len(response) == 0 || contract.IsError(response) {
+		return ""
+	}
+	key, _ := d.response.FieldKey("Cursor") // every page has this field
+	cursor, _ := key.Find(response[1:], nil)
+	return string(cursor)
+}
+
+// InsertFeedEvents returns a copy of an encoded page whose list of events is empty, with count encoded events in that list.
+func InsertFeedEvents(response []byte, count int, events []byte) []byte {
+	// The form of the response, the head of the page and its empty first field have one byte each.
+	const listStart, listEnd = 2, 3
+	return slices.Concat(response[:listStart], value.AppendListHead(nil, count), events, response[listEnd:])
 }

@@ -21,7 +21,7 @@ import (
 // FeedReader.Authorize accepted them while the topic ended there. A consumer therefore gets only a page that ends at or before its
 // own head.
 //
-// The hub refers to pages weakly, so they retain no memory beyond the one page that each consumer holds.
+// The hub refers to pages weakly, so they retain no memory beyond the pages that consumers hold.
 type Page struct {
 	call      node.Call
 	timeout   time.Duration
@@ -45,7 +45,7 @@ func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, args statemachine.F
 		return nil
 	}
 	head, index := h.head(g, d, args, minIndex)
-	count := feed.Distance(string(args.After), d.FeedCursor(head))
+	count := feed.Distance(string(args.After), head)
 	if count == 0 {
 		return nil
 	}
@@ -71,8 +71,8 @@ func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, args statemachine.F
 	return p
 }
 
-// head returns the latest response to a consumer's watch, and its index. It returns nil unless that is valid at minIndex.
-func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedArgs, minIndex uint64) ([]byte, uint64) {
+// head returns the cursor in the latest response to a consumer's watch, and its index. It returns "" unless that is valid at minIndex.
+func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedArgs, minIndex uint64) (string, uint64) {
 	args.After = feed.End
 	query, _ := d.Encode(reflect.ValueOf(&args).Elem())
 
@@ -80,10 +80,10 @@ func (h *Hub) head(g *node.Group, d *typed.Declaration, args statemachine.FeedAr
 	defer h.mu.Unlock()
 	if n := h.notifierOf(notifierKey{group: g.ID()}); n != nil {
 		if r := n.reads[string(query)]; r != nil && r.response != nil && max(r.index, n.validAt) >= minIndex {
-			return r.response.Bytes, r.index
+			return r.response.FeedCursor(d), r.index
 		}
 	}
-	return nil, 0
+	return "", 0
 }
 
 // Wait returns the page. If that or p is nil, the caller must run its own query: an error is not shared, because it may apply only

@@ -19,8 +19,11 @@ type Response struct {
 	}
 	events struct {
 		sync.Once
-		text   []byte
-		cursor string
+		text []byte
+	}
+	cursor struct {
+		sync.Once
+		text string
 	}
 	digest struct {
 		sync.Once
@@ -34,10 +37,16 @@ func (r *Response) JSON(d *typed.Declaration) commands.JSONResponse {
 	return r.json.JSONResponse
 }
 
-// Events returns the page of a feed as an event stream, and its cursor. encode runs once for the response.
-func (r *Response) Events(encode func(page []byte) (text []byte, cursor string)) ([]byte, string) {
-	r.events.Do(func() { r.events.text, r.events.cursor = encode(r.Bytes) })
-	return r.events.text, r.events.cursor
+// Events returns the page of a feed as an event stream. encode runs once for the response.
+func (r *Response) Events(encode func(page []byte) []byte) []byte {
+	r.events.Do(func() { r.events.text = encode(r.Bytes) })
+	return r.events.text
+}
+
+// FeedCursor returns the cursor of a page of the feed d, or "" if the response is an error.
+func (r *Response) FeedCursor(d *typed.Declaration) string {
+	r.cursor.Do(func() { r.cursor.text = d.FeedCursor(r.Bytes) })
+	return r.cursor.text
 }
 
 // Digest returns a short hash of the response, which is the same on all nodes.
