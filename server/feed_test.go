@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,6 +153,80 @@ func TestFeedReevaluatesAuthorization(t *testing.T) {
 		inGo.expectLast(errBanned)
 		writeUsers(t, cfg.Access.Users, "web")
 		removed.expectEnd("NOAUTH")
+	})
+}
+
+func TestFeedBacklogArrivesInOrder(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openWith(t, anyPort(t), newsService(), server.Options{})
+		const events = 21
+		for n := 1; n <= events; n++ {
+			mustPost(t, s, article{Text: fmt.Sprint(n)})
+		}
+
+		stream := newWebUser(t, s, nil).news("limit=2", acceptEvents)
+		c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}})
+		inGo := startConsumer(t, newsFeed.Events(t.Context(), c, statemachine.FeedArgs{Limit: 2}))
+		for n := 1; n <= 2*events; n++ {
+			if n > events {
+				mustPost(t, s, article{Text: fmt.Sprint(n)})
+			}
+			stream.expectArticle(n, fmt.Sprint(n))
+			if event, err := inGo.next(); err != nil || event.Data != fmt.Sprint(n) {
+				t.Fatalf("got %+v, %v; want event %d", event, err, n)
+			}
+		}
+	})
+}
+
+func TestFeedsPauseLongerWhileRequestsNeedTheNode(t *testing.T) {
+	t.Parallel()
+	const topics = 500
+	postToAll := statemachine.Write("postall", func(s *newsroom, meta statemachine.Meta, _ struct{}) (bool, error) {
+		for topic := range topics {
+			s.News.Append(meta, fmt.Sprint(topic), "", statemachine.Retention{})
+		}
+		return true, nil
+	})
+	countBanned := statemachine.Read("banned", func(s *newsroom, _ struct{}) (int, error) { return s.Banned.Len(), nil })
+
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openWith(t, anyPort(t), newsService(postToAll, countBanned), server.Options{})
+		var received atomic.Int64
+		for topic := range topics {
+			go func() {
+				for range newsFeed.Events(t.Context(), s, statemachine.FeedArgs{Topic: fmt.Sprint(topic)}) {
+					received.Add(1)
+				}
+			}()
+		}
+
+		// deliver returns the virtual time in which all consumers receive four events, with a request after each interval.
+		deliver := func(interval time.Duration) time.Duration {
+			start, lastRequest := time.Now(), time.Now()
+			for range 4 {
+				received.Store(0)
+				if _, err := postToAll.Call(t.Context(), s, struct{}{}); err != nil {
+					t.Fatal(err)
+				}
+				for received.Load() < topics {
+					time.Sleep(400 * time.Microsecond)
+					if time.Since(lastRequest) < interval {
+						continue
+					}
+					lastRequest = time.Now()
+					if _, err := countBanned.Call(t.Context(), s, struct{}{}); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			return time.Since(start)
+		}
+		deliver(time.Hour) // the consumers join, and use up the burst
+		if idle, busy := deliver(10*time.Millisecond), deliver(0); busy < 2*idle {
+			t.Errorf("delivery took %v on a busy node, want at least twice the %v of an idle one", busy, idle)
+		}
 	})
 }
 

@@ -97,6 +97,9 @@ func (b *Backend) Finish(r *Request, response []byte, err error) time.Duration {
 	latency := time.Since(r.Started)
 	spans.End(r.Span, err, spanErrors...)
 	b.Metrics.Observe(r.Spec, r.Kind, response, err, latency)
+	if r.Spec == nil || !r.Spec.Declaration.IsFeed() {
+		b.Watches.ObserveRequest(r.Started, latency)
+	}
 	if r.Kind != commands.Write || !b.slow.IsSlow(latency) {
 		return latency
 	}

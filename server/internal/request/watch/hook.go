@@ -42,8 +42,9 @@ type changeSet struct {
 	stale []*read // reads invalidated by the tracker, at most once per execution
 }
 
-// AfterApply marks all reads of the group as stale, unless a tracker has already marked the affected ones.
+// AfterApply counts a command, and marks all reads of the group as stale, unless a tracker has already marked the affected ones.
 func (h *Hook) AfterApply(index uint64) {
+	h.hub.addDemand(0)
 	if h.tracker != nil {
 		return
 	}

@@ -119,7 +119,11 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 		bucket, factor = &h.mu.waiterWork, waiterCostFactor
 	}
 	h.mu.Lock()
-	pause, hasWork = bucket.pause(now), n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
+	hasWork = n.round.isOpen || n.isConfirmed || n.hasWaitersChanged || n.hasChanges()
+	if hasWork && !n.key.hasWaiters {
+		h.extendPauseLocked(now)
+	}
+	pause = bucket.pause(now)
 	if !hasWork && len(n.postponed) > 0 {
 		pause, hasWork = max(pause, n.postponedWork.pause(now)), true
 	}
@@ -271,7 +275,11 @@ func (n *notifier) runBatch(batch []*read, minIndex uint64) (work time.Duration)
 		n.replaceLocked()
 	}
 	for i, r := range batch {
-		work += r.notifyCost(r.publishLocked(results[i], errs[i]))
+		if cost := r.notifyCost(r.publishLocked(results[i], errs[i])); r.isFeed {
+			n.hub.chargeFeedLocked(cost)
+		} else {
+			work += cost
+		}
 	}
 	return work
 }

@@ -67,7 +67,7 @@ func (h *Hub) SharePage(g *node.Group, d *typed.Declaration, args statemachine.F
 	ref = weak.Make(p)
 	h.pages.Store(key, ref)
 	runtime.AddCleanup(p, func(key pageKey) { h.pages.CompareAndDelete(key, ref) }, key)
-	h.charge(pageSends * h.TypicalSend())
+	h.chargeFeed(pageSends * h.TypicalSend())
 	return p
 }
 

@@ -45,6 +45,7 @@ func (b *tokenBucket) pause(now time.Time) time.Duration { return b.availableAt.
 func (h *Hub) ObserveSend(bytes int, took time.Duration) {
 	isMeasured := bytes > 0 && took > 0 // the clock may be too coarse
 	if median := h.TypicalSend(); isMeasured && bytes <= smallSendBytes {
+		h.lastSend.Store(int64(time.Since(h.createdAt)))
 		h.medianSend.Store(int64(median + median/32*time.Duration(cmp.Compare(took, median))))
 	}
 }
@@ -56,12 +57,3 @@ func (h *Hub) TypicalSend() time.Duration {
 
 // feedSendCost returns the share of the node's time that one send takes. Unlike reads, sends run on all cores.
 func (h *Hub) feedSendCost() time.Duration { return h.TypicalSend() / h.cores }
-
-// ChargeRequest charges the two system calls with which a remote client fetches a page after a notification.
-func (h *Hub) ChargeRequest() { h.charge(2 * h.feedSendCost()) }
-
-func (h *Hub) charge(work time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.work.spend(time.Now(), costFactor*work)
-}
