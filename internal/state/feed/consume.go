@@ -78,20 +78,17 @@ func (read Reader) deliverAndContinue(ctx context.Context, page Page, readsAhead
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var ahead Page
+	var aheadErr error
 	if readsAhead {
-		reading.Go(func() {
-			if result, err := read(ctx, page.Cursor, 0); err == nil {
-				ahead = result
-			}
-		})
+		reading.Go(func() { ahead, aheadErr = read(ctx, page.Cursor, 0) })
 	}
 
 	if err := page.Deliver(); err != nil {
 		return Page{}, err
 	}
 	reading.Wait()
-	// A failure may have passed during the delivery, so it is not final.
-	if ahead.Cursor == "" || ctx.Err() != nil {
+	// The cause of a failure may have ended during the delivery. Once ctx is done, the read returns the error for that.
+	if !readsAhead || aheadErr != nil || ctx.Err() != nil {
 		return read(ctx, page.Cursor, 0)
 	}
 	return ahead, nil
