@@ -173,14 +173,15 @@ func SkipFrame(r io.Reader) (id uint64, err error) {
 	return binary.LittleEndian.Uint64(header[headerBytes:]), nil
 }
 
-// bodyStep is how much memory is allocated before the first bytes of a body arrive.
-const bodyStep = 64 << 10
+// bodyStep is how much memory is allocated before the first bytes of a body arrive. Once it is full, secondStep is
+// allocated, which holds a page of a feed. The buffer then doubles.
+const bodyStep, secondStep = 64 << 10, 512 << 10
 
 func readBody(r io.Reader, length int) ([]byte, error) {
 	body := make([]byte, 0, min(length, bodyStep))
 	for len(body) < length {
 		if len(body) == cap(body) {
-			grown := make([]byte, len(body), min(length, 2*cap(body)))
+			grown := make([]byte, len(body), min(length, max(secondStep, 2*cap(body))))
 			copy(grown, body)
 			body = grown
 		}
