@@ -62,7 +62,8 @@ func interfaces(chosen []system, sizes []int, baseline string) *study {
 	add([]string{"connect-typed", "nats"}, "", nil, few, many, catchUp, inGo)
 	add(web[:1], "", nil, writers, writer)
 	large := load.Plan{Keys: max(1, catchUp.Keys/25), ValueBytes: 16_000}
-	add([]string{"connect-typed", "nats"}, " (16 KB)", nil, row(catchUp.Name, trial.CatchUp, large), row(inGo.Name, trial.ClientCatchUp, large))
+	add([]string{"connect-typed", "nats"}, " (16 KB)", nil,
+		row(catchUp.Name, trial.CatchUp, large), row(inGo.Name, trial.ClientCatchUp, large))
 	add([]string{"connect-typed", report.Etcd}, "", nil, lock)
 	var operate trial.Row
 	for _, size := range slices.Sorted(slices.Values(sizes)) {
