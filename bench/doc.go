@@ -86,8 +86,9 @@
 //   - HTTP: etcd is called through its JSON gateway, and stores rows without parsing them. net/http is
 //     one process that runs the same methods with encoding/json. Pages and large commands have one client.
 //   - Feeds: each consumer has a connection, and receives 100 events per second. A delay starts when the
-//     write is sent. The catch-up reads 100,000 events. Connect sends event streams. NATS JetStream has
-//     three replicas, an fsync for each write, and push consumers without acknowledgements.
+//     write is sent. The catch-up reads 100,000 events. Connect sends event streams, except to the Go
+//     client, which decodes each event. The writers store other rows over HTTP. NATS JetStream has three
+//     replicas, an fsync for each write, and push consumers without acknowledgements.
 //   - Locks: each client has a connection, and releases the lock as soon as it holds it. Connect runs
 //     example/lock with Hold, and etcd concurrency.Mutex with one session per client.
 //   - Commands: connect state and etcdctl get print all rows. -replay loads the same state once.
