@@ -138,7 +138,9 @@ func (t *Type) decodeReferent(d *decoder, at unsafe.Pointer) {
 		t.elem.decodeOwner(d, *t.target(at))
 	case kindBytes:
 		if b := d.next(d.expect(majorBytes, t)); !d.discards() {
-			t.variable(at).SetBytes(append(make([]byte, 0, len(b)), b...))
+			copied := make([]byte, len(b)) // with the copy directly after it, the memory is not cleared first
+			copy(copied, b)
+			t.variable(at).SetBytes(copied)
 		}
 	case kindSlice:
 		t.decodeSlice(d, t.variable(at))
@@ -176,7 +178,6 @@ func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
 			v.Grow(1)
 		}
 		v.SetLen(i + 1)
-		v.Index(i).SetZero()
 		t.elem.decode(d, address(v.Index(i)))
 	}
 }

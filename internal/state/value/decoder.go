@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// sharedBytes is the maximum input size for which decoded strings share one allocation.
-const sharedBytes = 256
+// sharedBytes is the maximum part of the input whose strings share one allocation. Each of them keeps all of it in
+// memory, so a larger command shares none: a state may keep its strings. A larger response shares the short ones.
+const sharedBytes, shortStringBytes = 256, 64
 
 // decoder holds the state of one decoding, and belongs to one goroutine.
 //
@@ -26,7 +27,8 @@ type decoder struct {
 	buffer       []byte
 	at           int       // read position in buffer
 	r            io.Reader // remaining input; nil if buffer holds all of it
-	text         string    // buffer as a string, which decoded strings may alias
+	text         string    // buffer from textAt on, or a part of that, which decoded strings may alias
+	textAt       int
 	isLenient    bool
 	omitsZeros   bool // trailing zero fields of structs were omitted
 	fromService  bool // decoding a state or a response, not arguments
@@ -167,14 +169,19 @@ func (d *decoder) stringBytes(t *Type) []byte {
 // string decodes a text or byte string; see also sharedBytes.
 func (d *decoder) string(t *Type) string {
 	b := d.stringBytes(t)
-	isShared := d.text != "" || len(d.buffer) <= sharedBytes
-	if d.r != nil || !isShared || len(b) == 0 {
+	if d.r != nil || len(b) == 0 {
 		return string(b)
 	}
-	if d.text == "" {
-		d.text = string(d.buffer)
+
+	start := d.at - len(b)
+	if isInText := d.textAt <= start && d.at <= d.textAt+len(d.text); !isInText {
+		isShortInResponse := d.isLenient && len(b) <= shortStringBytes
+		if len(d.buffer) > sharedBytes && !isShortInResponse {
+			return string(b)
+		}
+		d.text, d.textAt = string(d.buffer[start:min(start+sharedBytes, len(d.buffer))]), start
 	}
-	return d.text[d.at-len(b) : d.at]
+	return d.text[start-d.textAt:][:len(b)]
 }
 
 func (d *decoder) float(t *Type) float64 {

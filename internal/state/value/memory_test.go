@@ -98,3 +98,33 @@ func TestWriteAfterAnError(t *testing.T) {
 		t.Errorf("%d MiB were allocated, want about one element", n>>20)
 	}
 }
+
+// The short strings of a large response share allocations. Those of a large command must not,
+// because a state that keeps one would keep the others too.
+func TestOnlyResponsesShareShortStrings(t *testing.T) {
+	want := make([]string, 1000)
+	for i := range want {
+		want[i] = strings.Repeat(string(rune('a'+i%26)), 2+i%20)
+	}
+	want[500] = strings.Repeat("long", 100)
+	of := typeOf(t, want)
+	encoded, err := of.Append(nil, reflect.ValueOf(&want).Elem())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	allocations := func(parse func([]byte, reflect.Value) error) int {
+		var got []string
+		count := testing.AllocsPerRun(1, func() { err = parse(encoded, reflect.ValueOf(&got).Elem()) })
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %q, %v", got, err)
+		}
+		return int(count)
+	}
+	if n := allocations(of.ParseKnown); n > len(want)/10 {
+		t.Errorf("a response takes %d allocations for %d strings", n, len(want))
+	}
+	if n := allocations(of.Parse); n < len(want) {
+		t.Errorf("a command takes only %d allocations for %d strings", n, len(want))
+	}
+}
