@@ -23,8 +23,8 @@ import (
 //
 // If available cannot compute its result, for example because an index query fails, it should return 1, so that the write runs
 // and returns the error. The leader evaluates it like a watched read, once for all waiters with equal arguments.
-// The first waiters of each key are evaluated at once. The others share a tenth of the leader's time,
-// so among thousands of waiters, the first one to overtake the others can be delayed.
+// While the first waiters of a key keep taking the jobs, the others share a tenth of the leader's time
+// with those of other such keys. Among thousands, the first one to overtake can then be delayed.
 //
 // Adding Waits to a deployed write needs no service version. Until all members have it, the others reject waits, and waiters may
 // race.

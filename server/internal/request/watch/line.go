@@ -28,13 +28,14 @@ type line struct {
 	// spare is how many more turns the read of the latest grant would have allowed.
 	spare int
 
-	changedAt   uint64 // the highest index at which a read observed a change
-	takenAt     uint64 // see noteTaken
-	overtakenAt time.Time
-	// hasOvertaking is set if a waiter has recently overtaken another. The arguments then matter, so
-	// no read is postponed.
-	hasOvertaking bool
-	isActive      bool // the line is in notifier.activeLines
+	changedAt uint64 // the highest index at which a read observed a change
+	takenAt   uint64 // see noteTaken
+	// servedAt and overtakenAt are the times of the last grants in order, and out of order.
+	servedAt, overtakenAt time.Time
+	// postpones is set if turns have recently been granted, and all in order. The next job is then
+	// probably for the front of the line too, so the reads behind it are postponed.
+	postpones bool
+	isActive  bool // the line is in notifier.activeLines
 }
 
 // turn is a waiter's permission to send its write. The zero value is no turn.
@@ -100,7 +101,7 @@ func (l *line) pruneTurns(index uint64, expiry time.Time) {
 // noteTaken records that a turn has ended by this index. Two postponed executions of a read may each
 // observe a job that an earlier waiter then takes, which must not count as one job that remains.
 func (l *line) noteTaken(index uint64) {
-	if !l.hasOvertaking {
+	if l.postpones {
 		l.takenAt = index
 	}
 }
@@ -171,6 +172,8 @@ func (l *line) grantTurns() (isFrontDue bool) {
 		l.spare = available - len(l.turns)
 		if isOvertaking {
 			l.overtakenAt = w.turn.grantedAt
+		} else {
+			l.servedAt = w.turn.grantedAt
 		}
 	}
 	return false

@@ -18,8 +18,9 @@ import (
 // only avoid failed writes: no result depends on them.
 //
 // A round visits only the active lines. Waiters that differ in an irrelevant argument, such as the
-// name of a worker, have distinct reads that all become stale together. Only those at the front of a
-// line run at once. The others are postponed, and limited to the same share of time as watches.
+// name of a worker, have distinct reads that all become stale together. While the front of a line takes
+// the jobs, only its reads run at once. The others are postponed, and limited to the same share of time
+// as watches.
 
 // waiterLines is the part of a notifier that grants turns. It is guarded by hub.mu.
 type waiterLines struct {
@@ -105,14 +106,14 @@ func (n *notifier) scheduleWaitersLocked() (front int) {
 	now, timeout := time.Now(), n.hub.options.ElectionTimeout
 	n.hasWaitersChanged = false
 	for _, l := range n.activeLines {
-		l.hasOvertaking = now.Sub(l.overtakenAt) < timeout
+		l.postpones = now.Sub(l.servedAt) < timeout && now.Sub(l.overtakenAt) >= timeout
 		l.pruneTurns(n.round.index, now.Add(-timeout))
 		for _, w := range l.front() {
 			resume(w.read, &due)
 		}
 	}
 	for _, r := range n.round.due {
-		if r.line.hasOvertaking {
+		if !r.line.postpones {
 			resume(r, &behind)
 		}
 	}
