@@ -37,9 +37,11 @@ type peer struct {
 		sync.Mutex
 		configured string // the address from SetPeer, or else from the peer's handshake
 		announced  string // the address in the peer's newest handshake; empty before the first
-		// fallback is the address from SetFallback, or one at which the peer has answered a dial for another
-		// node.
+		// fallback is the address from SetFallback.
 		fallback string
+		// foundAt is an address at which the peer has answered a dial for another node. It is kept until the
+		// peer is connected, or a dial of that address fails.
+		foundAt string
 		// search is the address from SetAddressHint.
 		search string
 		// alternate is a second address to dial, or empty. It is set when the peer changes its announced
@@ -129,17 +131,28 @@ func (p *peer) setAnnounced(address string) {
 
 // mayBeAtLocked reports whether this node has a reason of its own to believe that the peer has moved to an address.
 func (p *peer) mayBeAtLocked(address string) bool {
-	return address != "" && address != p.mu.configured && (p.mu.search != "" || address == p.mu.fallback)
+	hasReason := p.mu.search != "" || address == p.mu.fallback || address == p.mu.foundAt
+	return address != "" && address != p.mu.configured && hasReason
+}
+
+func (p *peer) setFoundAt(address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.foundAt = address
 }
 
 // dialFailed alternates between the peer's two addresses, if it has two. isTaken means that another node
 // answered at address. If that is the configured address, the peer has moved: the alternate becomes its
-// announced address, or else its fallback. After any other failure it takes a reason to try another address.
+// announced address, or else where it was found, or its fallback. After any other failure it takes a reason to
+// try another address.
 func (p *peer) dialFailed(address string, isTaken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if address == p.mu.foundAt {
+		p.mu.foundAt = ""
+	}
 	if isTaken && address == p.mu.configured {
-		for _, other := range []string{p.mu.announced, p.mu.fallback} {
+		for _, other := range []string{p.mu.announced, p.mu.foundAt, p.mu.fallback} {
 			if other != "" && other != address {
 				p.mu.alternate = other
 				break
@@ -177,7 +190,7 @@ func (p *peer) laneConnected(lane uint8, incarnation uint64) (complete bool) {
 	if !p.connectedLocked() || p.mu.isRemoved {
 		return false
 	}
-	p.mu.failures = nil
+	p.mu.failures, p.mu.foundAt = nil, ""
 	p.notifier.up(p.id, incarnation)
 	return true
 }

@@ -208,3 +208,20 @@ func TestPeersThatSwappedAreFoundByTheirCertificates(t *testing.T) {
 		waitConnected(t, a, 3)
 	})
 }
+
+// A membership change sets the fallbacks of all peers, possibly before the next dial of one that was found.
+func TestAddressAtWhichAPeerWasFoundOutlastsItsFallback(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		a, b, c := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2)), startNode(t, 3, ca.asNode(t, 3))
+		a.SetPeer(2, startNode(t, 4, newAuthority(t).asNode(t, 4)).address)
+		a.SetPeer(3, b.address)
+		time.Sleep(10 * time.Second) // many dials, on the virtual clock
+		a.SetPeer(3, c.address)
+		waitConnected(t, a, 3)
+
+		private.Of(a.Transport).SetFallback(2, "")
+		a.SetPeer(2, c.address)
+		waitConnected(t, a, 2)
+	})
+}
