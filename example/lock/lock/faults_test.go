@@ -136,9 +136,10 @@ func runContest(t *testing.T, seed uint64) {
 	defer cancel()
 	for i := range uint64(contenders) {
 		c, random := cluster.Client(nettest.Network(t).Host(firstContender+i)), rand.New(rand.NewPCG(seed, 1+i))
+		key := int(i % contendedKeys) // with random keys, one could be without contenders at the end
 		clients.Go(func() {
 			for {
-				held, grant, release, err := lease.Hold(ctx, c, acquire, random.IntN(contendedKeys))
+				held, grant, release, err := lease.Hold(ctx, c, acquire, key)
 				if err != nil {
 					if ctx.Err() == nil {
 						t.Errorf("client %d: %v", i, err)
