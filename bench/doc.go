@@ -89,6 +89,7 @@
 //     write is sent. The catch-up reads 100,000 events. Connect sends event streams, except to the Go
 //     client, which decodes each event. The writers store other rows over HTTP. NATS JetStream has three
 //     replicas, an fsync for each write, and push consumers without acknowledgements.
+//   - Waiters: workers wait for jobs, and each job is taken by one. The CPU time is the leader's.
 //   - Locks: each client has a connection, and releases the lock as soon as it holds it. Connect runs
 //     example/lock with Hold, and etcd concurrency.Mutex with one session per client.
 //   - Commands: connect state and etcdctl get print all rows. -replay loads the same state once.
