@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -260,6 +261,43 @@ func TestReservations(t *testing.T) {
 			t.Errorf("%s: unexpected Reserve = %v", step.name, got)
 		}
 	}
+}
+
+// Only a measurement can reject writes, so another collection is no reason to admit more commands.
+func TestReservationsWaitUntilEarlierOnesAreMeasured(t *testing.T) {
+	t.Run("a collection of the runtime", func(t *testing.T) {
+		m, f := newMonitor()
+		f.live, f.gaps = 66, 5
+		m.measure()
+
+		m.Reserve(8*percent, 0)
+		f.live += 8
+		m.Unreserve(8 * percent)
+		if m.Reserve(4*percent, 0) || len(m.due) == 0 {
+			t.Error("the command does not wait for a measurement")
+		}
+	})
+
+	t.Run("a command that ran during the measurement", func(t *testing.T) {
+		m, f := newMonitor()
+		f.live, f.gaps, f.meanwhile = 66, 5, 8
+		m.Reserve(8*percent, 0)
+		finish := sync.OnceFunc(func() { m.Unreserve(8 * percent) })
+		m.read = func() heap {
+			finish()
+			return f.read()
+		}
+
+		m.measure()
+		if m.Reserve(4*percent, 0) || len(m.due) == 0 {
+			t.Error("the command does not wait for a measurement")
+		}
+
+		m.measure()
+		if !m.Reserve(4*percent, 0) {
+			t.Error("the command still waits, although only others have allocated meanwhile")
+		}
+	})
 }
 
 func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
