@@ -113,6 +113,18 @@ func (b *Binary) CheckURLs(member *admin.Status, check *admin.UpgradeCheckRespon
 	}
 }
 
+// CheckHiddenFields warns of the commands that a member of release 0.14 runs for a tenant on the
+// client port, and that the binary denies. No member knows whether a tenant uses that port.
+func (b *Binary) CheckHiddenFields(member *admin.Status, check *admin.UpgradeCheckResponse) {
+	for _, command := range slices.Sorted(maps.Keys(b.Commands)) {
+		if b.upgradesRelease(member) && b.Commands[command].HasHidden {
+			check.Clients.Warnings = append(check.Clients.Warnings, fmt.Sprintf(
+				`the command %q has a field with json:"-", so a tenant's Go or Redis client now gets `+
+					`NOPERM: see "Hidden fields" in docs/security.md`, command))
+		}
+	}
+}
+
 // upgradesRelease reports whether the member runs release 0.14, and the binary has a later one.
 func (b *Binary) upgradesRelease(member *admin.Status) bool {
 	return member.Release == rollout.PreviousRelease && b.FormatLevel > rollout.PreviousFormat

@@ -64,6 +64,33 @@ func TestChangesThatAffectClients(t *testing.T) {
 
 }
 
+func TestUpgradePredictsDeniedTenants(t *testing.T) {
+	type hidden struct {
+		Hash string `json:"-"`
+	}
+	type plain struct {
+		Hash string `json:"-" connect:"plain"`
+	}
+	for i, test := range []struct {
+		release  string
+		next     *Binary
+		warnings int
+	}{
+		{rollout.PreviousRelease, takes[hidden](), 1},
+		{rollout.PreviousRelease, binaryOf[string, hidden]("put", false), 1},
+		{rollout.PreviousRelease, takes[plain](), 0},
+		{rollout.NewestFormat.String(), takes[hidden](), 0},
+	} {
+		var check admin.UpgradeCheckResponse
+		test.next.FormatLevel = rollout.NewestFormat
+		test.next.CheckHiddenFields(&admin.Status{Release: test.release}, &check)
+
+		if got := check.Clients.Warnings; len(got) != test.warnings {
+			t.Errorf("case %d: got the warnings %q, want %d", i, got, test.warnings)
+		}
+	}
+}
+
 func TestUpgradePredictsRejectedURLs(t *testing.T) {
 	type untagged struct{ Token []byte }
 	type unaffected struct {

@@ -22,11 +22,13 @@ type Signature struct {
 	IdentityFields []int `json:"identity_fields,omitempty"`
 	// UntaggedBytes is the result of jsonform.Type.UntaggedBytes for a read that HTTP clients can call.
 	UntaggedBytes []string `json:"untagged_bytes,omitempty"`
+	// HasHidden is Declaration.HasHidden for a command that clients can call.
+	HasHidden bool `json:"hidden,omitempty"`
 }
 
 // Signature returns the signature of a valid command.
 func (d *Declaration) Signature() Signature {
-	s := Signature{IsRead: d.IsRead}
+	s := Signature{IsRead: d.IsRead, HasHidden: d.HasHidden && !d.IsInProcess}
 	s.Args, s.Response = d.argsForm.ClientLayout(jsonform.Input), d.responseForm.ClientLayout(jsonform.Output)
 	s.MinArgs, s.MaxArgs = d.Arity()
 	s.Key, s.IsAllShards = d.KeySignature(), d.IsAllShards
