@@ -5,8 +5,8 @@ go 1.27.0
 replace github.com/connectraft/connect => ../../..
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/connectraft/connect v0.0.0
 )
 
