@@ -14,7 +14,7 @@ const maxHeadlineRepetitions = report.HeadlineRuns + 3
 // headlineJobs returns the jobs that must run again, because a ratio of the headline table has too few runs in r. A job ends
 // with the last row that the table needs. Its earlier rows stay, so that every run measures a cluster with the same history.
 func (s *study) headlineJobs(r *report.Report) (jobs []job) {
-	incomplete := slices.DeleteFunc(comparisons(nil), func(c report.Comparison) bool {
+	incomplete := slices.DeleteFunc(comparisons(), func(c report.Comparison) bool {
 		return !s.measures(c.Connect, c.Row) || !s.measures(c.Other, c.Row) || len(r.PairedRatios(c)) >= report.HeadlineRuns
 	})
 
@@ -42,27 +42,27 @@ func (j *job) rowIndex(name string) int {
 }
 
 // checkHeadlines fails if these results would update the headline table with a ratio from too few runs.
-func (o *options) checkHeadlines(results map[*study]*report.Report) error {
-	figures, delayed := o.headlineSources(results)
+func checkHeadlines(results map[*study]*report.Report) error {
+	figures := headlineSource(results)
 	if figures == nil {
 		return nil
 	}
 
-	for _, c := range comparisons(delayed) {
+	for _, c := range comparisons() {
 		if runs := len(figures.PairedRatios(c)); runs > 0 && runs < report.HeadlineRuns {
-			return fmt.Errorf("the row %q has %s, and needs %d: measure -compare -delays again", c.Workload,
+			return fmt.Errorf("the row %q has %s, and needs %d: measure -compare again", c.Workload,
 				report.Count(runs, "run"), report.HeadlineRuns)
 		}
 	}
 	return nil
 }
 
-// headlineSources returns the reports of the headline table. figures is nil if these results leave the table unchanged.
-func (o *options) headlineSources(results map[*study]*report.Report) (figures, delayed *report.Report) {
-	figures, hasNewFigures := o.latest("figures", results)
-	delayed, hasNewDelays := o.latest("delays", results)
-	if !hasNewFigures && !hasNewDelays {
-		return nil, nil
+// headlineSource returns the report of the headline table, or nil if results lacks it.
+func headlineSource(results map[*study]*report.Report) *report.Report {
+	for s, r := range results {
+		if s.name == "figures" {
+			return r
+		}
 	}
-	return figures, delayed
+	return nil
 }

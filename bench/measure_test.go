@@ -35,13 +35,13 @@ func TestRepetitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		results[s.name] = r
-		hasHeadlines := s.name == "figures" || s.name == "delays"
+		hasHeadlines := s.name == "figures"
 		if fewest, most := r.RunCounts(); !hasHeadlines && (fewest < 3 || most != fewest) {
 			t.Errorf("%s has %d to %d runs, want the same number in all rows, and at least 3", s.name, fewest, most)
 		}
 	}
 
-	for _, c := range comparisons(results["delays"]) {
+	for _, c := range comparisons() {
 		if runs := len(results["figures"].PairedRatios(c)); runs != report.HeadlineRuns {
 			t.Errorf("%s has %d runs, want %d", c.Workload, runs, report.HeadlineRuns)
 		}

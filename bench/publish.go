@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/report"
@@ -99,8 +98,8 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		if err != nil {
 			return err
 		}
-		if report.Section(string(text), "headlines") != "" || report.Section(string(text), "short headlines") != "" {
-			if err := o.checkHeadlines(results); err != nil {
+		if report.Section(string(text), "headlines") != "" {
+			if err := checkHeadlines(results); err != nil {
 				return fmt.Errorf("%s: %w", page, err)
 			}
 		}
@@ -119,7 +118,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 func (o *options) sections(results map[*study]*report.Report, charts, environment string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": "", "storage": "", "disk": "", "faults": "", "delays": "",
-		"snapshots": "", "growth": "", "interfaces": "", "short headlines": ""}
+		"snapshots": "", "growth": "", "interfaces": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {
@@ -137,25 +136,10 @@ func (o *options) sections(results map[*study]*report.Report, charts, environmen
 		all[s.name] = header + "\n" + all[s.name]
 	}
 
-	if figures, delayed := o.headlineSources(results); figures != nil {
-		all["headlines"] = figures.Headlines(comparisons(delayed), charts+"/"+report.HeadlineChart)
-		short := slices.DeleteFunc(comparisons(delayed), func(c report.Comparison) bool { return !c.InReadme })
-		all["short headlines"] = figures.Headlines(short, "")
+	if figures := headlineSource(results); figures != nil {
+		all["headlines"] = figures.Headlines(comparisons())
 	}
 	return all
-}
-
-// latest returns a study's results from this run, or else those in the output directory. The report is nil if neither
-// is available. The headline table combines two studies, which can be measured separately.
-func (o *options) latest(name string, results map[*study]*report.Report) (r *report.Report, isNew bool) {
-	for s, r := range results {
-		if s.name == name {
-			return r, true
-		}
-	}
-
-	r, _ = report.Read(filepath.Join(o.out, name+".json"))
-	return r, false
 }
 
 // checkPages verifies that each page has a section to update, so that a wrong path fails before the benchmarks run.

@@ -78,7 +78,6 @@ func TestPublishComparison(t *testing.T) {
 	r := uniformReport(s, 777)
 	for source, want := range map[string]string{
 		"../docs/benchmarks/results.md": "| write 4 KiB, 64 clients | 777 ",
-		"../docs/benchmarks.md":         "| three servers, 64 linearizable readers | 777 (",
 		"../README.md":                  "| three servers, 64 writers | 777 (",
 	} {
 		before, err := os.ReadFile(source)
@@ -100,30 +99,6 @@ func TestPublishComparison(t *testing.T) {
 		_, others, _ := strings.Cut(string(before), "<!-- measured: failover")
 		if err != nil || !strings.Contains(string(after), want) || !strings.HasSuffix(string(after), others) {
 			t.Errorf("%s: want %q and the other studies unchanged, got %v and\n%s", source, want, err, after)
-		}
-	}
-}
-
-// Each of the two studies updates its rows of the headline table, and keeps the other's.
-func TestHeadlinesCombineStudies(t *testing.T) {
-	o := &options{out: t.TempDir()}
-	figures, delayed := comparison(systems()), delays(systems())
-	for _, s := range []*study{figures, delayed} {
-		if err := o.save(s, uniformReport(s, 111)); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	for s, rows := range map[*study][]string{
-		figures: {"64 writers | 222 (", "a slower disk | 111 ("},
-		delayed: {"64 writers | 111 (", "a slower disk | 222 ("},
-	} {
-		o.studies = []*study{s}
-		table := o.sections(map[*study]*report.Report{s: uniformReport(s, 222)}, "", "")["headlines"]
-		for _, row := range rows {
-			if !strings.Contains(table, row) {
-				t.Errorf("after the %s study, no %q in\n%s", s.name, row, table)
-			}
 		}
 	}
 }

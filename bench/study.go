@@ -73,9 +73,7 @@ func (j *job) title() string {
 func comparison(chosen []system) *study {
 	s := &study{name: "figures", render: func(r *report.Report, charts string) report.Sections {
 		return report.Sections{"figures": r.Throughput(charts) + r.Ratios(ratios()) + r.CPUTimes(serverKind)}
-	}, draw: func(r *report.Report, directory string) error {
-		return r.WriteCharts(directory, serverKind, []string{write64, read64})
-	}}
+	}, draw: (*report.Report).WriteCharts}
 	for _, system := range chosen {
 		if system.binary != interfacesBinary {
 			s.jobs = append(s.jobs, job{system: system, rows: rows()})

@@ -47,19 +47,16 @@ func systems() []system {
 	}
 }
 
-// comparisons returns the rows of the headline table. delayed has the results of -delays, or is nil.
-func comparisons(delayed *report.Report) []report.Comparison {
+// comparisons returns the rows of the README's headline table.
+func comparisons() []report.Comparison {
 	return []report.Comparison{
-		{Workload: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd", InReadme: true,
+		{Workload: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd",
 			Difference: "Connect keeps the latest values in memory. etcd does more: it keeps every revision in bbolt, and uses gRPC."},
-		{Workload: "three servers, 4 writers, a slower disk", Row: "fsync 5 ms: write, 4 clients", Source: delayed,
-			Connect: "connect-typed", Other: "etcd",
-			Difference: "Emulated: 5 ms per fsync, 0.5 ms per round trip. Connect waits briefly, so the writers share a commit."},
 		{Workload: "three servers, 64 linearizable readers", Row: read64, Connect: "connect-native", Other: "etcd",
 			Difference: "Connect reads from memory, and etcd from its multi-version store."},
-		{Workload: "three nodes in one process, 1 writer", Row: write1, Connect: "connect", Other: "hashicorp", InReadme: true,
+		{Workload: "three nodes in one process, 1 writer", Row: write1, Connect: "connect", Other: "hashicorp",
 			Difference: "A single writer leaves nothing to batch, so both wait for the same fsyncs and messages."},
-		{Workload: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp", InReadme: true,
+		{Workload: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp",
 			Difference: "The state machine is the same. Connect packs many commands into a log entry, and hashicorp/raft one."},
 		{Workload: "the same, against the closest peer", Row: write1024, Connect: "connect", Other: report.Dragonboat,
 			Difference: "dragonboat also has one command per entry, and keeps its log in Pebble."},

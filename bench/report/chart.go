@@ -5,7 +5,6 @@ import (
 	"html"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -30,28 +29,20 @@ text { font: 13px system-ui, sans-serif; fill: #24292f }
 </style>
 `
 
-// HeadlineChart is the file name of the headline chart.
-const HeadlineChart = "headlines.svg"
-
-// WriteCharts writes one SVG chart for each kind of system into directory. It also writes the headline chart, which shows
-// headlineRows for the systems of headlineKind.
-func (r *Report) WriteCharts(directory, headlineKind string, headlineRows []string) error {
-	charts := make(map[string]string)
+// WriteCharts writes one SVG chart for each kind of system into directory.
+func (r *Report) WriteCharts(directory string) error {
 	for _, kind := range r.kinds() {
-		charts[chartName(kind)] = r.chart(kind, func(string) bool { return true })
-	}
-	charts[HeadlineChart] = r.chart(headlineKind, func(row string) bool { return slices.Contains(headlineRows, row) })
-	for name, chart := range charts {
-		if err := os.WriteFile(filepath.Join(directory, name), []byte(chart), 0o644); err != nil {
+		file := filepath.Join(directory, chartName(kind))
+		if err := os.WriteFile(file, []byte(r.chart(kind)), 0o644); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// chart draws a group of bars for each selected row. Each group is scaled to its longest bar, because throughput varies far more
+// chart draws a group of bars for each row. Each group is scaled to its longest bar, because throughput varies far more
 // between rows than between systems.
-func (r *Report) chart(kind string, wanted func(row string) bool) string {
+func (r *Report) chart(kind string) string {
 	systems := r.systemsOf(kind)
 	body := new(strings.Builder)
 	y := 0
@@ -61,7 +52,7 @@ func (r *Report) chart(kind string, wanted func(row string) bool) string {
 			f, _ := r.summary(s.Name, row.Name)
 			longest = max(longest, f.perSecond)
 		}
-		if longest == 0 || !wanted(row.Name) {
+		if longest == 0 {
 			continue
 		}
 		y += headStep

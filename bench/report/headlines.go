@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,24 +13,19 @@ const HeadlineRuns = 7
 type Comparison struct {
 	// Workload describes the workload, and Row names the row that measures it.
 	Workload, Row string
-	// Source is the report that has the row, if another study measures it.
-	Source *Report
 	// Connect and Other are system names.
 	Connect, Other string
 	// Difference explains how the two systems differ in the work that they do per request.
 	Difference string
-	// InReadme selects the comparison for the README's short table.
-	InReadme bool
 }
 
 // PairedRatios returns Connect's throughput divided by the other system's, for each repetition that has measured both.
 func (r *Report) PairedRatios(c Comparison) (ratios []float64) {
-	source := cmp.Or(c.Source, r)
-	for _, ours := range source.Runs {
+	for _, ours := range r.Runs {
 		if ours.System != c.Connect || ours.Row != c.Row {
 			continue
 		}
-		for _, theirs := range source.Runs {
+		for _, theirs := range r.Runs {
 			isCounterpart := theirs.System == c.Other && theirs.Row == c.Row && theirs.Repetition == ours.Repetition
 			if isCounterpart && theirs.PerSecond > 0 {
 				ratios = append(ratios, ours.PerSecond/theirs.PerSecond)
@@ -41,8 +35,8 @@ func (r *Report) PairedRatios(c Comparison) (ratios []float64) {
 	return ratios
 }
 
-// Headlines renders a table of the comparisons, and a link to the chart unless that is empty.
-func (r *Report) Headlines(comparisons []Comparison, chart string) string {
+// Headlines renders a table of the comparisons.
+func (r *Report) Headlines(comparisons []Comparison) string {
 	b := new(strings.Builder)
 	f := &r.Machine
 	b.WriteString("| requests per second (p50 / p99 in ms) | Connect | compared with | ratio (range) | what differs |\n|---|---|---|---|---|\n")
@@ -54,16 +48,12 @@ func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 		}
 		runs = append(runs, len(ratios))
 
-		source := cmp.Or(c.Source, r)
-		ours, _ := source.summary(c.Connect, c.Row)
-		theirs, _ := source.summary(c.Other, c.Row)
-		fmt.Fprintf(b, "| %s | %s | %s: %s | %s | %s |\n", c.Workload, ours.cell(), source.title(c.Other), theirs.cell(),
+		ours, _ := r.summary(c.Connect, c.Row)
+		theirs, _ := r.summary(c.Other, c.Row)
+		fmt.Fprintf(b, "| %s | %s | %s: %s | %s | %s |\n", c.Workload, ours.cell(), r.title(c.Other), theirs.cell(),
 			ratioCell(ours.perSecond/theirs.perSecond, ratios), c.Difference)
 	}
 
-	if chart != "" {
-		fmt.Fprintf(b, "\n![requests per second](%s)\n", chart)
-	}
 	b.WriteString("\nEvery system fsyncs before it acknowledges a write. ")
 	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s, commit `%s`.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"), f.Commit)

@@ -117,8 +117,8 @@ func TestHeadlines(t *testing.T) {
 		text := r.Headlines([]report.Comparison{
 			{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
 			{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
-		}, "p.svg")
-		for _, part := range []string{"| " + want + " | X does more. |\n", ") | X: ", "(p.svg)", "3 alternating runs of 1 s"} {
+		})
+		for _, part := range []string{"| " + want + " | X does more. |\n", ") | X: ", "3 alternating runs of 1 s"} {
 			if !strings.Contains(text, part) {
 				t.Errorf("no %q in\n%s", part, text)
 			}
@@ -189,23 +189,22 @@ func TestOverload(t *testing.T) {
 
 func TestWriteCharts(t *testing.T) {
 	dir := t.TempDir()
-	if err := sampleReport().WriteCharts(dir, "servers", []string{"write"}); err != nil {
+	if err := sampleReport().WriteCharts(dir); err != nil {
 		t.Fatal(err)
 	}
-	for name, bars := range map[string]int{"servers.svg": 3, report.HeadlineChart: 2} {
-		data, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
+	data, err := os.ReadFile(filepath.Join(dir, "servers.svg"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if n := strings.Count(string(data), "<rect"); n != 3 {
+		t.Errorf("the chart has %d bars, want 3", n)
+	}
+	for decoder := xml.NewDecoder(strings.NewReader(string(data))); ; {
+		if _, err := decoder.Token(); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
 			t.Fatal(err)
-		}
-		if n := strings.Count(string(data), "<rect"); n != bars {
-			t.Errorf("%s has %d bars, want %d", name, n, bars)
-		}
-		for decoder := xml.NewDecoder(strings.NewReader(string(data))); ; {
-			if _, err := decoder.Token(); errors.Is(err, io.EOF) {
-				break
-			} else if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
 		}
 	}
 }
