@@ -17,16 +17,16 @@ type serial[T any] struct {
 		sync.Mutex
 		items []T
 		spare []T
-		begun bool          // until then values are only queued
-		runs  bool          // the pool has the task
-		ended bool          // put rejects values
-		quiet chan struct{} // closed when the task ends; nil while no goroutine waits for that
+		begun bool // until then values are only queued
+		runs  bool // the pool has the task
+		ended bool // put rejects values
 	}
+	quiet sync.Cond // signaled when the task ends
 }
 
 func newSerial[T any](pool *pool, work func(T)) *serial[T] {
 	s := &serial[T]{pool: pool, work: work}
-	s.run = s.drain
+	s.run, s.quiet.L = s.drain, &s.mu
 	return s
 }
 
@@ -86,10 +86,7 @@ func (s *serial[T]) nextBatch() []T {
 	clear(s.mu.spare)
 	if s.mu.ended || len(s.mu.items) == 0 {
 		s.mu.runs = false
-		if s.mu.quiet != nil {
-			close(s.mu.quiet)
-			s.mu.quiet = nil
-		}
+		s.quiet.Broadcast()
 		if cap(s.mu.spare) > spareTasksMax {
 			s.mu.spare = nil
 		}
@@ -112,14 +109,8 @@ func (s *serial[T]) stop() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.ended = true
-	if s.mu.runs {
-		if s.mu.quiet == nil {
-			s.mu.quiet = make(chan struct{})
-		}
-		quiet := s.mu.quiet
-		s.mu.Unlock()
-		<-quiet
-		s.mu.Lock()
+	for s.mu.runs {
+		s.quiet.Wait()
 	}
 	items := s.mu.items
 	s.mu.items, s.mu.spare = nil, nil

@@ -32,7 +32,8 @@ func Protect(logger *slog.Logger) (protected *slog.Logger, Close func()) {
 	if _, ok := given.(*handler); ok || given == slog.DiscardHandler {
 		return logger, func() {}
 	}
-	q := &queue{handler: given, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	q := &queue{handler: given, done: make(chan struct{})}
+	q.wake.L = &q.mu
 	go q.run()
 	return slog.New(&handler{next: given, queue: q}), q.close
 }
@@ -90,7 +91,7 @@ type line struct {
 // queue has the lines of one logger and of all that were derived from it, in their order.
 type queue struct {
 	handler slog.Handler  // receives the reports of dropped lines
-	wake    chan struct{} // there is something to do
+	wake    sync.Cond     // there is something to do
 	done    chan struct{} // closed when run has ended
 
 	mu struct {
@@ -115,39 +116,25 @@ func (q *queue) put(l line) {
 	l.dropped, q.mu.dropped = q.mu.dropped, 0
 	q.mu.lines = append(q.mu.lines, l)
 	q.mu.bytes += l.bytes
-	q.signal()
-}
-
-func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	q.wake.Signal()
 }
 
 // next waits for the next line; false when the queue is closed and empty.
-func (q *queue) next() (line, bool) {
-	for {
-		l, ok, closed := q.pop()
-		if ok || closed {
-			return l, ok
-		}
-		<-q.wake
-	}
-}
-
-// pop removes and returns the oldest line, if there is one.
-func (q *queue) pop() (l line, ok, closed bool) {
+func (q *queue) next() (l line, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for len(q.mu.lines) == 0 && q.mu.dropped == 0 && !q.mu.closed {
+		q.wake.Wait()
+	}
+
 	if len(q.mu.lines) == 0 {
 		l.dropped, q.mu.dropped = q.mu.dropped, 0
-		return l, l.dropped > 0, q.mu.closed
+		return l, l.dropped > 0
 	}
 	l, q.mu.lines[0] = q.mu.lines[0], line{}
 	q.mu.lines = q.mu.lines[1:]
 	q.mu.bytes -= l.bytes
-	return l, true, q.mu.closed
+	return l, true
 }
 
 // run gives the lines to their handlers until the queue is closed and empty.
@@ -186,7 +173,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	q.mu.closed = true
 	q.mu.Unlock()
-	q.signal()
+	q.wake.Signal()
 	timer := time.NewTimer(closeTime)
 	defer timer.Stop()
 	select {
