@@ -145,8 +145,8 @@ func (w *logWriter) await(result <-chan error) error {
 		return err
 	case <-w.exited:
 		return ErrClosed
-	case <-w.node.done:
-		return w.node.err
+	case <-w.node.Done():
+		return w.node.Err()
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
@@ -18,7 +19,7 @@ import (
 // bareNode returns a node with only a WAL.
 func bareNode(log *wal.Log) *Node {
 	n := &Node{log: slog.New(slog.DiscardHandler)}
-	n.done = make(chan struct{})
+	n.failure, n.setFailure = context.WithCancelCause(context.Background())
 	n.drive = &drive.Node{Logger: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
 	n.drive.SetLog(log, clusterid.Derive("test", ""), clusterid.Record{})

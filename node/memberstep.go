@@ -62,7 +62,7 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 		return drive.UnknownOutcome("the operation timed out")
 	case <-g.node.stopping:
 		return drive.UnknownOutcome("the leader is closing")
-	case <-g.node.done:
+	case <-g.node.Done():
 		return drive.UnknownOutcome("the leader has failed")
 	}
 }
