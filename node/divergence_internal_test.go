@@ -23,7 +23,7 @@ func TestRemovedMemberIsNotReportedAsDiverged(t *testing.T) {
 			members := apply.New(adapter.New(blank{}))
 			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
 			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
-			g.onMembershipChange(members.Membership(), false)
+			groupEnvironment{g}.OnMembershipChange(members.Membership(), false)
 		}
 		setVoters(1, 1, 3)
 		_, _ = g.divergence.Machine.Apply(statemachine.Meta{Index: 1}, nil)

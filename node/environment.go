@@ -10,13 +10,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// groupEnvironment implements the interfaces that a drive.Group requires. More methods are in stages.go, call.go and
-// snapshots.go.
+// groupEnvironment implements the interfaces that a drive.Group requires. More methods are in stages.go, call.go,
+// membership.go and snapshots.go.
 type groupEnvironment struct{ *Group }
-
-func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
-	s.onMembershipChange(d, same)
-}
 
 func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 

@@ -30,19 +30,9 @@ type Membership struct {
 }
 
 // Member returns the voter or learner with the given ID.
-func (m *Membership) Member(id uint64) (Member, bool) {
-	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
-		if i := slices.IndexFunc(list, func(x Member) bool { return x.ID == id }); i >= 0 {
-			return list[i], true
-		}
-	}
-	return Member{}, false
-}
+func (m *Membership) Member(id uint64) (Member, bool) { return find(m.all(), id) }
 
-func (m *Membership) has(id uint64) bool {
-	_, ok := m.Member(id)
-	return ok
-}
+func (m *Membership) has(id uint64) bool { return contains(m.all(), id) }
 
 func (m *Membership) votes(id uint64) bool  { return contains(m.Voters, id) }
 func (m *Membership) learns(id uint64) bool { return contains(m.Learners, id) }
@@ -110,9 +100,10 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// onMembershipChange runs in the apply stage when the group begins, and after each change of the membership. It updates the
+// OnMembershipChange runs in the apply stage when the group begins, and after each change of the membership. It updates the
 // peer registry and notifies removed members. same says that only incarnations have changed.
-func (g *Group) onMembershipChange(d *apply.Membership, same bool) {
+func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
+	g := s.Group
 	hadAddress := g.node.registry.hasOwnAddress(g.id)
 	removed := g.node.registry.update(g.id, d)
 	if hadAddress && !g.node.registry.hasOwnAddress(g.id) && g.drive.CaughtUp.Load() {
