@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -215,9 +216,31 @@ func unexpectedEOF(err error) error {
 	return err
 }
 
-// pingFrame returns an encoded framePing.
-func pingFrame() []byte {
-	b := make([]byte, frameHeaderBytes)
-	putFrameHeader(b, frameHeader{frameType: framePing})
-	return b
+// writeFrame writes one small frame within hungTimeout. It sets the length and checksum in h.
+func writeFrame(conn net.Conn, h frameHeader, payload []byte) error {
+	h.length, h.payloadCRC = uint32(len(payload)), crc32.Checksum(payload, castagnoli)
+	header := make([]byte, frameHeaderBytes)
+	putFrameHeader(header, h)
+
+	if err := conn.SetWriteDeadline(time.Now().Add(hungTimeout)); err != nil {
+		return err
+	}
+	_, err := conn.Write(append(header, payload...))
+	return err
+}
+
+// keepAlive calls ping at each interval, until it fails or ctx ends.
+func keepAlive(ctx context.Context, interval time.Duration, ping func() error) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		if ping() != nil {
+			return
+		}
+	}
 }

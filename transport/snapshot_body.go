@@ -59,11 +59,8 @@ func (b *snapshotBody) Resume(have int64) (from int64, err error) {
 	if b.left.Add(-have) == 0 {
 		b.writer.Close()
 	}
-	var frame batch
-	frame.openFrame()
-	frame.data(binary.LittleEndian.AppendUint64(nil, uint64(have)))
-	frame.closeFrame(frameResume, 0, b.header.group)
-	return have, b.receiver.write(frame.buffer)
+	offset := binary.LittleEndian.AppendUint64(nil, uint64(have))
+	return have, b.receiver.write(frameHeader{frameType: frameResume, group: b.header.group}, offset)
 }
 
 // feed gives the handler the next bytes. It blocks until they are read, or the handler is done with the body.

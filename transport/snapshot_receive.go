@@ -72,7 +72,10 @@ func (r *snapshotReceiver) run() error {
 	defer cancel()
 	body := newSnapshotBody(r, header)
 	var running sync.WaitGroup
-	running.Go(func() { r.ping(ctx, cancel) })
+	running.Go(func() {
+		keepAlive(ctx, refreshInterval, r.ping)
+		cancel()
+	})
 	var linger *time.Timer
 	var handlerErr error
 	running.Go(func() {
@@ -154,44 +157,22 @@ func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 	}
 }
 
-// ping sends pings to the sender while the handler runs.
-func (r *snapshotReceiver) ping(ctx context.Context, cancel context.CancelFunc) {
-	ticker := time.NewTicker(refreshInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		if r.write(pingFrame()) != nil {
-			cancel()
-			return
-		}
-	}
-}
+// ping keeps the sender from timing out while the handler runs.
+func (r *snapshotReceiver) ping() error { return r.write(frameHeader{frameType: framePing}, nil) }
 
-func (r *snapshotReceiver) write(frame []byte) error {
+func (r *snapshotReceiver) write(h frameHeader, payload []byte) error {
 	r.writing <- struct{}{}
 	defer func() { <-r.writing }()
-	if err := r.conn.SetWriteDeadline(time.Now().Add(hungTimeout)); err != nil {
-		return err
-	}
-	_, err := r.conn.Write(frame)
-	return err
+	return writeFrame(r.conn, h, payload)
 }
 
 // sendResult sends the handler's result. The returned timer closes the connection if the sender does not.
 func (r *snapshotReceiver) sendResult(handlerErr error) (linger *time.Timer) {
-	var b batch
-	b.openFrame()
-	kind := Kind(0) // 0 is success, 1 is failure
+	result, text := frameHeader{frameType: frameResult}, "" // kind 0 is success, 1 is failure
 	if handlerErr != nil {
-		kind = 1
-		text := handlerErr.Error()
-		b.data([]byte(text[:min(len(text), handshakeStringBytes)]))
+		result.kind, text = 1, handlerErr.Error()
 	}
-	b.closeFrame(frameResult, kind, 0)
-	_ = r.write(b.buffer) // if this fails, the sender sees the connection break
+	text = text[:min(len(text), handshakeStringBytes)]
+	_ = r.write(result, []byte(text)) // if this fails, the sender sees the connection break
 	return time.AfterFunc(snapshotLinger, func() { r.conn.Close() })
 }

@@ -16,7 +16,9 @@ func TestReconnectingDoesNotHideAStalledLane(t *testing.T) {
 		conn, acceptor := net.Pipe()
 		go func() {
 			defer acceptor.Close()
-			_, _ = acceptor.Write(bytes.Repeat(pingFrame(), step.pings))
+			var ping batch
+			ping.ping()
+			_, _ = acceptor.Write(bytes.Repeat(ping.buffer, step.pings))
 		}()
 		_ = (&lane{peer: p, number: step.lane}).readPings(conn)
 		if got := p.urgentOnlyPings.Load() > stalledAfterPings; got != step.isStalled {
