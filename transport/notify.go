@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"slices"
 	"sync"
 )
 
@@ -14,20 +15,18 @@ type notifier struct {
 
 	mu struct {
 		sync.Mutex
-		pending map[uint64]*notice
-		order   []uint64 // keys of pending, oldest first
+		pending []notice // at most one for each peer, oldest first
 	}
 }
 
 type notice struct {
+	peer        uint64
 	lost, up    bool
 	incarnation uint64
 }
 
 func newNotifier(h Handler) *notifier {
-	n := &notifier{handler: h, wake: make(chan struct{}, 1)}
-	n.mu.pending = make(map[uint64]*notice)
-	return n
+	return &notifier{handler: h, wake: make(chan struct{}, 1)}
 }
 
 // lost reports that something sent to peer, or by it, may not arrive.
@@ -47,18 +46,14 @@ func (n *notifier) up(peer, incarnation uint64) {
 
 func (n *notifier) update(peer uint64, change func(*notice)) {
 	n.mu.Lock()
-	p := n.mu.pending[peer]
-	if p == nil {
-		p = &notice{}
-		n.mu.pending[peer] = p
-		n.mu.order = append(n.mu.order, peer)
+	i := slices.IndexFunc(n.mu.pending, func(p notice) bool { return p.peer == peer })
+	if i < 0 {
+		i = len(n.mu.pending)
+		n.mu.pending = append(n.mu.pending, notice{peer: peer})
 	}
-	change(p)
+	change(&n.mu.pending[i])
 	n.mu.Unlock()
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	signal(n.wake)
 }
 
 // run delivers until ctx ends.
@@ -69,30 +64,23 @@ func (n *notifier) run(ctx context.Context) {
 			return
 		case <-n.wake:
 		}
-		for {
-			peer, p, ok := n.pop()
-			if !ok || ctx.Err() != nil {
-				break
-			}
+		for p, ok := n.pop(); ok && ctx.Err() == nil; p, ok = n.pop() {
 			if p.lost {
-				n.handler.PeerLost(peer)
+				n.handler.PeerLost(p.peer)
 			}
 			if p.up {
-				n.handler.PeerUp(peer, p.incarnation)
+				n.handler.PeerUp(p.peer, p.incarnation)
 			}
 		}
 	}
 }
 
-func (n *notifier) pop() (uint64, notice, bool) {
+func (n *notifier) pop() (oldest notice, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.mu.order) == 0 {
-		return 0, notice{}, false
+	if len(n.mu.pending) == 0 {
+		return notice{}, false
 	}
-	peer := n.mu.order[0]
-	n.mu.order = n.mu.order[1:]
-	p := n.mu.pending[peer]
-	delete(n.mu.pending, peer)
-	return peer, *p, true
+	oldest, n.mu.pending = n.mu.pending[0], n.mu.pending[1:]
+	return oldest, true
 }

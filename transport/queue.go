@@ -67,9 +67,12 @@ func (q *queue) push(items ...item) error {
 }
 
 // signal wakes the lane's goroutine.
-func (q *queue) signal() {
+func (q *queue) signal() { signal(q.wake) }
+
+// signal puts a token into a channel of capacity one, unless one is there already.
+func signal(wake chan struct{}) {
 	select {
-	case q.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
