@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"bytes"
+
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -17,11 +19,7 @@ func (*privateTransport) EncodeMessages(messages []*raftpb.Message) ([]byte, err
 	if len(b.references) == 0 {
 		return b.buffer, nil
 	}
-	payload := make([]byte, 0, b.bytes())
-	for _, part := range b.buffers() {
-		payload = append(payload, part...)
-	}
-	return payload, nil
+	return bytes.Join(b.buffers(), nil), nil
 }
 
 // payloadBytes is about the size of a payload, so that most take one allocation.

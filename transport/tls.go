@@ -49,8 +49,10 @@ func (o *Options) tlsConfig() *tls.Config {
 	return c
 }
 
-// dial opens a connection to a node. The name is resolved anew each time.
+// dial opens a connection to a node within dialTimeout. The name is resolved anew each time.
 func (t *Transport) dial(ctx context.Context, address string, target uint64) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
 	conn, err := t.options.Dial(ctx, address)
 	if err != nil || t.options.TLS == nil {
 		return conn, err
