@@ -174,11 +174,9 @@ func (q *queue) close() {
 	q.mu.closed = true
 	q.mu.Unlock()
 	q.wake.Signal()
-	timer := time.NewTimer(closeTime)
-	defer timer.Stop()
 	select {
 	case <-q.done:
-	case <-timer.C:
+	case <-time.After(closeTime):
 		q.mu.Lock()
 		q.mu.lines, q.mu.dropped = nil, 0
 		q.mu.Unlock()
