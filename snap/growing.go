@@ -43,12 +43,7 @@ func (f *growingFile) ReadAt(p []byte, offset int64) (int, error) {
 
 // startHash runs hashFile in the background, and returns a function that waits for the result. It may be called repeatedly.
 func (f *growingFile) startHash(size int64) (wait func() ([32]byte, error)) {
-	var digest [32]byte
-	var err error
-	var hashing sync.WaitGroup
-	hashing.Go(func() { digest, err = hashFile(f, size) })
-	return func() ([32]byte, error) {
-		hashing.Wait()
-		return digest, err
-	}
+	wait = sync.OnceValues(func() ([32]byte, error) { return hashFile(f, size) })
+	go wait()
+	return wait
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 
 	"go.etcd.io/bbolt"
 )
@@ -221,11 +220,4 @@ func (r *Reader) Close() error {
 		err = errors.Join(err, r.store.unpin(e))
 	}
 	return err
-}
-
-// panicOnFault makes a fault in mapped memory, as a failing disk causes, panic in the calling goroutine instead
-// of killing the process.
-func panicOnFault() (undo func()) {
-	before := debug.SetPanicOnFault(true)
-	return func() { debug.SetPanicOnFault(before) }
 }

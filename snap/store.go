@@ -1,6 +1,7 @@
 package snap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -62,10 +63,8 @@ type entry struct {
 // but no bodies. A file with a corrupt trailer is logged and left on disk. List omits it, and Load returns a
 // [*CorruptionError].
 func Open(dir string, o Options) (*Store, error) {
-	s := &Store{dir: dir, logger: o.Logger, freer: vfs.NewFreer()}
-	if s.logger == nil {
-		s.logger = slog.New(slog.DiscardHandler)
-	}
+	logger := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	s := &Store{dir: dir, logger: logger, freer: vfs.NewFreer()}
 	s.mu.entries = make(map[uint64]map[identity]*entry)
 	s.partials.files = make(map[string]*partial)
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
@@ -143,11 +142,13 @@ func checkIdentity(path string, m Manifest, id identity) error {
 func (s *Store) List(group uint64) []Manifest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	entries := s.goodLocked(group)
-	manifests := make([]Manifest, len(entries))
-	for i, e := range entries {
-		manifests[i] = e.manifest
+	manifests := make([]Manifest, 0, len(s.mu.entries[group]))
+	for _, e := range s.mu.entries[group] {
+		if e.damage == nil && !e.removeLater {
+			manifests = append(manifests, e.manifest)
+		}
 	}
+	slices.SortFunc(manifests, func(a, b Manifest) int { return newer(a.identity(), b.identity()) })
 	return manifests
 }
 
@@ -190,18 +191,6 @@ func (s *Store) putLocked(e *entry) {
 		s.mu.entries[e.id.group] = entries
 	}
 	entries[e.id] = e
-}
-
-// goodLocked returns the usable entries of a group, the newest first.
-func (s *Store) goodLocked(group uint64) []*entry {
-	var entries []*entry
-	for _, e := range s.mu.entries[group] {
-		if e.damage == nil && !e.removeLater {
-			entries = append(entries, e)
-		}
-	}
-	slices.SortFunc(entries, func(a, b *entry) int { return newer(a.id, b.id) })
-	return entries
 }
 
 // tempName returns the path of a new temporary file, different from all others of this store.
