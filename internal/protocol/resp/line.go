@@ -1,6 +1,10 @@
 package resp
 
-import "errors"
+import (
+	"encoding/hex"
+	"errors"
+	"strings"
+)
 
 var errQuotes = errors.New("unbalanced quotes in request")
 
@@ -68,35 +72,15 @@ func quoted(word, line []byte) (_, rest []byte, err error) {
 // unescape returns the byte that an escape stands for, and the size of what follows its backslash.
 func unescape(b []byte) (value byte, size int) {
 	if len(b) >= 3 && b[0] == 'x' {
-		high, isHigh := hexDigit(b[1])
-		low, isLow := hexDigit(b[2])
-		if isHigh && isLow {
-			return high<<4 | low, 3
+		var decoded [1]byte
+		if _, err := hex.Decode(decoded[:], b[1:3]); err == nil {
+			return decoded[0], 3
 		}
 	}
-	switch b[0] {
-	case 'n':
-		return '\n', 1
-	case 'r':
-		return '\r', 1
-	case 't':
-		return '\t', 1
-	case 'b':
-		return '\b', 1
-	case 'a':
-		return '\a', 1
+
+	const letters, controls = "nrtba", "\n\r\t\b\a"
+	if i := strings.IndexByte(letters, b[0]); i >= 0 {
+		return controls[i], 1
 	}
 	return b[0], 1
-}
-
-func hexDigit(b byte) (value byte, ok bool) {
-	switch {
-	case '0' <= b && b <= '9':
-		return b - '0', true
-	case 'a' <= b && b <= 'f':
-		return b - 'a' + 10, true
-	case 'A' <= b && b <= 'F':
-		return b - 'A' + 10, true
-	}
-	return 0, false
 }

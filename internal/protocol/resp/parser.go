@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
+	"strconv"
 )
 
 const (
@@ -230,22 +230,11 @@ func scanHeader(b []byte) (value, size int, ok bool) {
 }
 
 // scanInteger parses an integer of up to 31 bits, which is far above every limit.
-func scanInteger(digits []byte) (int, bool) {
-	isNegative := len(digits) > 1 && digits[0] == '-'
+func scanInteger(text []byte) (int, bool) {
+	digits, isNegative := bytes.CutPrefix(text, []byte("-"))
+	n, err := strconv.ParseUint(string(digits), 10, 31) // unlike ParseInt, it rejects a plus sign
 	if isNegative {
-		digits = digits[1:]
+		return -int(n), err == nil
 	}
-	n := int64(0)
-	for _, d := range digits {
-		if d < '0' || '9' < d {
-			return 0, false
-		}
-		if n = n*10 + int64(d-'0'); n > math.MaxInt32 {
-			return 0, false
-		}
-	}
-	if isNegative {
-		n = -n
-	}
-	return int(n), len(digits) > 0
+	return int(n), err == nil
 }
