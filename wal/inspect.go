@@ -47,25 +47,19 @@ func Inspect(o InspectOptions) (*Report, error) {
 	report, err := inspectOnce(o)
 	o.Visit = nil
 	for pass := 1; err == nil && !report.noFindings(); pass++ {
-		var again *Report
-		if again, err = inspectOnce(o); err != nil {
+		previous := report
+		report, err = inspectOnce(o)
+		if err != nil || report.noFindings() || report.sameAs(previous) {
 			break
 		}
-		if again.noFindings() || again.sameAs(report) {
-			return again, nil
-		}
 		if pass == inspectPasses {
-			if again.keepConfirmed(report); again.noFindings() {
+			if report.keepConfirmed(previous); report.noFindings() {
 				return nil, fmt.Errorf("wal: %s changes faster than it can be read", o.Dir)
 			}
-			return again, nil
+			break
 		}
-		report = again
 	}
-	if err != nil {
-		return nil, err
-	}
-	return report, nil
+	return report, err
 }
 
 // inspection is one pass over a log.
