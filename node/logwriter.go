@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/raft/drive"
@@ -15,10 +14,14 @@ import (
 //
 // Invariants: appends are acknowledged in order, and only after the fsync. Only this goroutine uses writer; others queue work.
 type logWriter struct {
-	node         *Node
-	writer       *drive.Writer
-	appends      chan drive.AppendRequest // carries the durable part of each Raft Ready from the event loops
-	startupBatch startupBatch
+	node    *Node
+	writer  *drive.Writer
+	appends chan drive.AppendRequest // carries the durable part of each Raft Ready from the event loops
+
+	// startupBatch collects the first updates of new groups, to append them in one write. A group that
+	// is new to the log costs a sync and a write that names all groups, so ten thousand of them must
+	// not come one by one. It holds at most one update for each starting group.
+	startupBatch *queue[startupUpdate]
 	// maintenance queues WAL operations other than appends, such as compaction. Each group queues at most one compaction.
 	maintenance *queue[func()]
 	exited      chan struct{}
@@ -26,7 +29,8 @@ type logWriter struct {
 
 func newLogWriter(n *Node) *logWriter {
 	return &logWriter{node: n, writer: drive.NewWriter(n.drive), maintenance: newQueue[func()](),
-		appends: make(chan drive.AppendRequest, appendQueueSize), exited: make(chan struct{})}
+		appends: make(chan drive.AppendRequest, appendQueueSize), exited: make(chan struct{}),
+		startupBatch: newQueue[startupUpdate]()}
 }
 
 // run processes appends until the log writer's queue is closed.
@@ -196,14 +200,6 @@ func (n *Node) fsyncDuration() time.Duration {
 	return 0
 }
 
-// startupBatch collects the first updates of new groups, to append them in one write. A group that is new to the log costs a sync and
-// a write that names all groups, so ten thousand of them must not come one by one. It holds at most one update for each starting
-// group.
-type startupBatch struct {
-	sync.Mutex
-	waiting []startupUpdate
-}
-
 type startupUpdate struct {
 	update wal.Update
 	result chan error
@@ -212,11 +208,7 @@ type startupUpdate struct {
 // appendNow has the log writer persist an update, and waits for it.
 func (w *logWriter) appendNow(u wal.Update) error {
 	result := make(chan error, 1)
-	w.startupBatch.Lock()
-	w.startupBatch.waiting = append(w.startupBatch.waiting, startupUpdate{u, result})
-	first := len(w.startupBatch.waiting) == 1
-	w.startupBatch.Unlock()
-	if first {
+	if isFirst := w.startupBatch.put(startupUpdate{u, result}); isFirst {
 		w.maintenance.put(w.appendStartupBatch)
 	}
 	return w.await(result)
@@ -227,10 +219,8 @@ const updatesAtOnce = 512
 
 // appendStartupBatch runs on the log writer. One refused update must not fail the others, so after an error each is tried alone.
 func (w *logWriter) appendStartupBatch() {
-	w.startupBatch.Lock()
-	waiting := w.startupBatch.waiting
-	w.startupBatch.waiting = nil
-	w.startupBatch.Unlock()
+	waiting := w.startupBatch.take()
+	defer clear(waiting) // releases the entries, because this may be the last batch
 	for some := range slices.Chunk(waiting, updatesAtOnce) {
 		updates := make([]wal.Update, len(some))
 		for i := range some {

@@ -2,11 +2,8 @@ package node
 
 import "sync"
 
-// spareItemsMax is the capacity up to which a queue keeps a slice for its next use.
-const spareItemsMax = 1024
-
 // queue hands values from many producers to one consumer, in order. It has no bound of its own:
-// each user says in its comment what bounds it.
+// each user says in its comment what bounds it. It keeps the memory of its largest burst.
 type queue[T any] struct {
 	mu    sync.Mutex
 	items []T
@@ -16,12 +13,14 @@ type queue[T any] struct {
 
 func newQueue[T any]() *queue[T] { return &queue[T]{wake: make(chan struct{}, 1)} }
 
-// put appends items and never blocks.
-func (q *queue[T]) put(items ...T) {
+// put appends an item and never blocks. It reports whether that is the first since the last take.
+func (q *queue[T]) put(item T) (isFirst bool) {
 	q.mu.Lock()
-	q.items = append(q.items, items...)
+	isFirst = len(q.items) == 0
+	q.items = append(q.items, item)
 	q.mu.Unlock()
 	signal(q.wake)
+	return isFirst
 }
 
 // signal puts a token into a channel of capacity one, unless one is there already. The receiver wakes once and handles
@@ -35,9 +34,6 @@ func signal(wake chan struct{}) {
 
 // take removes and returns all items, in order. The slice is valid until the next take.
 func (q *queue[T]) take() []T {
-	if cap(q.spare) > spareItemsMax {
-		q.spare = nil // one burst must not pin its memory for ever
-	}
 	clear(q.spare)
 	q.mu.Lock()
 	defer q.mu.Unlock()

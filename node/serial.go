@@ -6,6 +6,9 @@ import "sync"
 // there are many groups, and most of them are idle.
 const spareTasksMax = 4
 
+// spareItemsMax is the capacity up to which a busy serial keeps a slice for its next use.
+const spareItemsMax = 1024
+
 // serial is a queue that processes values one at a time, in the order in which they were put. It
 // occupies a goroutine of the pool only while it has values, so an idle serial costs no stack. It is
 // unbounded: each user says in its comment what bounds it.
