@@ -3,6 +3,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -16,12 +17,7 @@ type Dialer interface {
 }
 
 // Or returns d, or a new [System] if d is nil.
-func Or(d Dialer) Dialer {
-	if d == nil {
-		return new(System)
-	}
-	return d
-}
+func Or(d Dialer) Dialer { return cmp.Or[Dialer](d, new(System)) }
 
 // TLS connects to host:port and completes the handshake before ctx ends. If config has no ServerName, the other side has to
 // prove that it is the host. config must not be nil.
