@@ -51,9 +51,9 @@ func (l *loader) require(ok bool, path, relation, other string) {
 	switch {
 	case ok || there && !set || otherThere && !otherSet:
 	case there:
-		l.report(path, fmt.Sprintf("%s is %s", other, l.setting(other).value), relation+" "+other)
+		l.report(path, fmt.Sprintf("%s is %s", other, l.setting(other).format()), relation+" "+other)
 	default:
-		l.report(other, fmt.Sprintf("%s is %s", path, l.setting(path).value),
+		l.report(other, fmt.Sprintf("%s is %s", path, l.setting(path).format()),
 			fmt.Sprintf("%s to be %s %s", path, relation, other))
 	}
 }
@@ -85,12 +85,13 @@ func (l *loader) checkMembers() {
 		m := &l.config.Members[i]
 		for _, s := range m.settings() {
 			path := tomlfile.Child(tomlfile.Element(memberTable, i), s.key)
-			if _, isAddress := s.value.(optionalAddress); !l.good[path] || !s.required() && !isAddress { // only ids and addresses must be unique
+			isAddress := s.example != ""
+			if !l.good[path] || !s.required() && !isAddress { // only ids and addresses must be unique
 				continue
 			}
-			kind, own, each := "id", s.value.String(), "member"
-			if a, ok := addressOf(s.value); ok {
-				kind, own, each = "address", m.canonicalAddress(*a.field), "member and listener"
+			kind, own, each := "id", s.format(), "member"
+			if isAddress {
+				kind, own, each = "address", m.canonicalAddress(*s.field.(*string)), "member and listener"
 			}
 			if first, twice := seen[kind+own]; twice && !hasPortZero(own) {
 				l.report(path, fmt.Sprintf("duplicate of %s on line %d", label(first),
@@ -98,20 +99,12 @@ func (l *loader) checkMembers() {
 				continue
 			}
 			seen[kind+own] = path
-			if a, ok := addressOf(s.value); ok {
-				l.checkHost(path, s.key, *a.field, a.example)
+			if isAddress {
+				l.checkHost(path, s.key, *s.field.(*string), s.example)
 			}
 		}
 		l.checkListeners(i)
 	}
-}
-
-func addressOf(v value) (address, bool) {
-	if a, ok := v.(optionalAddress); ok {
-		return a.address, true
-	}
-	a, ok := v.(address)
-	return a, ok
 }
 
 // checkListeners checks the addresses that a member binds, against listen.public and for port conflicts. A listen_* key

@@ -35,8 +35,8 @@ func TestManual(t *testing.T) {
 	for _, section := range sections {
 		for _, s := range section.settings {
 			// The manual names the units of sizes only once.
-			if !strings.Contains(words, strings.ReplaceAll(s.value.want(), " in B, KiB, MiB or GiB", "")) {
-				t.Errorf("the manual does not say of %s.%s: %s", section.name, s.key, s.value.want())
+			if !strings.Contains(words, strings.ReplaceAll(s.want, " in B, KiB, MiB or GiB", "")) {
+				t.Errorf("the manual does not say of %s.%s: %s", section.name, s.key, s.want)
 			}
 			isAutomatic := s.unset() && strings.Contains(text, "\n# "+s.key+" = ")
 			if !isAutomatic && !strings.Contains(text, "\n"+s.key+" = ") {

@@ -15,23 +15,20 @@ type HTTP struct {
 }
 
 // origins is a list of web origins.
-type origins struct{ field *[]string }
+func origins(field *[]string) value {
+	const want = `a list such as ["https://app.example.com"], in lower case, without wildcards, default ports, paths or trailing slashes`
+	return newValue(field, want, parseOrigins, tomlfile.Format)
+}
 
-func (o origins) set(v any) bool {
-	items, ok := v.([]any)
-	if !ok {
-		return false
-	}
-	var list []string
+func parseOrigins(items []any) (list []string, _ bool) {
 	for _, item := range items {
 		origin, ok := item.(string)
 		if !ok || !isOrigin(origin) {
-			return false
+			return nil, false
 		}
 		list = append(list, origin)
 	}
-	*o.field = list
-	return true
+	return list, true
 }
 
 var originPattern = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:]+\])(:[1-9][0-9]{0,4})?$`)
@@ -50,11 +47,3 @@ func isOrigin(text string) bool {
 	}
 	return true
 }
-
-func (o origins) want() string {
-	return `a list such as ["https://app.example.com"], in lower case, without wildcards, default ports, paths or trailing slashes`
-}
-
-func (o origins) String() string { return quoteList(*o.field) }
-
-func quoteList(items []string) string { return tomlfile.Format(items) }

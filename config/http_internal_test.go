@@ -8,7 +8,7 @@ func TestOriginsMustBeCanonical(t *testing.T) {
 		"": false, "*": false, "null": false, "https://*.example.com": false, "example.com": false, "https://example.com/": false,
 		"https://Example.com": false, "https://example.com:443": false, "http://example.com:80": false, 1: false,
 	} {
-		if got := (origins{new([]string)}).set([]any{origin}); got != want {
+		if got := origins(new([]string)).set([]any{origin}); got != want {
 			t.Errorf("%v: accepted = %v, want %v", origin, got, want)
 		}
 	}

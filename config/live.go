@@ -20,7 +20,7 @@ func (*privateConfig) Wrap(c *Config) *privateConfig { return (*privateConfig)(c
 func (c *privateConfig) LiveLimits() map[string]string {
 	values := map[string]string{}
 	for _, key := range liveKeys {
-		values[key] = strings.Trim((*Config)(c).setting(key).value.String(), `"`)
+		values[key] = strings.Trim((*Config)(c).setting(key).format(), `"`)
 	}
 	return values
 }
@@ -33,7 +33,7 @@ func (c *privateConfig) WithLiveLimits(values map[string]string) (*Config, error
 			return nil, fmt.Errorf("key %.64q: want %s; other keys need a restart", key, oneOf(liveKeys))
 		}
 		if v := changed.setting(key).value; !v.set(tomlValue(v, text)) {
-			return nil, fmt.Errorf("%s = %.64q: want %s", key, text, v.want())
+			return nil, fmt.Errorf("%s = %.64q: want %s", key, text, v.want)
 		}
 	}
 	return &changed, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // OIDC configures authentication with the tokens of an OpenID Connect provider.
@@ -69,14 +70,14 @@ const oidcTable = accessTable + ".oidc"
 
 func (o *OIDC) settings() []setting {
 	return []setting{
-		{"issuer", issuer{nonempty{&o.Issuer, "an https URL without a query, or an http URL on loopback"}}},
-		{"audience", nonempty{&o.Audience, "the value that the aud claim must contain"}},
-		{"audience_claim", optionalText{nonempty{&o.AudienceClaim, `the name of a claim, such as "client_id"`}}},
-		{"user_claim", nonempty{&o.UserClaim, `the name of a claim, such as "sub"`}},
-		{"roles_claim", nonempty{&o.RolesClaim, `the name of a claim, such as "groups"`}},
-		{"roles", roleMapping{&o.Roles}},
-		{"refresh", optionalDuration{duration{&o.Refresh, time.Second, 24 * time.Hour}, &o.refreshPadding}},
-		{"token_file", optionalText{nonempty{&o.TokenFile, "the path of a file with a bearer token"}}},
+		{"issuer", text(&o.Issuer, "an https URL without a query, or an http URL on loopback", isIssuer)},
+		{"audience", nonempty(&o.Audience, "the value that the aud claim must contain")},
+		{"audience_claim", optional(nonempty(&o.AudienceClaim, `the name of a claim, such as "client_id"`))},
+		{"user_claim", nonempty(&o.UserClaim, `the name of a claim, such as "sub"`)},
+		{"roles_claim", nonempty(&o.RolesClaim, `the name of a claim, such as "groups"`)},
+		{"roles", roleMapping(&o.Roles)},
+		{"refresh", optional(paddedDuration(&o.Refresh, time.Second, 24*time.Hour, &o.refreshPadding))},
+		{"token_file", optional(nonempty(&o.TokenFile, "the path of a file with a bearer token"))},
 	}
 }
 
@@ -98,84 +99,52 @@ func (l *loader) oidc(tree map[string]any) {
 	l.table(oidcTable, table, settings)
 }
 
-// optionalDuration is omitted while it is zero. It may be surrounded by white space.
-type optionalDuration struct {
-	duration
-	padding *string
-}
-
-func (d optionalDuration) set(v any) bool {
-	s, _ := v.(string)
-	trimmed := input.TrimSpace(s)
-	*d.padding = strings.Replace(s, trimmed, "", 1)
-	return d.duration.set(trimmed)
-}
-
-func (d optionalDuration) String() string { return quote(shortDuration(*d.field) + *d.padding) }
-
-// optionalText is omitted while it is empty.
-type optionalText struct{ nonempty }
-
 // nonempty is any string except "".
-type nonempty struct {
-	field       *string
-	description string
+func nonempty(field *string, want string) value {
+	return text(field, want, func(s string) bool { return s != "" })
 }
 
-func (n nonempty) set(v any) bool {
-	s, _ := v.(string)
-	return setIf(n.field, s, s != "")
-}
-
-func (n nonempty) want() string   { return n.description }
-func (n nonempty) String() string { return quote(*n.field) }
-
-// issuer is the URL of a provider. Without TLS, anyone on the network could replace its keys.
-type issuer struct{ nonempty }
-
-func (i issuer) set(v any) bool {
-	s, _ := v.(string)
+// isIssuer reports whether s can be the URL of a provider. Without TLS, anyone on the network could replace its keys.
+func isIssuer(s string) bool {
 	trimmed := input.TrimSpace(s) // the server trims it too, and logs a warning
 	u, err := url.Parse(trimmed)
 	if err != nil || u.Hostname() == "" || u.User != nil || strings.ContainsAny(trimmed, "?# ") {
 		return false
 	}
 	if u.Scheme == "http" {
-		return setIf(i.field, s, u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+		return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	}
-	return setIf(i.field, s, u.Scheme == "https")
+	return u.Scheme == "https"
 }
 
 // roleMapping is a table from claim values to lists of roles.
-type roleMapping struct{ field *map[string][]string }
+func roleMapping(field *map[string][]string) value {
+	const want = `a table such as { staff = ["write"] }, with nonempty lists of ` + input.WantRoles
+	return newValue(field, want, parseRoleMapping, formatRoleMapping)
+}
 
-func (m roleMapping) set(v any) bool {
-	table, _ := v.(map[string]any)
+func parseRoleMapping(table map[string]any) (map[string][]string, bool) {
 	mapping := make(map[string][]string)
 	for claimValue, list := range table {
 		items, _ := list.([]any)
 		if len(items) == 0 || len(items) > input.RolesMax {
-			return false
+			return nil, false
 		}
 		for _, item := range items {
 			role, _ := item.(string)
 			if !input.IsRole(input.TrimSpace(role)) { // the server trims it too, and logs a warning
-				return false
+				return nil, false
 			}
 			mapping[claimValue] = append(mapping[claimValue], role)
 		}
 	}
-	return setIf(m.field, mapping, len(mapping) > 0)
+	return mapping, len(mapping) > 0
 }
 
-func (m roleMapping) want() string {
-	return `a table such as { staff = ["write"] }, with nonempty lists of ` + input.WantRoles
-}
-
-func (m roleMapping) String() string {
+func formatRoleMapping(mapping map[string][]string) string {
 	var entries []string
-	for _, claimValue := range slices.Sorted(maps.Keys(*m.field)) {
-		entries = append(entries, quote(claimValue)+" = "+quoteList((*m.field)[claimValue]))
+	for _, claimValue := range slices.Sorted(maps.Keys(mapping)) {
+		entries = append(entries, quote(claimValue)+" = "+tomlfile.Format(mapping[claimValue]))
 	}
 	return "{ " + strings.Join(entries, ", ") + " }"
 }

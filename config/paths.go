@@ -19,7 +19,7 @@ func (l *loader) checkPaths() {
 func flawOf(key value, v any) string {
 	text, _ := v.(string)
 	flaw := input.Flaw(text)
-	if _, ok := addressOf(key); ok {
+	if key.example != "" {
 		flaw = input.AddressFlaw(text)
 	}
 	if flaw == "" {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/shard"
@@ -23,20 +24,17 @@ const shardsTable = "shards"
 
 func (s *Shards) settings() []setting {
 	return []setting{
-		{"count", number[int]{&s.Count, 1, shard.CountMax}},
-		{"replicas", replicaCount{number[int]{&s.Replicas, 3, 5}}},
-		{"dead_after", duration{&s.DeadAfter, time.Second, 24 * time.Hour}},
+		{"count", number(&s.Count, 1, shard.CountMax)},
+		{"replicas", replicaCount(&s.Replicas)},
+		{"dead_after", duration(&s.DeadAfter, time.Second, 24*time.Hour)},
 	}
 }
 
 // replicaCount is 3 or 5. Four replicas would tolerate no more failures than three.
-type replicaCount struct{ number[int] }
-
-func (r replicaCount) set(v any) bool { return v != int64(4) && r.number.set(v) }
-func (r replicaCount) want() string   { return "3 or 5" }
-
-// zone is the optional name of a failure domain. It has the syntax of a cluster ID.
-type zone struct{ clusterID }
+func replicaCount(field *int) value {
+	parse := func(n int64) (int, bool) { return int(n), n == 3 || n == 5 }
+	return newValue(field, "3 or 5", parse, strconv.Itoa)
+}
 
 // checkShards requires a count in [shards], and enough members for the replicas of a shard.
 func (l *loader) checkShards() {

@@ -41,12 +41,12 @@ func defaultTLS() TLS { return TLS{Peers: "mutual", Clients: "tls", Operators: "
 
 func (t *TLS) settings() []setting {
 	return []setting{
-		{"cert", file{&t.Cert, "certs/node-{id}.crt"}},
-		{"key", file{&t.Key, "certs/node-{id}.key"}},
-		{"ca", file{&t.CA, "certs/ca.crt"}},
-		{"peers", choice[string]{&t.Peers, []string{"optional", "mutual"}}},
-		{"clients", choice[string]{&t.Clients, []string{"off", "optional", "tls", "mutual"}}},
-		{"operators", choice[string]{&t.Operators, []string{"off", "optional", "tls", "mutual"}}},
+		{"cert", pemFile(&t.Cert, "certs/node-{id}.crt")},
+		{"key", pemFile(&t.Key, "certs/node-{id}.key")},
+		{"ca", pemFile(&t.CA, "certs/ca.crt")},
+		{"peers", choice(&t.Peers, "optional", "mutual")},
+		{"clients", choice(&t.Clients, "off", "optional", "tls", "mutual")},
+		{"operators", choice(&t.Operators, "off", "optional", "tls", "mutual")},
 	}
 }
 
@@ -77,12 +77,7 @@ func (l *loader) checkCertificates() {
 	}
 }
 
-// file is the name of a file, with {id} for the id of the node.
-type file struct {
-	field   *string
-	example string
+// pemFile is the name of a file, with {id} for the id of the node.
+func pemFile(field *string, example string) value {
+	return optional(text(field, `a PEM file, such as "`+example+`"`, isPath))
 }
-
-func (f file) set(v any) bool { return path{f.field}.set(v) }
-func (f file) want() string   { return "a PEM file, such as " + quote(f.example) }
-func (f file) String() string { return quote(*f.field) }
