@@ -13,22 +13,18 @@ import (
 // check reports missing keys, and values that are valid alone but conflict with each other. It skips keys that already
 // have a problem.
 func (l *loader) check(noNode bool) {
-	for _, section := range l.config.sections()[:2] { // cluster and node: all keys are required
-		if noNode && section.name == nodeTable {
-			continue
-		}
-		for _, s := range section.settings {
-			if _, there := l.good[tomlfile.Child(section.name, s.key)]; !there {
-				l.missing(section.name, s)
-			}
-		}
+	l.requireKeys("cluster", "id")
+	if !noNode {
+		l.requireKeys(nodeTable, "id", "data")
 	}
-	if _, there := l.good[tomlfile.Child(accessTable, "users")]; !there && l.config.Access.OIDC == nil && l.places[accessTable].Line != 0 {
-		l.missing(accessTable, l.setting(tomlfile.Child(accessTable, "users"))) // an empty table would protect nothing
+	if l.hasTable(accessTable) && l.config.Access.OIDC == nil { // an empty table would protect nothing
+		l.requireKeys(accessTable, "users")
 	}
 	l.checkMembers()
 	l.checkShards()
-	l.checkTLS()
+	if l.hasTable(tlsTable) { // an empty table is an error too: it would leave TLS off
+		l.requireKeys(tlsTable, "cert", "key", "ca")
+	}
 	if !noNode {
 		l.checkNode()
 	}

@@ -90,13 +90,7 @@ func (l *loader) oidc(tree map[string]any) {
 	}
 	delete(parent, "oidc")
 	l.config.Access.OIDC = new(OIDC)
-	settings := l.config.Access.OIDC.settings()
-	for _, s := range settings {
-		if table[s.key] == nil && s.required() {
-			l.missing(oidcTable, s)
-		}
-	}
-	l.table(oidcTable, table, settings)
+	l.completeTable(oidcTable, table, l.config.Access.OIDC.settings())
 }
 
 // nonempty is any string except "".

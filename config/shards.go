@@ -39,8 +39,8 @@ func replicaCount(field *int) value {
 // checkShards requires a count in [shards], and enough members for the replicas of a shard.
 func (l *loader) checkShards() {
 	const count = shardsTable + ".count"
-	if _, isSet := l.good[count]; !isSet && l.places[shardsTable].Line != 0 {
-		l.missing(shardsTable, l.setting(count))
+	if l.hasTable(shardsTable) {
+		l.requireKeys(shardsTable, "count")
 	}
 	if members, replicas := len(l.config.Members), l.config.Shards.Replicas; l.good[count] && members < replicas {
 		l.report(shardsTable, "too few members", fmt.Sprintf("at least %d [[member]] tables, one for each replica of a shard", replicas))

@@ -50,19 +50,6 @@ func (t *TLS) settings() []setting {
 	}
 }
 
-// checkTLS requires all three files if there is a [tls] table. An empty table is an error too: it would leave TLS off.
-func (l *loader) checkTLS() {
-	settings := l.config.TLS.settings()
-	if l.places[tlsTable].Line == 0 {
-		return
-	}
-	for _, s := range settings[:3] {
-		if _, there := l.good[tomlfile.Child(tlsTable, s.key)]; !there {
-			l.missing(tlsTable, s)
-		}
-	}
-}
-
 // checkCertificates loads and checks this node's certificates, because other nodes would refuse wrong ones.
 func (l *loader) checkCertificates() {
 	if !l.config.TLS.Enabled() || len(l.problems) > 0 {
