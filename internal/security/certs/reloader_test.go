@@ -126,12 +126,9 @@ func TestNotYetValidCertificates(t *testing.T) {
 		s := newCertDir(t)
 		k, log := newTestReloader(t, s)
 		before := k.Set()
-		ahead, err := template(pkix.Name{}, holderValidity)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ahead := template(pkix.Name{}, holderValidity)
 		ahead.NotBefore, ahead.URIs = time.Now().Add(time.Minute), before.own.Leaf.URIs
-		pair, err := sign(ahead, s.ca.cert, s.ca.key, s.ca.key)
+		pair, err := sign(ahead, s.ca.cert, s.ca.key)
 		if err != nil {
 			t.Fatal(err)
 		}
