@@ -3,6 +3,7 @@ package smtest
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -11,8 +12,7 @@ import (
 type reservedAddress struct {
 	listener  net.Listener
 	accepting sync.WaitGroup
-	mu        sync.Mutex
-	current   *nodeListener // of the running node; nil while it is down
+	current   atomic.Pointer[nodeListener] // of the running node; nil while it is down
 }
 
 func reserveAddress(t testing.TB) *reservedAddress {
@@ -34,10 +34,7 @@ func (a *reservedAddress) accept() {
 		if err != nil {
 			return
 		}
-		a.mu.Lock()
-		n := a.current
-		a.mu.Unlock()
-		if n == nil || !n.admit(conn) {
+		if n := a.current.Load(); n == nil || !n.admit(conn) {
 			_ = conn.(*net.TCPConn).SetLinger(0) // a reset: nothing has been read
 			_ = conn.Close()
 		}
@@ -46,11 +43,8 @@ func (a *reservedAddress) accept() {
 
 // open returns a listener for a node that starts.
 func (a *reservedAddress) open() net.Listener {
-	n := &nodeListener{address: a.listener.Addr(), conns: make(chan net.Conn), served: make(chan struct{}),
-		closed: make(chan struct{})}
-	a.mu.Lock()
-	a.current = n
-	a.mu.Unlock()
+	n := &nodeListener{address: a.listener.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
+	a.current.Store(n)
 	return n
 }
 
@@ -61,18 +55,16 @@ func (a *reservedAddress) close() {
 
 // nodeListener is the listener of one run of a node. It receives connections from a reservedAddress.
 type nodeListener struct {
-	address       net.Addr
-	conns         chan net.Conn
-	served        chan struct{} // closed by the first Accept
-	closed        chan struct{}
-	serve, finish sync.Once
+	address   net.Addr
+	conns     chan net.Conn
+	isServing atomic.Bool // set by the first Accept
+	closed    chan struct{}
+	finish    sync.Once
 }
 
 // admit hands a connection to the node. It reports false before the node's first Accept, and after Close.
 func (n *nodeListener) admit(c net.Conn) bool {
-	select {
-	case <-n.served:
-	default:
+	if !n.isServing.Load() {
 		return false
 	}
 	select {
@@ -84,7 +76,7 @@ func (n *nodeListener) admit(c net.Conn) bool {
 }
 
 func (n *nodeListener) Accept() (net.Conn, error) {
-	n.serve.Do(func() { close(n.served) })
+	n.isServing.Store(true)
 	select {
 	case c := <-n.conns:
 		return c, nil
