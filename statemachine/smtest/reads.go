@@ -280,22 +280,17 @@ func (q question) read() string {
 	return fmt.Sprintf("%s%s, command %d,", describe(q.request), place, q.applied+1)
 }
 
-// findChange is like changeSince, but returns "" if the state has not changed.
+// findChange says how the state differs from an earlier snapshot, or returns "".
 func (r *replica) findChange(before []byte) (string, error) {
 	if isChanged, err := r.differsFrom(before); err != nil || !isChanged {
 		return "", err
 	}
-	return r.changeSince(before), nil
-}
-
-// changeSince says how the state differs from an earlier snapshot.
-func (r *replica) changeSince(before []byte) string {
 	if after, err := r.write(); err == nil && adapter.DurableOf(r.machine) == nil {
 		if change, _ := r.compareSnapshots(after, before); change != "" && change != snapshotsDiffer {
-			return change + " before"
+			return change + " before", nil
 		}
 	}
-	return "the snapshot is different"
+	return "the snapshot is different", nil
 }
 
 // show describes the reply a, with the part in which it differs from b.

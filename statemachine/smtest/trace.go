@@ -2,7 +2,6 @@ package smtest
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -163,16 +162,5 @@ func (c *check) compareSnapshots(a, b []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// first writes before and after second, so a time in the snapshot shows as an unstable one.
-	before, err := first.write()
-	if err != nil {
-		return "", err
-	}
-	if differs, err := second.differsFrom(before); err != nil || !differs {
-		return "", err
-	}
-	if after, err := first.write(); err != nil || !isPermutation(before, after) {
-		return "", err
-	}
-	return cmp.Or(fieldsOf(first.state()).difference(fieldsOf(second.state())), snapshotsDiffer), nil
+	return first.difference(second)
 }

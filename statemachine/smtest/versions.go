@@ -34,14 +34,14 @@ func checkUpgrades(r *replica) error {
 		if _, err := r.execute(statemachine.Request{Command: contract.Upgrade(version)}, meta); err != nil {
 			return fmt.Errorf("the %s%s failed on the initial state: %w", d.Name, r.place(d.Func), err)
 		}
-		isChanged, err := r.differsFrom(before)
+		change, err := r.findChange(before)
 		if err != nil {
 			return err
 		}
-		if after, _ := r.write(); isChanged && !isSameState(before, after) { // differsFrom has reported any error
+		if after, _ := r.write(); change != "" && !isSameState(before, after) { // findChange has reported any error
 			return fmt.Errorf("the %s%s changes the initial state: %s.\nAfter Oldest(%d), new groups skip this function, so it must "+
 				"only convert existing data. Set initial values in the state's constructor",
-				d.Name, r.place(d.Func), r.changeSince(before), version)
+				d.Name, r.place(d.Func), change, version)
 		}
 	}
 	return nil
