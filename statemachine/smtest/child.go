@@ -78,22 +78,18 @@ func (l *childRun) run(c *check) error {
 		return err
 	}
 	defer k.close()
-	records := map[string]string{}
-	for _, one := range k.records {
-		records[string(one.Key)] = string(one.Value)
-	}
 	like := &replica{check: c, name: "a replica that was never killed", answers: l.Answers}
 	die := l.killer(r)
 	if !l.Restored && r.IntN(3) == 0 {
 		if err := l.restore(k, die); err != nil {
 			return err
 		}
-		clear(records)
+		clear(k.records)
 	} else if k.applied == len(c.requests) {
 		return nil
 	}
 	for {
-		if err := l.commit(k, r, records, die); err != nil || k.applied == len(c.requests) {
+		if err := l.commit(k, r, die); err != nil || k.applied == len(c.requests) {
 			return err
 		}
 		if err := k.apply(min(len(c.requests), k.applied+1+r.IntN(40)), like); err != nil {
@@ -122,13 +118,9 @@ func (l *childRun) open(c *check) (*durableReplica, error) {
 		}
 		return k, nil
 	}
-	records := map[string]string{}
-	for _, one := range k.records {
-		records[string(one.Key)] = string(one.Value)
-	}
 	var sum uint64
-	if _, err := fmt.Sscanf(records[atKey], "%d %d", &k.applied, &sum); err != nil || sum != sumOf(records) {
-		return nil, fmt.Errorf("%s has a mix of records from different commits: %q", name, records)
+	if _, err := fmt.Sscanf(k.records[atKey], "%d %d", &k.applied, &sum); err != nil || sum != sumOf(k.records) {
+		return nil, fmt.Errorf("%s has a mix of records from different commits: %q", name, k.records)
 	}
 	if k.applied < l.Committed {
 		return nil, fmt.Errorf("%s lost a commit: recovered to command %d, but had committed command %d", name, k.applied, l.Committed)
@@ -150,19 +142,19 @@ func sumOf(records map[string]string) uint64 {
 }
 
 // commit commits with some random changes to the records, and reports the commit on standard output.
-func (l *childRun) commit(k *durableReplica, r *rand.Rand, records map[string]string, die func()) error {
+func (l *childRun) commit(k *durableReplica, r *rand.Rand, die func()) error {
 	var changed []statemachine.Record
 	for range r.IntN(4) {
 		key := "record " + strconv.Itoa(r.IntN(10))
 		one := statemachine.Record{Key: []byte(key)}
-		if delete(records, key); r.IntN(3) > 0 {
-			records[key] = strconv.Itoa(r.Int())
-			one.Value = []byte(records[key])
+		if delete(k.records, key); r.IntN(3) > 0 {
+			k.records[key] = strconv.Itoa(r.Int())
+			one.Value = []byte(k.records[key])
 		}
 		changed = append(changed, one)
 	}
-	records[atKey] = fmt.Sprintf("%d %d", k.applied, sumOf(records))
-	changed = append(changed, statemachine.Record{Key: []byte(atKey), Value: []byte(records[atKey])})
+	k.records[atKey] = fmt.Sprintf("%d %d", k.applied, sumOf(k.records))
+	changed = append(changed, statemachine.Record{Key: []byte(atKey), Value: []byte(k.records[atKey])})
 	if r.IntN(4) == 0 {
 		die()
 	}
