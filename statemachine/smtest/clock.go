@@ -22,16 +22,6 @@ var clockOffsets = []time.Duration{
 	40 * time.Minute, 13 * time.Hour, 3 * day, 45 * day, 70_000 * day,
 }
 
-// atOtherTimes calls f once for each of clockOffsets, while time.Now stands still at that distance from at.
-func atOtherTimes(tb testing.TB, at time.Time, f func()) {
-	onVirtualClock(tb, func() {
-		for _, offset := range clockOffsets {
-			time.Sleep(time.Until(at.Add(offset)))
-			f()
-		}
-	})
-}
-
 // onVirtualClock calls f in a bubble of package synctest. It does not call f after RealClock, or if that package cannot run: in a
 // benchmark, in a cleanup, or in a test that already has a virtual clock.
 func onVirtualClock(tb testing.TB, f func()) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"testing"
 	"time"
 
 	"github.com/connectraft/connect/internal/check/vet"
@@ -40,20 +39,20 @@ func isVolatile(r statemachine.Request) bool {
 type copies func(use func(*replica) error) error
 
 // checkReads applies the commands to a copy of its own, and asks typed reads several times.
-func (c *check) checkReads(t testing.TB, withCopy copies) error {
+func (c *check) checkReads(withCopy copies) error {
 	isTypedRead := func(r statemachine.Request) bool { return r.IsRead && private.Of(r).Declaration() != nil }
 	if !slices.ContainsFunc(c.requests, isTypedRead) {
 		return nil
 	}
-	return blameRead(t, withCopy, withCopy.ask(t, askEvery, snapshotEvery))
+	return blameRead(withCopy, withCopy.ask(askEvery, snapshotEvery))
 }
 
 // blameRead replaces a failure by that of a read, if there is one that explains it better. It checks every read, with snapshots.
-func blameRead(t testing.TB, withCopy copies, failure error) error {
+func blameRead(withCopy copies, failure error) error {
 	if failure == nil {
 		return nil
 	}
-	return cmp.Or(withCopy.ask(t, 1, 1), failure)
+	return cmp.Or(withCopy.ask(1, 1), failure)
 }
 
 // stateChange says that the snapshot was another one after a read.
@@ -64,8 +63,8 @@ type stateChange struct {
 
 // ask runs askAgain on a new copy. A snapshot may say when it was written, and the second may end during a read. So a
 // change of the state counts only if the same read causes it in a second copy.
-func (withCopy copies) ask(t testing.TB, answersEvery, stateEvery int) error {
-	run := func(r *replica) error { return r.askAgain(t, answersEvery, stateEvery) }
+func (withCopy copies) ask(answersEvery, stateEvery int) error {
+	run := func(r *replica) error { return r.askAgain(answersEvery, stateEvery) }
 	err := withCopy(run)
 	first, ok := errors.AsType[stateChange](err)
 	if !ok {
@@ -91,7 +90,7 @@ func (c *check) inMemory(use func(*replica) error) error {
 }
 
 // askAgain applies the commands. It checks the answers of one read in answersEvery, and the state around one in stateEvery.
-func (r *replica) askAgain(t testing.TB, answersEvery, stateEvery int) error {
+func (r *replica) askAgain(answersEvery, stateEvery int) error {
 	reads := -1 // so that the first read is checked
 	for i, request := range r.requests {
 		if !request.IsRead {
@@ -103,7 +102,7 @@ func (r *replica) askAgain(t testing.TB, answersEvery, stateEvery int) error {
 		if err := r.apply(i, nil); err != nil {
 			return err
 		}
-		q := question{replica: r, t: t, request: request}
+		q := question{replica: r, request: request}
 		ask := q.checkAnswers
 		if reads%stateEvery == 0 {
 			ask = q.checkState
@@ -119,7 +118,6 @@ func (r *replica) askAgain(t testing.TB, answersEvery, stateEvery int) error {
 // question is a read that a copy is asked several times, with no write in between.
 type question struct {
 	*replica
-	t       testing.TB
 	request statemachine.Request
 }
 
@@ -137,8 +135,14 @@ func (q question) ask() reply {
 	return reply{answer, time.Now(), err}
 }
 
+// askAtOtherTimes asks once for each of clockOffsets, while time.Now stands still at that distance from Meta.Time.
 func (q question) askAtOtherTimes() (replies []reply) {
-	atOtherTimes(q.t, q.times[q.applied], func() { replies = append(replies, q.ask()) })
+	onVirtualClock(q.t, func() {
+		for _, offset := range clockOffsets {
+			time.Sleep(time.Until(q.times[q.applied].Add(offset)))
+			replies = append(replies, q.ask())
+		}
+	})
 	return replies
 }
 

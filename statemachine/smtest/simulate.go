@@ -53,7 +53,7 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 	if err == nil && c.seed < c.seeds[0]+simulateCopySeeds {
 		err = c.compareCopies()
 	} else if err == nil {
-		err = c.checkReads(t, c.inMemory)
+		err = c.checkReads(c.inMemory)
 	}
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 		return request.Command, request.IsRead, err
 	}
 	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: drawCommand}); err != nil {
-		return blameRead(t, c.inMemory, fmt.Errorf("cluster simulation failed: %w", err))
+		return blameRead(c.inMemory, fmt.Errorf("cluster simulation failed: %w", err))
 	}
 	return nil
 }
