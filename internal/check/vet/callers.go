@@ -16,7 +16,7 @@ type typedCall struct {
 }
 
 func (p *program) checkCallers() {
-	for _, f := range p.declared() {
+	for _, f := range p.declared {
 		var calls []typedCall
 		for c := range all[*ast.CallExpr](f.body) {
 			if p.call(c, "statemachine.Command.Call") == nil || len(c.Args) != 3 {
@@ -101,7 +101,7 @@ func (p *program) accumulates(r *root) bool {
 	recognizes := has(r.fn.body, func(s *ast.IfStmt) bool {
 		isLookup := !is[*ast.BinaryExpr](s.Cond) && !is[*ast.UnaryExpr](s.Cond)
 		succeeds := has(s.Body, func(r *ast.ReturnStmt) bool { return len(r.Results) == 2 && p.Types[r.Results[1]].IsNil() })
-		return isLookup || succeeds || p.firstChange(s.Body, r.fn.params[0], 3) != nil
+		return isLookup || succeeds || p.changes(s.Body, r.fn.params[0], 3)
 	})
 	return !recognizes && has(r.fn.body, func(n ast.Node) bool {
 		a, isAssignment := n.(*ast.AssignStmt)

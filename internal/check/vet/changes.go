@@ -125,7 +125,7 @@ func (p *program) checkRefusal(r *root, w work, j int) {
 		if at <= w.index || slices.ContainsFunc(list[w.index+1:at], func(s ast.Stmt) bool { return p.undoes(s, w.target, state) }) {
 			return false
 		}
-		return isTested || slices.ContainsFunc(list[at:], func(s ast.Stmt) bool { return p.firstChange(s, state, 3) != nil })
+		return isTested || slices.ContainsFunc(list[at:], func(s ast.Stmt) bool { return p.changes(s, state, 3) })
 	}
 	failsBatch := p.isBatch(r, w.block) && p.isEmpty(refusal.Results[0])
 	failsRange := failsBatch && is[*ast.RangeStmt](p.parent[w.block])
@@ -219,7 +219,7 @@ func (p *program) workOf(r *root, block *ast.BlockStmt, i int) (w work, ok bool)
 func (p *program) alwaysChanges(c *ast.CallExpr) bool {
 	for param := range p.bindings(c) {
 		for _, s := range p.funcs[p.object(c.Fun)].body.List {
-			if (is[*ast.AssignStmt](s) || is[*ast.ExprStmt](s)) && p.firstChange(s, param, 0) != nil {
+			if (is[*ast.AssignStmt](s) || is[*ast.ExprStmt](s)) && p.changes(s, param, 0) {
 				return true
 			}
 		}
@@ -230,7 +230,7 @@ func (p *program) alwaysChanges(c *ast.CallExpr) bool {
 // refusal returns a statement of the form if … { return …, err } that undoes nothing, where err is an answer of the service.
 func (p *program) refusal(s ast.Stmt, state types.Object) (*ast.IfStmt, *ast.ReturnStmt) {
 	guard, ok := s.(*ast.IfStmt)
-	if !ok || len(guard.Body.List) == 0 || p.firstChange(guard.Body, state, 3) != nil {
+	if !ok || len(guard.Body.List) == 0 || p.changes(guard.Body, state, 3) {
 		return nil, nil
 	}
 	last, ok := guard.Body.List[len(guard.Body.List)-1].(*ast.ReturnStmt)

@@ -23,7 +23,7 @@ func (p *program) checkCopies(r *root, s step) {
 			}
 		}
 		// An answer does not keep a change of the state, but it may be what a change of the arguments is for.
-		answers := isCommand && v.Kind() == types.LocalVar && p.isFrom(p.values[v][0], r.fn.params[0], 12) && p.firstChange(s.node, r.fn.params[0], 3) == nil
+		answers := isCommand && v.Kind() == types.LocalVar && p.isFrom(p.values[v][0], r.fn.params[0], 12) && !p.changes(s.node, r.fn.params[0], 3)
 		i := slices.IndexFunc(p.uses[v], p.setsField)
 		if i < 0 {
 			continue

@@ -59,7 +59,7 @@ func (p *program) targets(n ast.Node, depth int) (list []ast.Expr) {
 			return n.Args[:1]
 		}
 		for param, arg := range p.bindings(n) {
-			if depth > 0 && p.firstChange(p.funcs[p.object(n.Fun)].body, param, depth-1) != nil {
+			if depth > 0 && p.changes(p.funcs[p.object(n.Fun)].body, param, depth-1) {
 				list = append(list, arg)
 			}
 		}
@@ -67,14 +67,9 @@ func (p *program) targets(n ast.Node, depth int) (list []ast.Expr) {
 	return list
 }
 
-// firstChange returns the first node in a tree that changes memory which the variable v refers to, or nil.
-func (p *program) firstChange(tree ast.Node, v types.Object, depth int) ast.Node {
-	for n := range ast.Preorder(tree) {
-		if p.changeOf(n, v, depth) != nil {
-			return n
-		}
-	}
-	return nil
+// changes reports whether a tree changes memory which the variable v refers to.
+func (p *program) changes(tree ast.Node, v types.Object, depth int) bool {
+	return has(tree, func(n ast.Node) bool { return p.changeOf(n, v, depth) != nil })
 }
 
 // changeOf returns the part of v's memory that the node itself changes, or nil. Making an empty map on first use does not count.

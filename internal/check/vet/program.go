@@ -16,9 +16,10 @@ type program struct {
 	files   *token.FileSet
 	sources []*ast.File
 
-	parent map[ast.Node]ast.Node
-	funcs  map[types.Object]*function
-	uses   map[types.Object][]*ast.Ident
+	parent   map[ast.Node]ast.Node
+	funcs    map[types.Object]*function
+	declared []*function // the values of funcs, in the order of the source
+	uses     map[types.Object][]*ast.Ident
 	// values has all that a variable, parameter or field is given anywhere. For a loop variable it has what the loop ranges
 	// over, and for several results the call.
 	values map[types.Object][]ast.Expr
@@ -86,6 +87,7 @@ func (p *program) index() {
 	for d := range all[*ast.FuncDecl](p.sources...) {
 		if f, ok := p.Defs[d.Name].(*types.Func); ok && d.Body != nil {
 			p.funcs[f] = newFunction(d.Name.Name, d, d.Body, f.Signature())
+			p.declared = append(p.declared, p.funcs[f])
 		}
 	}
 	for _, file := range p.sources {

@@ -64,7 +64,7 @@ func (p *program) findRoots() {
 			}
 		}
 	}
-	for _, f := range p.declared() {
+	for _, f := range p.declared {
 		if f.name == "Apply" && len(f.params) == 3 && isMeta(f.params[1]) && isFramework(f.params[2].Type(), "server.Command") {
 			p.roots = append(p.roots, &root{kind: write, title: "a write", entry: f.node, fn: f})
 			p.addMethods(f.params[0].Type(), write, stateMethods...)
@@ -107,7 +107,7 @@ func (p *program) addStateMachine(c *ast.CallExpr) {
 		p.addApplyAndQuery(machine)
 		return
 	}
-	for _, f := range p.declared() {
+	for _, f := range p.declared {
 		if f.name != "Apply" || len(f.params) != 3 {
 			continue
 		}
@@ -168,16 +168,6 @@ func (p *program) addMethods(t types.Type, k kind, names ...string) {
 			p.roots = append(p.roots, &root{kind: k, title: title, entry: f.node, fn: f})
 		}
 	}
-}
-
-// declared returns the user's functions in the order of the source.
-func (p *program) declared() (list []*function) {
-	for d := range all[*ast.FuncDecl](p.sources...) {
-		if f := p.funcs[p.Defs[d.Name]]; f != nil {
-			list = append(list, f)
-		}
-	}
-	return list
 }
 
 func isFramework(t types.Type, name string) bool { return types.Unalias(t).String() == framework+name }
