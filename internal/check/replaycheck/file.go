@@ -149,13 +149,10 @@ func decode(content []byte, logs map[uint64]Range) (map[uint64]record, error) {
 // latestByIndex sorts entries in place, and keeps only the last one for each index.
 func latestByIndex(entries []entry) []entry {
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.index, b.index) })
-	latest := entries[:0]
-	for i, e := range entries {
-		if i == len(entries)-1 || entries[i+1].index != e.index {
-			latest = append(latest, e)
-		}
-	}
-	return latest
+	slices.Reverse(entries) // CompactFunc keeps the first of equal entries
+	entries = slices.CompactFunc(entries, func(a, b entry) bool { return a.index == b.index })
+	slices.Reverse(entries)
+	return entries
 }
 
 // encode returns the content of a file with the records. While their entries need more than limit bytes, it removes the older half of

@@ -1,7 +1,6 @@
 package replaycheck
 
 import (
-	"bufio"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -37,7 +36,9 @@ func zoneDataVersion() string {
 // a directory or a zip file.
 func versionOf(source string) string {
 	for _, name := range []string{"tzdata.zi", "+VERSION"} {
-		if version := strings.TrimPrefix(firstLine(filepath.Join(source, name)), "# version "); version != "" {
+		content, _ := os.ReadFile(filepath.Join(source, name)) // an unreadable file names no version
+		line, _, _ := strings.Cut(string(content), "\n")
+		if version := strings.TrimPrefix(strings.TrimSpace(line), "# version "); version != "" {
 			return version
 		}
 	}
@@ -49,15 +50,4 @@ func versionOf(source string) string {
 		return nil
 	})
 	return fmt.Sprintf("sha256:%.8x", hash.Sum(nil))
-}
-
-// firstLine returns "" if the file cannot be read.
-func firstLine(path string) string {
-	file, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = file.Close() }() // it was only read
-	line, _ := bufio.NewReader(file).ReadString('\n')
-	return strings.TrimSpace(line)
 }
