@@ -57,7 +57,10 @@ func (l *hashLimiter) do(ctx context.Context, from string, check func() bool) (b
 	}
 	pause := penaltyFactor * time.Since(begun)
 	time.AfterFunc(pause, end) // the machine waits even if the client leaves before
-	sleep(ctx, pause)
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
 	return false, nil
 }
 
@@ -67,15 +70,6 @@ func acquire(ctx context.Context, slot chan struct{}) error {
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 
