@@ -85,24 +85,18 @@ func ParseRoots(file []byte) (Roots, error) {
 	return roots, nil
 }
 
-// keyBlock returns the first private key in a PEM file.
-func keyBlock(file []byte) (*pem.Block, error) {
-	keys := blocks(file, "PRIVATE KEY")
-	if len(keys) == 0 {
-		return nil, errNone(file, "PRIVATE KEY")
-	}
-	if strings.HasPrefix(keys[0].Type, "ENCRYPTED") || keys[0].Headers["DEK-Info"] != "" {
-		return nil, errors.New("the key is encrypted with a passphrase (decrypt it with `openssl pkey`)")
-	}
-	return keys[0], nil
-}
-
-// withKey joins a chain with its key. It moves the certificate of the key to the front: some CAs deliver the root first.
+// withKey joins a chain with the first key in a file. It moves the certificate of the key to the front:
+// some CAs deliver the root first.
 func withKey(chain []*x509.Certificate, keyFile []byte) (own tls.Certificate, err error) {
-	key, err := keyBlock(keyFile)
-	if err != nil {
-		return own, err
+	keys := blocks(keyFile, "PRIVATE KEY")
+	if len(keys) == 0 {
+		return own, errNone(keyFile, "PRIVATE KEY")
 	}
+	key := keys[0]
+	if strings.HasPrefix(key.Type, "ENCRYPTED") || key.Headers["DEK-Info"] != "" {
+		return own, errors.New("the key is encrypted with a passphrase (decrypt it with `openssl pkey`)")
+	}
+
 	for i, leaf := range chain {
 		own, err = tls.X509KeyPair(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}), pem.EncodeToMemory(key))
 		if err != nil {

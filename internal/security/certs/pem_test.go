@@ -54,3 +54,26 @@ func TestParseRootsNamesTheMangling(t *testing.T) {
 		}
 	}
 }
+
+func TestReadAuthorityFindsTheCertificateOfTheKey(t *testing.T) {
+	a, first, _ := NewAuthority("a")
+	b, second, _ := NewAuthority("b")
+	both := append(first.Cert, second.Cert...)
+	for want, key := range map[*Authority][]byte{a: first.Key, b: second.Key} {
+		got, err := ReadAuthority(Pair{Cert: both, Key: key})
+		if err != nil || !got.cert.Equal(want.cert) || !got.key.Equal(want.key) {
+			t.Errorf("%s: got another CA, or the error %v", want.cert.Subject, err)
+		}
+	}
+
+	holder, _ := a.Issue(ClientName("a"), nil)
+	for want, pair := range map[string]Pair{
+		"does not match":        {Cert: first.Cert, Key: second.Key},
+		"no private key found":  {Cert: first.Cert, Key: first.Cert},
+		"not permitted to sign": holder,
+	} {
+		if _, err := ReadAuthority(pair); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
