@@ -190,14 +190,11 @@ func (c *Cluster) Start(id uint64) {
 // outcome.
 func (c *Cluster) Kill(id uint64) {
 	c.t.Helper()
-	m := c.member(id)
-	if m.server == nil {
-		c.t.Fatalf("smtest: node %d is down", id)
-	}
+	m, s := c.member(id), c.Server(id)
 	m.isDead = true
 	c.updateLinks()
 	// Close the node first, so that the server cannot transfer leadership.
-	if err := errors.Join(m.server.Node().Close(), m.server.Close()); err != nil {
+	if err := errors.Join(s.Node().Close(), s.Close()); err != nil {
 		c.t.Fatalf("smtest: stop node %d: %v", id, err)
 	}
 	m.server = nil
@@ -252,8 +249,6 @@ func (c *Cluster) close() {
 		}
 	}
 }
-
-var _ fmt.Stringer = (*Cluster)(nil)
 
 // String describes the state of each node, for test messages.
 func (c *Cluster) String() string {
