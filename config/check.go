@@ -47,9 +47,9 @@ func (l *loader) require(ok bool, path, relation, other string) {
 	switch {
 	case ok || there && !set || otherThere && !otherSet:
 	case there:
-		l.report(path, fmt.Sprintf("%s is %s", other, l.setting(other).format()), relation+" "+other)
+		l.report(path, fmt.Sprintf("%s is %s", other, l.config.setting(other).format()), relation+" "+other)
 	default:
-		l.report(other, fmt.Sprintf("%s is %s", path, l.setting(path).format()),
+		l.report(other, fmt.Sprintf("%s is %s", path, l.config.setting(path).format()),
 			fmt.Sprintf("%s to be %s %s", path, relation, other))
 	}
 }
@@ -96,7 +96,7 @@ func (l *loader) checkMembers() {
 			}
 			seen[kind+own] = path
 			if isAddress {
-				l.checkHost(path, s.key, *s.field.(*string), s.example)
+				l.checkHost(path, s)
 			}
 		}
 		l.checkListeners(i)
@@ -171,17 +171,15 @@ func (m *Member) canonicalAddress(address string) string {
 
 // checkHost requires that other machines can dial the addresses that the cluster publishes. A wildcard is fine for http, which
 // is only a listen address, and for admin, for which the others use the host of peer.
-func (l *loader) checkHost(path, key, address, example string) {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return
-	}
+func (l *loader) checkHost(path string, s setting) {
+	address := *s.field.(*string)
+	host, _, _ := net.SplitHostPort(address)               // the setting has validated it
 	if hasPortZero(address) && len(l.config.Members) > 1 { // the others could not know which port it is
-		l.report(path, "", `host:port, such as "`+example+`"`)
+		l.report(path, "", s.want)
 	}
-	if key != "admin" && key != "http" && isWildcard(host) {
+	if s.key != "admin" && s.key != "http" && isWildcard(host) {
 		l.report(path, "cannot advertise a wildcard address",
-			fmt.Sprintf("an address that other hosts can reach, such as %q; set the wildcard address in listen_%s", example, key))
+			fmt.Sprintf("an address that other hosts can reach, such as %q; set the wildcard address in listen_%s", s.example, s.key))
 	}
 }
 
