@@ -145,7 +145,7 @@ type Group struct {
 // NewGroup wraps the state machine of a group.
 func (d *Detector) NewGroup(g *drive.Group, machine statemachine.Machine, host Host) *Group {
 	wrapped := &Machine{Machine: machine, group: g.ID, log: g.Logger, caughtUp: &g.CaughtUp}
-	return &Group{Machine: wrapped, detector: d, host: host, drive: g}
+	return &Group{Machine: wrapped, detector: d, host: host, drive: g, peers: map[uint64]comparison{}}
 }
 
 // compareWith exchanges checksums with peers, and returns the number of response checksums in each request. A failed exchange is
@@ -336,9 +336,6 @@ func (g *Group) record(peer uint64, pair replicaPair, own, other *Checksums) {
 	c.update(own, other, time.Now())
 	if !g.drive.CaughtUp.Load() {
 		c.comparedAt = time.Time{} // compare again as soon as this replica has caught up
-	}
-	if g.peers == nil {
-		g.peers = map[uint64]comparison{}
 	}
 	g.peers[peer] = c
 	g.judgeLocked()
