@@ -10,7 +10,7 @@ import (
 // LoadShedder is a [System] that rejects requests immediately when it is overloaded.
 type LoadShedder interface {
 	System
-	// DialAsync opens a connection whose Send does not block, as [load.Offer] requires.
+	// DialAsync opens a connection whose Send does not block, as offer requires.
 	DialAsync(ctx context.Context, client int) (load.Conn, error)
 }
 
@@ -29,6 +29,6 @@ func overload(ctx context.Context, row Row, peak float64, system System) (*load.
 		return nil, fmt.Errorf("%s: the system does not support load shedding", row.Name)
 	}
 	row.Clients, row.Depth, row.Rate = overloadClients, overloadDepth, row.Overload*peak
-	result := load.Offer(ctx, row.Plan, shedder.DialAsync, func(load.Second) {})
+	result := offer(ctx, row.Plan, shedder.DialAsync)
 	return result, checkResult(ctx, row, result)
 }

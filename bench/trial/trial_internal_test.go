@@ -81,7 +81,7 @@ func (f *overloadedSystem) DialAsync(context.Context, int) (load.Conn, error) {
 	requests := 0
 	return &Caller{Do: func(context.Context, load.Request) error {
 		if requests++; requests%2 == 0 {
-			return load.ErrOverloaded
+			return ErrOverloaded
 		}
 		f.writes.Add(1)
 		return nil

@@ -51,7 +51,7 @@ func (c *asyncConn) Receive(ctx context.Context) error {
 		c.calls, c.received = c.calls[:0], 0
 	}
 	if errors.Is(err, node.ErrOverloaded) {
-		return load.ErrOverloaded
+		return trial.ErrOverloaded
 	}
 	return err
 }

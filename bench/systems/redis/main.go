@@ -29,7 +29,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 		return nil, err
 	}
 	s := &server{servers: servers.New(directory),
-		Redis: caller.Redis{Addresses: addresses, Timeout: time.Minute, Commands: caller.SetAndGet()}}
+		Redis: caller.Redis{Addresses: addresses, Timeout: time.Minute, Commands: trial.SetAndGet()}}
 	err = s.servers.Start("redis", "redis-server", "--port", port, "--bind", "127.0.0.1",
 		"--appendonly", "yes", "--appendfsync", "always",
 		"--save", "", "--auto-aof-rewrite-percentage", "0") // no snapshots or rewrites, which favors Redis

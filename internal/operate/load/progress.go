@@ -14,36 +14,36 @@ type Second struct {
 }
 
 // measure waits until the run is over or ctx is canceled, and calls onSecond every second.
-func (r *run) measure(ctx context.Context, onSecond func(Second)) *measurement {
-	if !r.reportPhase(ctx, r.schedule.start, r.plan.WarmUp, -r.plan.WarmUp, onSecond) {
-		return r.measurement()
+func (g *Generator) measure(ctx context.Context, onSecond func(Second)) *measurement {
+	if !g.reportPhase(ctx, g.schedule.start, g.plan.WarmUp, -g.plan.WarmUp, onSecond) {
+		return g.measurement()
 	}
-	m := r.measurement()
+	m := g.measurement()
 	start := time.Now()
-	r.reportPhase(ctx, start, r.plan.Duration, 0, onSecond)
+	g.reportPhase(ctx, start, g.plan.Duration, 0, onSecond)
 	end := time.Now()
 	m.elapsed = end.Sub(start)
-	m.succeeded = r.reads.distribution().since(m.reads).count() + r.writes.distribution().since(m.writes).count()
-	m.rejected = r.rejections.distribution().since(m.rejections).count()
-	m.missed = r.schedule.missed(end)
+	m.succeeded = g.reads.distribution().since(m.reads).count() + g.writes.distribution().since(m.writes).count()
+	m.rejected = g.rejections.distribution().since(m.rejections).count()
+	m.missed = g.schedule.missed(end)
 	return m
 }
 
 // measurement starts a measurement at the current counts.
-func (r *run) measurement() *measurement {
-	return &measurement{reads: r.reads.distribution(), writes: r.writes.distribution(), failed: r.failed.distribution(),
-		rejections: r.rejections.distribution()}
+func (g *Generator) measurement() *measurement {
+	return &measurement{reads: g.reads.distribution(), writes: g.writes.distribution(), failed: g.failed.distribution(),
+		rejections: g.rejections.distribution()}
 }
 
 // reportPhase calls onSecond every second during one phase of the run, and returns false if ctx is canceled first. offset is the
 // value of Second.Elapsed at the start of the phase.
-func (r *run) reportPhase(ctx context.Context, start time.Time, length, offset time.Duration, onSecond func(Second)) bool {
-	before, failed, last := r.all(), r.failures.count(), start
+func (g *Generator) reportPhase(ctx context.Context, start time.Time, length, offset time.Duration, onSecond func(Second)) bool {
+	before, failed, last := g.all(), g.failures.count(), start
 	for mark := time.Second; mark <= length; mark += time.Second {
 		if !sleep(ctx, mark-time.Since(start)) {
 			return false
 		}
-		now, all, failures := time.Now(), r.all(), r.failures.count()
+		now, all, failures := time.Now(), g.all(), g.failures.count()
 		delta := all.since(before)
 		onSecond(Second{Elapsed: offset + mark, PerSecond: float64(delta.count()) / now.Sub(last).Seconds(),
 			P50: delta.quantile(0.5), P99: delta.quantile(0.99), Failed: failures - failed})
@@ -53,4 +53,4 @@ func (r *run) reportPhase(ctx context.Context, start time.Time, length, offset t
 }
 
 // all returns the combined distribution of reads and writes.
-func (r *run) all() *distribution { return r.reads.distribution().plus(r.writes.distribution()) }
+func (g *Generator) all() *distribution { return g.reads.distribution().plus(g.writes.distribution()) }

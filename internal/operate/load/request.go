@@ -29,11 +29,11 @@ func (v values) pick(random *rand.Rand) []byte {
 
 func newRandom() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())) }
 
-// request generates a random request.
-func (p *Plan) request(random *rand.Rand, values values) Request {
-	r := Request{Key: random.IntN(p.Keys), IsRead: random.IntN(100) < p.Reads}
+// Request generates a random request.
+func (g *Generator) Request(random *rand.Rand) Request {
+	r := Request{Key: random.IntN(g.plan.Keys), IsRead: random.IntN(100) < g.plan.Reads}
 	if !r.IsRead {
-		r.Value = values.pick(random)
+		r.Value = g.values.pick(random)
 	}
 	return r
 }

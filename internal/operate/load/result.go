@@ -12,7 +12,8 @@ type Result struct {
 	// Failed holds the latencies of failed requests in [Run]. The other latencies exclude them, and are misleadingly low if the
 	// slowest requests failed.
 	Failed Latencies `json:"failed,omitzero"`
-	// RejectedPerSecond and Rejections are the rate and latency of overload rejections in [Offer].
+	// RejectedPerSecond and Rejections are the rate and latency of overload rejections: see
+	// [Generator.RecordRejection].
 	RejectedPerSecond float64   `json:"refused_per_second,omitzero"`
 	Rejections        Latencies `json:"refusals,omitzero"`
 	// Failures covers the entire run, including the warm-up.
@@ -49,17 +50,17 @@ type measurement struct {
 
 // result is called when all clients have exited. Requests that were in flight at the end count for the latencies, but
 // not for the rate.
-func (m *measurement) result(r *run) *Result {
+func (m *measurement) result(g *Generator) *Result {
 	if m.elapsed == 0 { // the run was interrupted during the warm-up
-		return &Result{Failures: r.failures.list()}
+		return &Result{Failures: g.failures.list()}
 	}
-	reads, writes := r.reads.distribution().since(m.reads), r.writes.distribution().since(m.writes)
-	return &Result{Seconds: m.elapsed.Seconds(), Missed: m.missed, Failures: r.failures.list(),
+	reads, writes := g.reads.distribution().since(m.reads), g.writes.distribution().since(m.writes)
+	return &Result{Seconds: m.elapsed.Seconds(), Missed: m.missed, Failures: g.failures.list(),
 		PerSecond:         float64(m.succeeded) / m.elapsed.Seconds(),
 		Reads:             latencies(reads),
 		Writes:            latencies(writes),
 		All:               latencies(reads.plus(writes)),
-		Failed:            latencies(r.failed.distribution().since(m.failed)),
+		Failed:            latencies(g.failed.distribution().since(m.failed)),
 		RejectedPerSecond: float64(m.rejected) / m.elapsed.Seconds(),
-		Rejections:        latencies(r.rejections.distribution().since(m.rejections))}
+		Rejections:        latencies(g.rejections.distribution().since(m.rejections))}
 }

@@ -9,7 +9,9 @@ import (
 // drainTimeout is how long an interrupted run waits for requests in flight.
 const drainTimeout = time.Second
 
-type run struct {
+// Generator runs the clients of a plan, and collects their results. Apart from Execute, its methods
+// are for a [ClientLoop], and are safe for concurrent use.
+type Generator struct {
 	plan       Plan
 	dial       Dial
 	schedule   schedule
@@ -21,45 +23,47 @@ type run struct {
 	failures   failures
 }
 
-func newRun(plan Plan, dial Dial) *run {
-	return &run{plan: plan, dial: dial, values: newValues(plan.ValueBytes)}
+// NewGenerator returns a generator for one call of Execute.
+func NewGenerator(plan Plan, dial Dial) *Generator {
+	return &Generator{plan: plan, dial: dial, values: newValues(plan.ValueBytes)}
 }
 
 // Run generates load until the plan's duration has elapsed or ctx is canceled. It calls onSecond with each second's statistics.
 func Run(ctx context.Context, plan Plan, dial Dial, onSecond func(Second)) *Result {
-	r := newRun(plan, dial)
-	return r.execute(ctx, r.drive, onSecond)
+	g := NewGenerator(plan, dial)
+	return g.Execute(ctx, g.drive, onSecond)
 }
 
-// clientLoop sends requests until the connection fails, or until sending is canceled and all requests have completed.
-type clientLoop func(requests, sending context.Context, conn Conn) error
+// ClientLoop sends requests until the connection fails, or until sending is canceled and all requests have completed.
+type ClientLoop func(requests, sending context.Context, conn Conn) error
 
-func (r *run) execute(ctx context.Context, drive clientLoop, onSecond func(Second)) *Result {
-	r.schedule.start, r.schedule.rate = time.Now(), r.plan.Rate
+// Execute is like [Run], but each client runs drive.
+func (g *Generator) Execute(ctx context.Context, drive ClientLoop, onSecond func(Second)) *Result {
+	g.schedule.start, g.schedule.rate = time.Now(), g.plan.Rate
 
 	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
 	sending, stop := context.WithCancel(requests)
 	var clients sync.WaitGroup
-	for i := range r.plan.Clients {
-		clients.Go(func() { r.client(requests, sending, i, drive) })
+	for i := range g.plan.Clients {
+		clients.Go(func() { g.client(requests, sending, i, drive) })
 	}
-	measured := r.measure(ctx, onSecond)
+	measured := g.measure(ctx, onSecond)
 	stop()
 	// Wait for hanging requests, as real users would have to. After an interrupt, wait only for drainTimeout.
 	unregister := context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, abort) })
 	clients.Wait()
 	unregister()
-	return measured.result(r)
+	return measured.result(g)
 }
 
 // client runs one client, and reconnects whenever its connection fails.
-func (r *run) client(requests, sending context.Context, number int, drive clientLoop) {
+func (g *Generator) client(requests, sending context.Context, number int, drive ClientLoop) {
 	const pause = 10 * time.Millisecond
 	for sending.Err() == nil {
-		conn, err := r.dial(requests, number)
+		conn, err := g.dial(requests, number)
 		if err != nil {
-			r.failures.add("no connection", err)
+			g.failures.add("no connection", err)
 			sleep(sending, pause)
 			continue
 		}
@@ -75,26 +79,26 @@ type inflight struct {
 	isRead bool
 }
 
-// drive is the clientLoop of Run.
-func (r *run) drive(requests, sending context.Context, conn Conn) error {
+// drive is the ClientLoop of Run.
+func (g *Generator) drive(requests, sending context.Context, conn Conn) error {
 	random := newRandom()
 	var queue []inflight
 	for {
-		for len(queue) < r.plan.Depth && sending.Err() == nil {
-			since, ok := r.schedule.next()
+		for len(queue) < g.plan.Depth && sending.Err() == nil {
+			since, ok := g.schedule.next()
 			if !ok && len(queue) > 0 {
 				break
 			}
 			if !ok {
-				if since, ok = r.schedule.await(sending); !ok {
+				if since, ok = g.schedule.await(sending); !ok {
 					break
 				}
 			}
-			request := r.plan.request(random, r.values)
+			request := g.Request(random)
 			queue = append(queue, inflight{since, request.IsRead})
 			if err := conn.Send(requests, request); err != nil {
-				r.recordFailure(queue...)
-				return r.recordLost(requests, len(queue), err)
+				g.recordFailedLatency(queue...)
+				return g.RecordLost(requests, len(queue), err)
 			}
 		}
 		if len(queue) == 0 {
@@ -102,42 +106,49 @@ func (r *run) drive(requests, sending context.Context, conn Conn) error {
 		}
 		err := conn.Receive(requests)
 		if failure, ok := err.(*Failure); ok { //nolint:errorlint // never wrapped, and on the hot path
-			r.recordFailure(queue[0])
-			r.failures.add(failure.Kind, failure.Err)
+			g.recordFailedLatency(queue[0])
+			g.RecordFailure(failure)
 			sleep(sending, time.Millisecond) // avoid a tight loop when the system rejects every request immediately
 		} else if err != nil {
-			r.recordFailure(queue...)
-			return r.recordLost(requests, len(queue), err)
+			g.recordFailedLatency(queue...)
+			return g.RecordLost(requests, len(queue), err)
 		} else {
-			r.recordSuccess(queue[0])
+			g.RecordSuccess(queue[0].since, queue[0].isRead)
 		}
 		queue = append(queue[:0], queue[1:]...)
 	}
 }
 
-func (r *run) recordSuccess(request inflight) {
-	latency := time.Since(request.since)
-	if request.isRead {
-		r.reads.add(latency)
+// RecordSuccess records a successful request, whose latency is measured from since.
+func (g *Generator) RecordSuccess(since time.Time, isRead bool) {
+	latency := time.Since(since)
+	if isRead {
+		g.reads.add(latency)
 		return
 	}
-	r.writes.add(latency)
+	g.writes.add(latency)
 }
 
-func (r *run) recordFailure(requests ...inflight) {
+// RecordRejection records a request that an overloaded system has rejected. That is no failure.
+func (g *Generator) RecordRejection(latency time.Duration) { g.rejections.add(latency) }
+
+// RecordFailure counts a failed request.
+func (g *Generator) RecordFailure(f *Failure) { g.failures.add(f.Kind, f.Err) }
+
+func (g *Generator) recordFailedLatency(requests ...inflight) {
 	for _, request := range requests {
-		r.failed.add(time.Since(request.since))
+		g.failed.add(time.Since(request.since))
 	}
 }
 
-// recordLost counts requests that were pending when their connection failed or the run was interrupted.
-func (r *run) recordLost(requests context.Context, count int, err error) error {
+// RecordLost counts requests that were pending when their connection failed or the run was interrupted.
+func (g *Generator) RecordLost(requests context.Context, count int, err error) error {
 	kind := "connection lost"
 	if requests.Err() != nil {
 		kind = "no answer when the run was interrupted"
 	}
 	for range count {
-		r.failures.add(kind, err)
+		g.failures.add(kind, err)
 	}
 	return err
 }

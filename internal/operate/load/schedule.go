@@ -61,13 +61,9 @@ func (s *schedule) await(ctx context.Context) (since time.Time, ok bool) {
 	return due, true
 }
 
-// awaitBatch claims count requests and waits until the last is due. It returns false if ctx is canceled first.
-func (s *schedule) awaitBatch(ctx context.Context, count int) bool {
-	last := s.taken.Add(int64(count)) - 1
-	if early := time.Until(s.due(last)); early > 0 {
-		return sleep(ctx, early)
-	}
-	return ctx.Err() == nil
+// Claim claims the next count requests of an open loop, and returns when the last one is due.
+func (g *Generator) Claim(count int) time.Time {
+	return g.schedule.due(g.schedule.taken.Add(int64(count)) - 1)
 }
 
 // missed returns the number of requests that were due but unclaimed at the given time.

@@ -34,14 +34,6 @@ type Commands struct {
 	Prefix      string // key prefix
 }
 
-// SetAndGet returns the SET and GET templates for example/kv and Redis.
-func SetAndGet() *Commands {
-	return &Commands{
-		Write: Command{[][]byte{[]byte("set"), keyPlaceholder, valuePlaceholder}},
-		Read:  Command{[][]byte{[]byte("get"), keyPlaceholder}},
-	}
-}
-
 // fill expands the template for r.
 func (c *Commands) fill(r load.Request) [][]byte {
 	command := c.Write

@@ -61,7 +61,11 @@ func TestIdleClient(t *testing.T) {
 				_, _ = io.WriteString(serverConn, "+OK\r\n")
 			}
 		})
-		c := (&Redis{Timeout: timeout, Commands: SetAndGet()}).newConn(clientConn)
+		write, err := ParseCommand("set {key} {value}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := (&Redis{Timeout: timeout, Commands: &Commands{Write: write}}).newConn(clientConn)
 		for range 2 {
 			if err := c.Send(t.Context(), load.Request{Value: make([]byte, 64<<10)}); err != nil {
 				t.Fatal(err)

@@ -1,4 +1,4 @@
-package load_test
+package trial
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (c *limitedConn) Receive(context.Context) error {
 	end := c.ends[0]
 	c.ends = c.ends[1:]
 	if end.IsZero() {
-		return load.ErrOverloaded
+		return ErrOverloaded
 	}
 	time.Sleep(time.Until(end))
 	return c.system.broken
@@ -58,12 +58,14 @@ func (s *limitedSystem) dial(context.Context, int) (load.Conn, error) {
 	return &limitedConn{system: s}, nil
 }
 
+func near(got, want float64) bool { return got > 0.97*want && got < 1.03*want }
+
 // Rejected requests neither slow the load down nor count as failures.
 func TestOffer(t *testing.T) {
 	plan := load.Plan{Clients: 1000, Depth: 10, Rate: 30_000, WarmUp: time.Second, Duration: 2 * time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
 		s := &limitedSystem{latency: 10 * time.Millisecond, capacity: 100}
-		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
+		r := offer(t.Context(), plan, s.dial)
 		if !near(r.PerSecond, 10_000) || !near(r.RejectedPerSecond, 20_000) || !near(r.Writes.P99, 10) ||
 			r.Rejections.Longest > 1 || r.Missed > 100 || len(r.Failures) > 0 {
 			t.Errorf("unexpected result %+v", r)
@@ -76,7 +78,7 @@ func TestOfferMissed(t *testing.T) {
 	plan := load.Plan{Clients: 10, Depth: 10, Rate: 30_000, Duration: time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
 		s := &limitedSystem{latency: 10 * time.Millisecond, capacity: 1000}
-		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
+		r := offer(t.Context(), plan, s.dial)
 		if !near(r.PerSecond, 10_000) || !near(float64(r.Missed), 20_000) {
 			t.Errorf("unexpected result %+v", r)
 		}
@@ -87,7 +89,7 @@ func TestOfferFailures(t *testing.T) {
 	plan := load.Plan{Clients: 10, Depth: 10, Rate: 1000, Duration: time.Second, Keys: 1}
 	synctest.Test(t, func(t *testing.T) {
 		s := &limitedSystem{capacity: 1000, broken: &load.Failure{Kind: "broken", Err: errors.New("no disk")}}
-		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
+		r := offer(t.Context(), plan, s.dial)
 		want := []load.FailureCount{{Kind: "broken", Count: 1000, First: "no disk"}}
 		if !slices.Equal(r.Failures, want) || r.PerSecond != 0 {
 			t.Errorf("unexpected result %+v", r)
