@@ -3,8 +3,9 @@ package load
 import (
 	"cmp"
 	"context"
-	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Prepare checks that the service supports the plan's requests. If the plan includes reads, it then populates every key. It
@@ -19,19 +20,12 @@ func Prepare(ctx context.Context, plan Plan, dial Dial) error {
 // Fill writes every key of the plan once, using all clients concurrently.
 func Fill(ctx context.Context, plan Plan, dial Dial) error {
 	values := newValues(plan.ValueBytes)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var next atomic.Int64
-	var clients sync.WaitGroup
+	clients, ctx := errgroup.WithContext(ctx)
 	for i := range plan.Clients {
-		clients.Go(func() {
-			if err := fill(ctx, plan, dial, i, values, &next); err != nil {
-				cancel(err)
-			}
-		})
+		clients.Go(func() error { return fill(ctx, plan, dial, i, values, &next) })
 	}
-	clients.Wait()
-	return context.Cause(ctx)
+	return clients.Wait()
 }
 
 // probe sends one request of each kind, to fail early if the service does not support it.

@@ -39,13 +39,11 @@ func (s *schedule) next() (since time.Time, ok bool) {
 	}
 }
 
-// await claims the next request and waits until it is due. It returns false if ctx is canceled first.
+// await claims the next request of an open loop, and waits until it is due. It
+// returns false if ctx is canceled first.
 func (s *schedule) await(ctx context.Context) (since time.Time, ok bool) {
 	if ctx.Err() != nil {
 		return time.Time{}, false
-	}
-	if s.rate == 0 {
-		return time.Now(), true
 	}
 	due := s.due(s.taken.Add(1) - 1)
 	early := time.Until(due)
@@ -76,10 +74,8 @@ func (s *schedule) missed(at time.Time) uint64 {
 
 // sleep waits for d. It returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false

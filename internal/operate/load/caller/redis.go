@@ -19,10 +19,10 @@ import (
 
 // Redis generates load over the Redis protocol, with one connection per client.
 type Redis struct {
-	Addresses []string    // tried in order; the next is used after a connection failure
-	TLS       *tls.Config // nil for plain TCP
-	Group     uint64      // Raft group to select; 0 for servers other than Connect
-	Timeout   time.Duration
+	Addresses []string      // tried in order; the next is used after a connection failure
+	TLS       *tls.Config   // nil for plain TCP
+	Group     uint64        // Raft group to select; 0 for servers other than Connect
+	Timeout   time.Duration // must be positive
 	Commands  *Commands
 	// User and Password are sent with AUTH if Password is set.
 	User, Password string
@@ -57,11 +57,8 @@ func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
 
 func (r *Redis) connect(ctx context.Context, address string) (net.Conn, error) {
 	_, _ = r.dialer.Resolve(ctx, address) // Timeout excludes the lookup; the dial reports any error
-	if r.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
 	if r.TLS == nil {
 		return r.dialer.DialContext(ctx, "tcp", address)
 	}
