@@ -8,7 +8,7 @@ const ApplyBacklog Situation = "apply-backlog"
 // markBacklogs marks overloaded members as unhealthy. They still serve, so other errors take precedence.
 func markBacklogs(rows []Row) {
 	for i := range rows {
-		if r := &rows[i]; r.Healthy && r.overloaded {
+		if r := &rows[i]; r.Healthy && r.status.Overloaded {
 			r.Healthy, r.Error, r.onlyDegraded = false, fmt.Sprintf("apply is about %.1fs behind", r.ApplyBacklog), true
 		}
 	}
@@ -16,7 +16,7 @@ func markBacklogs(rows []Row) {
 
 func backlogAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
-		if r.member && r.overloaded && r.onlyDegraded {
+		if r.member && r.status.Overloaded && r.onlyDegraded {
 			list = append(list, Advice{Situation: ApplyBacklog, Member: r.ID, Text: fmt.Sprintf("Member %d applies writes late. "+
 				"Look for slow writes, reads or snapshots, or reduce the load. If the others keep up, check its CPU. "+
 				"See \"Overload\" in docs/incidents.md.", r.ID)})

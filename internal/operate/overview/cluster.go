@@ -107,12 +107,13 @@ func Of(responses []Response, downtime map[uint64]time.Duration, prefix string) 
 	if err := Verdict(rows); err != nil {
 		c.Verdict = err.Error()
 	}
-	membership := Newest(responses, firstGroup)
+	membership, groups := Newest(responses, firstGroup), groupsOf(responses)
 	for i := range rows {
 		m := MemberStatus{Row: rows[i], Silent: downtime[rows[i].ID].Seconds()}
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
+		m.addDetails(groups)
 		c.Serving = c.Serving || m.serves
 		c.Members = append(c.Members, m)
 	}
@@ -120,13 +121,8 @@ func Of(responses []Response, downtime map[uint64]time.Duration, prefix string) 
 	if c.Placement = placementIn(rows); c.Placement != nil {
 		c.Serving = c.Placement.Unavailable == 0
 	}
-	groups := groupsOf(responses)
 	for i := range responses {
 		if s := responses[i].Status; s != nil {
-			at := slices.IndexFunc(c.Members, func(m MemberStatus) bool { return m.ID == s.Self.ID })
-			if at >= 0 {
-				c.Members[at].add(s, groups)
-			}
 			c.Changes = append(c.Changes, changesOf(s)...)
 		}
 	}
@@ -137,8 +133,9 @@ func Of(responses []Response, downtime map[uint64]time.Duration, prefix string) 
 	return c
 }
 
-// add fills in the fields that only the status page shows.
-func (m *MemberStatus) add(s *admin.Status, groups map[uint64]*Group) {
+// addDetails fills in the fields that only the status page shows.
+func (m *MemberStatus) addDetails(groups map[uint64]*Group) {
+	s := &m.status
 	m.Version, m.Uptime, m.Log, m.Disk = s.Version, s.UptimeSeconds, s.Log, s.Disk
 	if s.Recent == nil {
 		return

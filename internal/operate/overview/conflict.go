@@ -30,7 +30,7 @@ func Histories(rows []Row) (list []History) {
 		}
 		i := slices.IndexFunc(list, func(h History) bool { return h.UUID == r.UUID })
 		if i < 0 {
-			i, list = len(list), append(list, History{UUID: r.UUID, Created: r.created})
+			i, list = len(list), append(list, History{UUID: r.UUID, Created: r.status.Created})
 		}
 		h := &list[i]
 		h.Members, h.LastIndex = append(h.Members, r.ID), max(h.LastIndex, r.lastIndex)
@@ -44,7 +44,7 @@ func Histories(rows []Row) (list []History) {
 // cluster was bootstrapped afterwards.
 func (r *Row) isSuperseded(rows []Row) bool {
 	return r.UUID != "" && slices.ContainsFunc(rows, func(other Row) bool {
-		return other.Generation > r.Generation && !r.created.Truncate(time.Second).After(generation.ID(other.Generation).Time())
+		return other.Generation > r.Generation && !r.status.Created.Truncate(time.Second).After(generation.ID(other.Generation).Time())
 	})
 }
 
@@ -74,7 +74,7 @@ func (r *Row) isForeignTo(peer Response) bool {
 		return false
 	}
 	incarnation, ok := peer.Status.BeganApart[r.ID]
-	return ok && (r.incarnation == 0 || r.incarnation == incarnation)
+	return ok && (r.status.Self.Incarnation == 0 || r.status.Self.Incarnation == incarnation)
 }
 
 // conflictAdvice returns advice if the nodes may belong to different clusters; it overrides all other advice. Each cluster may

@@ -18,8 +18,8 @@ const (
 // allLogsDeletedAdvice applies if the running members hold their data only in memory. It overrides all other advice, because a
 // restart would lose the data.
 func allLogsDeletedAdvice(rows []Row, adminArg string) []Advice {
-	isDeleted := func(r Row) bool { return r.member && r.files.LogDeleted }
-	isIntact := func(r Row) bool { return r.member && r.hasData() && !r.lostLog && !r.files.LogDeleted }
+	isDeleted := func(r Row) bool { return r.member && r.status.Files.LogDeleted }
+	isIntact := func(r Row) bool { return r.member && r.hasData() && !r.lostLog && !r.status.Files.LogDeleted }
 	if !slices.ContainsFunc(rows, isDeleted) || slices.ContainsFunc(rows, isIntact) {
 		return nil
 	}
@@ -34,15 +34,15 @@ func allLogsDeletedAdvice(rows []Row, adminArg string) []Advice {
 // filesAdvice returns the advice for a file system problem on the member, or nil. m may be nil.
 func (r *Row) filesAdvice(rows []Row, m *admin.Membership, adminArg string) *Advice {
 	switch {
-	case r.files.LogDeleted:
+	case r.status.Files.LogDeleted:
 		return r.deletedLogAdvice(rows, m, adminArg)
-	case r.files.NoInodes:
+	case r.status.Files.NoInodes:
 		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete unrelated files "+
 			"of any size from it. The member resumes automatically.", r.ID)}
-	case r.files.SnapshotsDenied != "":
+	case r.status.Files.SnapshotsDenied != "":
 		return &Advice{Situation: SnapshotsDenied, Text: fmt.Sprintf("Member %d cannot write snapshots, which it needs for backups, for "+
 			"lagging peers and, unless its state is on disk, to keep its log from growing. "+
-			"Snapshots resume automatically once you fix this error: %s", r.ID, r.files.SnapshotsDenied)}
+			"Snapshots resume automatically once you fix this error: %s", r.ID, r.status.Files.SnapshotsDenied)}
 	}
 	return nil
 }
@@ -58,11 +58,11 @@ func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, adminArg string)
 		}
 		isLearner := m != nil && slices.Contains(idsOf(m.Learners), other.ID) && !slices.Contains(m.NewDisks, other.ID)
 		isMissing := !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.isPartitioned || other.hasLostReplicas()
-		restartsEarlier := other.files.LogDeleted && other.ID < r.ID
+		restartsEarlier := other.status.Files.LogDeleted && other.ID < r.ID
 		if !isLearner && (isMissing || restartsEarlier) {
 			repairFirst = append(repairFirst, other.ID)
 		}
-		isLast = isLast && !other.files.LogDeleted
+		isLast = isLast && !other.status.Files.LogDeleted
 	}
 	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while the member was running, "+
 		"so its writes are not durable. If the log was renamed, rename it back. If it was replaced with a copy, "+

@@ -18,7 +18,7 @@ func (r Row) blockedIndex() int {
 	return slices.IndexFunc(r.Indexes, func(b admin.IndexBuild) bool { return b.IsBlocked })
 }
 
-func (r Row) hasIndexMismatch() bool { return r.member && r.indexMismatch != "" }
+func (r Row) hasIndexMismatch() bool { return r.member && r.status.IndexMismatch != "" }
 
 // isMismatchIsolated reports whether a single member has an index mismatch, and can rejoin from a healthy quorum.
 func isMismatchIsolated(rows []Row, m *admin.Membership) bool {
@@ -50,7 +50,7 @@ func indexAdvice(rows []Row, m *admin.Membership) (list []Advice) {
 				"Otherwise roll back this member. If rows were written meanwhile or the mismatch remains, also " + rejoinEmpty
 		}
 		text := fmt.Sprintf("On member %d, %s, so queries can miss rows. %s See \"Replace an index\" in docs/services.md.",
-			rows[i].ID, rows[i].indexMismatch, remedy)
+			rows[i].ID, rows[i].status.IndexMismatch, remedy)
 		list = append(list, Advice{Situation: IndexMismatch, Member: rows[i].ID, Text: text})
 	}
 

@@ -9,7 +9,7 @@ const KeysFull Situation = "keys-full"
 // all other requests, and the remedy is a rolling restart.
 func keysAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
-		if r.keysFull {
+		if r.status.KeysFull {
 			list = append(list, Advice{Situation: KeysFull, Member: r.ID, Text: fmt.Sprintf(
 				"Member %d has rejected writes with KEYLIMIT in the last two minutes, because recent "+
 					"idempotency keys and their responses fill their budget. Return smaller responses, or "+

@@ -32,7 +32,7 @@ func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adm
 		return mixedGenerationsAdvice(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 	case len(stoppedMembers(rows)) > 0, hasUnreachableLeader(rows), hasElectedLeader(rows, m):
 		return nil, rows
-	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.isStarting() || r.logFull || r.hasConflict) }):
+	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.isStarting() || r.status.Log.Full || r.hasConflict) }):
 		return nil, rows // a more likely cause than the network
 	}
 	return &Advice{Situation: NoLeader, Text: "A quorum is reachable, but there is no leader yet. An election takes about a second. " +

@@ -16,9 +16,9 @@ func (r *Row) learnerAdvice(m *admin.Membership, adminArg string) *Advice {
 	if m == nil || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
 		return nil
 	}
-	if r.Healthy && len(r.unjoined) > 0 {
+	if r.Healthy && len(r.status.Unjoined) > 0 {
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Learner %d does not replicate these groups: %s. If it is a standby, "+
-			"a failover would lose them. To add it to all groups:", r.ID, IDs(r.unjoined)),
+			"a failover would lose them. To add it to all groups:", r.ID, IDs(r.status.Unjoined)),
 			Command: "connect member add --learner " + ShellQuote(r.Admin) + adminArg}
 	}
 

@@ -16,10 +16,10 @@ func markLostGroups(rows []Row, group uint64) {
 		return
 	}
 
-	lost := slices.Clone(rows[i].unjoined)
+	lost := slices.Clone(rows[i].status.Unjoined)
 	for _, r := range rows {
 		if r.member || r.Groups.Groups > 0 { // a node may have left only group 1
-			lost = slices.DeleteFunc(lost, func(id uint64) bool { return !slices.Contains(r.unjoined, id) })
+			lost = slices.DeleteFunc(lost, func(id uint64) bool { return !slices.Contains(r.status.Unjoined, id) })
 		}
 	}
 	if leader := &rows[i]; len(lost) > 0 {

@@ -91,13 +91,10 @@ func needsRepair(g *admin.Group) bool {
 }
 
 // unqueriedPeers counts the peers of the responding nodes for which there is no row.
-func unqueriedPeers(responses []Response, rows []Row) int {
+func unqueriedPeers(rows []Row) int {
 	unqueried := map[uint64]bool{}
-	for _, a := range responses {
-		if a.Status == nil {
-			continue
-		}
-		for _, p := range a.Status.Peers {
+	for _, r := range rows {
+		for _, p := range r.status.Peers {
 			unqueried[p.ID] = true
 		}
 	}
@@ -110,11 +107,11 @@ func unqueriedPeers(responses []Response, rows []Row) int {
 // lostLogsAdvice applies if the voters with intact logs do not form a quorum; it overrides all other advice. Without a
 // membership, all rows count as voters, and unqueried peers as intact voters. Every queried member must have responded, because
 // an unreachable one may be serving under a newer membership.
-func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, adminArg string) []Advice {
+func lostLogsAdvice(rows []Row, m *admin.Membership, adminArg string) []Advice {
 	var lost, corrupted []uint64
 	voters := 0
 	if m == nil {
-		voters = unqueriedPeers(responses, rows)
+		voters = unqueriedPeers(rows)
 	}
 	for _, r := range rows {
 		if r.Leader != 0 || r.Role == RoleUnreachable {
@@ -163,31 +160,29 @@ func withRecoverCommand(rows []Row, a Advice) Advice {
 	hosts := map[string]bool{}
 	for _, r := range rows {
 		host, _, _ := net.SplitHostPort(r.Admin) // invalid addresses count as one host
-		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(args, ShellQuote(r.dir)) {
+		dir := r.status.Disk.Directory
+		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(dir) || slices.Contains(args, ShellQuote(dir)) {
 			a.Text += " Those steps collect the directories on one machine, and run connect recover DIR... there."
 			return a
 		}
-		args = append(args, ShellQuote(r.dir))
+		args = append(args, ShellQuote(dir))
 	}
 	a.Command = "connect recover " + strings.Join(args, " ")
 	return a
 }
 
-// hasMoved reports whether a node's peer address differs from the one registered in m, which may be nil.
-func hasMoved(a *Response, m *admin.Membership) bool {
-	if a.Status == nil || m == nil {
-		return false
-	}
-	known, _ := m.Find(a.Status.Self.ID)
-	return known != nil && known.Peer != "" && known.Peer != a.Status.Self.Peer
+// hasMoved reports whether a node's peer address differs from the one registered in m.
+func (r *Row) hasMoved(m *admin.Membership) bool {
+	known, _ := m.Find(r.status.Self.ID)
+	return known != nil && known.Peer != "" && known.Peer != r.status.Self.Peer
 }
 
 // hasDuplicate reports whether any member is connected to a node with the same ID but a different data directory.
-func hasDuplicate(a *Response, responses []Response) bool {
+func hasDuplicate(self admin.Member, responses []Response) bool {
 	isDuplicate := func(p admin.Peer) bool {
-		return p.ID == a.Status.Self.ID && p.Connected && p.Incarnation != 0 && p.Incarnation != a.Status.Self.Incarnation
+		return p.ID == self.ID && p.Connected && p.Incarnation != 0 && p.Incarnation != self.Incarnation
 	}
-	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(responses, func(other Response) bool {
+	return self.Incarnation != 0 && slices.ContainsFunc(responses, func(other Response) bool {
 		return other.Status != nil && slices.ContainsFunc(other.Status.Peers, isDuplicate)
 	})
 }
@@ -209,12 +204,12 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and no member has connected to it yet. "+
 			"If this persists while the cluster has a leader, check the addresses in the node's cluster file.", r.ID),
 			Command: waitCommand + adminArg, waitOnly: true}
-	case r.needsReplace && r.admitted && r.Lag > 0:
+	case r.status.Manual && r.admitted && r.Lag > 0:
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d was added as a learner and is catching up. "+
 			"The command below promotes it once it has caught up. If that command has "+
 			"exited, run it again:", r.ID), Command: r.replaceCommand(adminArg),
 			waitOnly: true}
-	case r.needsReplace:
+	case r.status.Manual:
 		return &Advice{Situation: NewDiskWaiting, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
 			"If its disk is just unmounted, mount it and restart the node. Only if its previous disk is permanently lost, "+
 			"admit the new one:", r.ID), Command: r.replaceCommand(adminArg)}
@@ -227,7 +222,7 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 // admitAdvice suggests admitting a new disk without waiting for replace_after. It returns nil unless the node is awaiting
 // admission. The group must have a serving leader.
 func (r *Row) admitAdvice(adminArg string) []Advice {
-	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasDuplicate || r.moved || r.needsReplace {
+	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasDuplicate || r.moved || r.status.Manual {
 		return nil
 	}
 	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the previous disk of member %d is just unmounted, "+
@@ -235,11 +230,8 @@ func (r *Row) admitAdvice(adminArg string) []Advice {
 		Command: r.replaceCommand(adminArg), waitOnly: true}}
 }
 
-// hasNewDirectory reports whether a node's data directory differs from the one registered in m, which may be nil.
-func hasNewDirectory(a *Response, m *admin.Membership) bool {
-	if a.Status == nil || m == nil {
-		return false
-	}
-	known, _ := m.Find(a.Status.Self.ID)
-	return known != nil && known.Incarnation != a.Status.Self.Incarnation
+// hasNewDirectory reports whether a node's data directory differs from the one registered in m.
+func (r *Row) hasNewDirectory(m *admin.Membership) bool {
+	known, _ := m.Find(r.status.Self.ID)
+	return known != nil && known.Incarnation != r.status.Self.Incarnation
 }

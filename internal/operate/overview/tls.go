@@ -70,26 +70,27 @@ func untrustedPeer(s *admin.Status) uint64 {
 
 // peerCAAdvice returns the advice for a leaderless member that has a CA mismatch with a peer, or nil.
 func (r *Row) peerCAAdvice() *Advice {
-	if r.otherCA == 0 || r.Leader != 0 {
+	peer := untrustedPeer(&r.status)
+	if peer == 0 || r.Leader != 0 {
 		return nil
 	}
 	return &Advice{Situation: CAMismatch, Text: fmt.Sprintf("Member %d cannot connect to member %d: one of them does not trust "+
-		"the other's CA. %s", r.ID, r.otherCA, alignCAs)}
+		"the other's CA. %s", r.ID, peer, alignCAs)}
 }
 
 // certificateAdvice reports members that have rejected their certificate files, or whose certificate does not cover their client
 // address. They count as healthy, because the previous certificates still work, and clients may dial another name.
 func certificateAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
-		if r.certsRejected {
+		if r.status.CertificatesRejected {
 			list = append(list, Advice{Situation: CertificatesRejected, Member: r.ID, Text: fmt.Sprintf("Member %d has rejected its "+
 				"certificate files and is using the previous certificates. Do not restart it: startup would fail. "+
 				"Fix the error shown in its log output; the files are reloaded automatically.", r.ID)})
 		}
-		if r.certificateLacks != "" && r.member {
+		if r.status.CertificateLacks != "" && r.member {
 			list = append(list, Advice{Situation: CertificateLacksAddress, Member: r.ID, Text: fmt.Sprintf("The certificate of member %d "+
 				"is not valid for %s, so clients that dial this "+
-				"address reject it. %s", r.ID, r.certificateLacks, renewAdvice), Command: renewCommand})
+				"address reject it. %s", r.ID, r.status.CertificateLacks, renewAdvice), Command: renewCommand})
 		}
 	}
 	return list
