@@ -5,15 +5,6 @@ import "fmt"
 // ApplyBacklog means that a member's unapplied entries represent a large part of the request timeout.
 const ApplyBacklog Situation = "apply-backlog"
 
-// markBacklogs marks overloaded members as unhealthy. They still serve, so other errors take precedence.
-func markBacklogs(rows []Row) {
-	for i := range rows {
-		if r := &rows[i]; r.Healthy && r.status.Overloaded {
-			r.Healthy, r.Error, r.onlyDegraded = false, fmt.Sprintf("apply is about %.1fs behind", r.ApplyBacklog), true
-		}
-	}
-}
-
 func backlogAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.member && r.status.Overloaded && r.onlyDegraded {

@@ -11,16 +11,6 @@ import (
 // MemberSlow means that a member's fsync latency, CPU scheduling delay or network delay is much higher than the majority's.
 const MemberSlow Situation = "member-slow"
 
-// markSlow marks slow leaders as unhealthy. A slow follower stays healthy and only gets advice: commits do not
-// wait for it, and a cluster may have a weaker machine on purpose.
-func markSlow(rows []Row) {
-	for i := range rows {
-		if r := &rows[i]; r.Healthy && r.Slow != nil && r.Slow.Leads {
-			r.Healthy, r.Error, r.onlyDegraded = false, "slow: "+slowText(r.Slow), true
-		}
-	}
-}
-
 // IgnoreDegraded returns a copy of rows in which slowness, failing snapshots and blocked index builds do not make a member unhealthy.
 // Waiting does not resolve them, and they must not stop the rolling restart that deploys a fix.
 func IgnoreDegraded(rows []Row) []Row {

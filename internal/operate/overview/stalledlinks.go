@@ -7,18 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// markStalledLinks marks the members with a stalled link from or to a leader, and the leaders that have stepped down for that reason.
-// Either end may be at fault, so they are only degraded, which allows a rolling restart.
-func markStalledLinks(rows []Row, responses []Response) {
-	for i := range rows {
-		r := &rows[i]
-		if problem := linkProblem(r.ID, responses); r.Healthy && problem != "" {
-			r.Healthy, r.Error, r.onlyDegraded = false, problem+"; check the network and its MTU", true
-		}
-	}
-}
-
-// linkProblem describes the evidence that a member has a stalled link, or returns "".
+// linkProblem describes the evidence that a member has a stalled link from or to a leader, or has
+// stepped down for that reason. It returns "" if there is none.
 func linkProblem(member uint64, responses []Response) (problem string) {
 	for _, a := range responses {
 		if a.cannotReplicateTo(member) {
