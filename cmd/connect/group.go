@@ -112,7 +112,7 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 	leads := g.Role == "leader"
 	if leads && g.Term >= r.Term || r.Leader == 0 && g.Term >= r.Term {
 		r.Term, r.Commit = g.Term, max(r.Commit, g.Commit)
-		r.Voters, r.Learners = remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Learners)
+		r.Voters, r.Learners = admin.IDsOf(g.Membership.Voters), admin.IDsOf(g.Membership.Learners)
 		r.followed, _ = g.Membership.Find(g.Leader)
 		if leads {
 			r.Leader = on.Self.ID

@@ -49,7 +49,7 @@ After any other failure, keep the new nodes running, because they may already vo
 		}
 		replace := c.replaceRequest(old, nodes)
 		return c.changeGroups(ctx, group, groupOrder{first: keepingOld(replace, nodes), rest: replace, last: replace,
-			named: remote.IDsOf(nodes), grows: !slices.Equal(old, remote.IDsOf(nodes))})
+			named: admin.IDsOf(nodes), grows: !slices.Equal(old, admin.IDsOf(nodes))})
 	})
 }
 
@@ -97,7 +97,7 @@ func keepingOld(replace remote.GroupRequest, nodes []admin.Member) remote.GroupR
 // in a group that the old member has left, no other voter remains, or the old member is being decommissioned.
 func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
 	stays := func(v admin.Member) bool {
-		return !slices.Contains(old, v.ID) && !slices.Contains(remote.IDsOf(nodes), v.ID)
+		return !slices.Contains(old, v.ID) && !slices.Contains(admin.IDsOf(nodes), v.ID)
 	}
 	votes, lacks, started := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
 	err := c.EveryGroup(ctx, func(on *admin.Status, g *admin.Group) {

@@ -56,7 +56,7 @@ func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, adminArg string)
 		if !other.member || other.ID == r.ID {
 			continue
 		}
-		isLearner := m != nil && slices.Contains(idsOf(m.Learners), other.ID) && !slices.Contains(m.NewDisks, other.ID)
+		isLearner := m != nil && slices.Contains(admin.IDsOf(m.Learners), other.ID) && !slices.Contains(m.NewDisks, other.ID)
 		isMissing := !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.isPartitioned || other.hasLostReplicas()
 		restartsEarlier := other.status.Files.LogDeleted && other.ID < r.ID
 		if !isLearner && (isMissing || restartsEarlier) {

@@ -26,7 +26,7 @@ func isMismatchIsolated(rows []Row, m *admin.Membership) bool {
 		return false
 	}
 
-	mismatches, healthy := 0, voterSet{voters: idsOf(m.Voters)}
+	mismatches, healthy := 0, voterSet{voters: admin.IDsOf(m.Voters)}
 	for _, r := range rows {
 		// A divergence in another group is reported for both sides, so it does not count against a member.
 		divergedElsewhere := r.onlyDiverged && r.divergedGroup != m.Group

@@ -27,7 +27,7 @@ func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adm
 		}
 		return &Advice{Situation: NoQuorum, Text: fmt.Sprintf("No quorum: at least %d of the voters (%s) must be available. "+
 			"To restore quorum, %s.",
-			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), restoreQuorumText)}, unknown
+			len(m.Voters)/2+1, IDs(admin.IDsOf(m.Voters)), restoreQuorumText)}, unknown
 	case currentGeneration(rows) == severalGenerations:
 		return mixedGenerationsAdvice(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
 	case len(stoppedMembers(rows)) > 0, hasUnreachableLeader(rows), hasElectedLeader(rows, m):
@@ -92,7 +92,7 @@ func hasElectedLeader(rows []Row, m *admin.Membership) bool {
 	return slices.ContainsFunc(rows, func(leader Row) bool {
 		following := 0
 		for _, r := range rows {
-			if r.Leader == leader.ID && r.Term == leader.Term && slices.Contains(idsOf(m.Voters), r.ID) {
+			if r.Leader == leader.ID && r.Term == leader.Term && slices.Contains(admin.IDsOf(m.Voters), r.ID) {
 				following++
 			}
 		}

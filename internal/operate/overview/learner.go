@@ -13,7 +13,7 @@ const LearnerDown Situation = "learner-down"
 // learnerAdvice returns the advice for a learner that is unreachable or lacks a group, or nil. It excludes voters that are rejoining
 // with a new disk.
 func (r *Row) learnerAdvice(m *admin.Membership, adminArg string) *Advice {
-	if m == nil || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
+	if m == nil || !slices.Contains(admin.IDsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
 		return nil
 	}
 	if r.Healthy && len(r.status.Unjoined) > 0 {

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,7 +26,7 @@ func CheckQuorum(m *admin.Membership, responses []Response) error {
 		return nil
 	}
 
-	isDisconnected := isQuorumDisconnected(idsOf(m.Voters), responses)
+	isDisconnected := isQuorumDisconnected(admin.IDsOf(m.Voters), responses)
 	responses = voterResponses(m, responses)
 	var running, stopped []uint64
 	var missing []string
@@ -55,12 +56,9 @@ func CheckQuorum(m *admin.Membership, responses []Response) error {
 		return &QuorumError{Stopped: true, text: fmt.Sprintf("the service has stopped on %s; no changes are possible until it is "+
 			"running again\n  %s\nrun connect status for advice", membersText(stopped), strings.Join(missing, "\n  "))}
 	}
-	available := "none"
-	if len(running) > 0 {
-		available = IDs(running)
-	}
+	available := cmp.Or(IDs(running), "none")
 	return &QuorumError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; required: %d\n  %s\n%s",
-		IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), restoreQuorumText)}
+		IDs(admin.IDsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), restoreQuorumText)}
 }
 
 // isQuorumDisconnected reports whether the voters have no quorum without those that neither respond
@@ -82,10 +80,3 @@ const restoreQuorumText = "start the missing members with their data directories
 
 // lastResort ends all advice for a leaderless cluster, after the non-destructive steps.
 const lastResort = "Only if quorum cannot be restored, see connect recover and \"A lost majority\" in docs/incidents.md"
-
-func idsOf(members []admin.Member) (list []uint64) {
-	for _, m := range members {
-		list = append(list, m.ID)
-	}
-	return list
-}

@@ -11,13 +11,7 @@ import (
 )
 
 // IDs formats IDs as a space-separated list.
-func IDs(list []uint64) string {
-	texts := make([]string, len(list))
-	for i, id := range list {
-		texts[i] = fmt.Sprint(id)
-	}
-	return strings.Join(texts, " ")
-}
+func IDs(list []uint64) string { return strings.Trim(fmt.Sprint(list), "[]") }
 
 // Line makes an untrusted text safe to print on one line, by escaping unprintable characters.
 func Line(text string) string {

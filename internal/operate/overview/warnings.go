@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -14,7 +15,7 @@ type Warning struct {
 }
 
 // Warnings merges the members' warnings, and sorts them by their text.
-func Warnings(rows []Row) (list []Warning) {
+func Warnings(rows []Row) []Warning {
 	byText := map[string]Warning{}
 	for _, r := range rows {
 		for _, w := range r.WarningDetails {
@@ -23,10 +24,7 @@ func Warnings(rows []Row) (list []Warning) {
 		}
 	}
 
-	for _, text := range slices.Sorted(maps.Keys(byText)) {
-		list = append(list, byText[text])
-	}
-	return list
+	return slices.SortedFunc(maps.Values(byText), func(a, b Warning) int { return cmp.Compare(a.Text, b.Text) })
 }
 
 // warn adds a warning that results from a comparison of the members.

@@ -183,7 +183,7 @@ func (d *dev) checkHealth(ctx context.Context) finding {
 func (d *dev) advise(responses []overview.Response, rows []overview.Row, isPermanent bool) string {
 	if m := overview.Newest(responses, remote.FirstGroup); m != nil && !isPermanent && len(d.movedMembers(m)) > 0 {
 		return fmt.Sprintf("\nmembers %s run on ports other than those in the membership, and updating the membership requires a quorum of the other members: "+
-			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.movedMembers(m))), freshAdvice)
+			"use the ports that connect member list shows; or %s", overview.IDs(admin.IDsOf(d.movedMembers(m))), freshAdvice)
 	}
 	advice := overview.Next(responses, rows, remote.FirstGroup)
 	if len(d.health.down) > 0 { // drop the advice to start or replace these nodes; reportDown has printed the real cause
