@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -212,14 +211,13 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 		if err == nil {
 			err = do(address, id)
 		}
-		e, answered := errors.AsType[*admin.Error](err)
 		switch {
 		case err == nil:
 			return nil
-		case answered && e.Kind == admin.KindExists:
+		case admin.KindOf(err) == admin.KindExists:
 			c.Logf("group %d: nothing to do: already in the requested state", id)
 			return nil
-		case answered && e.Kind == admin.KindNotFound:
+		case admin.KindOf(err) == admin.KindNotFound:
 			return cli.Failf("group %d: %w; see connect group list", id, err)
 		case !r.ShouldRetry(err):
 			return r.Rejected(err)

@@ -2,7 +2,6 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -217,6 +216,6 @@ func (d *dev) checkReadiness(ctx context.Context) (f finding) {
 }
 
 func isDenied(a overview.Response) bool {
-	e, ok := errors.AsType[*admin.Error](a.Err)
-	return ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden)
+	kind := admin.KindOf(a.Err)
+	return kind == admin.KindDenied || kind == admin.KindForbidden
 }

@@ -22,11 +22,7 @@ func (r *Retrier) ShouldRetry(err error) bool {
 	if _, isFinal := errors.AsType[*FinalError](err); isFinal {
 		return false
 	}
-	e, isResponse := errors.AsType[*admin.Error](err)
-	if !isResponse {
-		return true
-	}
-	switch e.Kind {
+	switch admin.KindOf(err) {
 	case admin.KindInvalid, admin.KindForbidden, admin.KindDenied, admin.KindNoQuorum:
 		return false
 	}
@@ -36,7 +32,7 @@ func (r *Retrier) ShouldRetry(err error) bool {
 // Rejected returns the command's error after a permanent failure. A member aborts a request when its user is removed, so an
 // authentication error does not imply that earlier attempts had no effect.
 func (r *Retrier) Rejected(err error) error {
-	if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindDenied && r.Unknown {
+	if admin.KindOf(err) == admin.KindDenied && r.Unknown {
 		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may be partially applied: %w\n"+
 			"run the same command again with a valid token to resume", r.Group, err)}
 	}
