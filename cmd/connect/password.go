@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -33,22 +32,10 @@ func readPassword(c *cobra.Command, user string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	type result struct {
-		password string
-		err      error
-	}
-	done := make(chan result, 1)
-	go func() { // the read cannot be canceled, so this may run until the process exits
-		password, err := promptTwice(term.NewTerminal(readWriter{in, escape.Raw(c.ErrOrStderr())}, ""), user)
-		done <- result{password, err}
-	}()
-	var a result
-	select {
-	case a = <-done:
-	case <-c.Context().Done():
-		a.err = context.Cause(c.Context())
-	}
-	return a.password, errors.Join(a.err, term.Restore(int(in.Fd()), before))
+	password, err := cli.UntilInterrupted(c.Context(), func() (string, error) {
+		return promptTwice(term.NewTerminal(readWriter{in, escape.Raw(c.ErrOrStderr())}, ""), user)
+	})
+	return password, errors.Join(err, term.Restore(int(in.Fd()), before))
 }
 
 type readWriter struct {

@@ -108,15 +108,8 @@ func (c *cluster) yes(ctx context.Context, warning error) bool {
 		return false
 	}
 	c.Logf("%v\ncontinue? [y/N]", warning)
-	said := make(chan string, 1)
-	go func() { // ends with the process at the latest
-		line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no
-		said <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case word := <-said:
-		return word == "y" || word == "yes"
-	case <-ctx.Done():
-		return false
-	}
+	readLine := func() (string, error) { return bufio.NewReader(in).ReadString('\n') }
+	line, _ := cli.UntilInterrupted(ctx, readLine) // an interrupt or a read error counts as no
+	word := strings.ToLower(strings.TrimSpace(line))
+	return word == "y" || word == "yes"
 }
