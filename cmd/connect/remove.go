@@ -17,8 +17,9 @@ import (
 )
 
 func newMemberRemove() *cobra.Command {
+	var list []uint64
 	var force, cancel bool
-	command := &cobra.Command{Use: "remove ID...", Args: wantSome(checkIDs),
+	command := &cobra.Command{Use: "remove ID...", Args: wantIDs(cobra.MinimumNArgs(1), &list),
 		Short: "Remove members from the cluster",
 		Long: `Remove members in a single membership change. A leader transfers leadership first. A removed node
 no longer serves clients and can be stopped. It can be added again only with an empty data directory,
@@ -32,14 +33,11 @@ moved to other nodes. The moves continue if the command is interrupted. Run it a
 removal, or with --cancel to keep the members.`}
 	command.Flags().BoolVar(&cancel, "cancel", false, "stop decommissioning the members, and keep them in the sharded cluster")
 	command.Flags().BoolVar(&force, "force", false, "skip the confirmation when fewer than half of the voters would remain")
-	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
-		list, err := parseIDs(args)
-		if err == nil && cancel {
+	return newChange(command, func(ctx context.Context, c *cluster, group uint64, _ []string) error {
+		if cancel {
 			return c.cancelRemoval(ctx, list)
 		}
-		if err == nil {
-			err = c.checkMembers(ctx, group, list, wasMember)
-		}
+		err := c.checkMembers(ctx, group, list, wasMember)
 		if err == nil && !force {
 			force, err = c.confirmRemoval(ctx, group, list)
 		}

@@ -14,7 +14,13 @@ import (
 )
 
 func newMemberReplace() *cobra.Command {
-	command := &cobra.Command{Use: "replace OLD=HOST:PORT...", Args: wantSome(checkPairs),
+	var old []uint64
+	var addresses []string
+	wantPairs := func(_ *cobra.Command, args []string) (err error) {
+		old, addresses, err = parsePairs(distinct(args))
+		return err
+	}
+	command := &cobra.Command{Use: "replace OLD=HOST:PORT...", Args: cobra.MatchAll(cobra.MinimumNArgs(1), wantPairs),
 		Short: "Replace members with new nodes",
 		Long: `Replace member OLD, which may be down, with the node at the given admin address. The new node
 catches up; then a single membership change promotes it to voter and removes OLD. The new node must either
@@ -24,12 +30,8 @@ needed only if replace_after = "never", or to rejoin before replace_after has el
 With multiple groups, group 1 keeps both the old and the new voter until all other groups have been changed.
 Only groups that OLD has are changed. If one of them lacks a quorum, the command fails without changing any.
 After any other failure, keep the new nodes running, because they may already vote, and repeat the command.`}
-	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
-		old, addresses, err := parsePairs(distinct(args))
-		if err == nil {
-			err = c.checkMembers(ctx, group, old, wasMember)
-		}
-		if err != nil {
+	return newChange(command, func(ctx context.Context, c *cluster, group uint64, _ []string) error {
+		if err := c.checkMembers(ctx, group, old, wasMember); err != nil {
 			return err
 		}
 		nodes, err := c.arrivals(ctx, addresses, startJoining, func(s *admin.Status) error {
@@ -139,11 +141,6 @@ func checkSelfReplacement(s *admin.Status) error {
 			"To move the member, start a new node with an empty directory, join = true and a previously unused ID", s.Self.ID)}
 	}
 	return fmt.Errorf("not waiting to replace member %d: %s", s.Self.ID, s.NotReady)
-}
-
-func checkPairs(args []string) error {
-	_, _, err := parsePairs(distinct(args))
-	return err
 }
 
 func parsePairs(args []string) (old []uint64, addresses []string, err error) {

@@ -13,19 +13,16 @@ import (
 )
 
 func newTransfer() *cobra.Command {
+	var list []uint64
 	var group uint64
 	command := &cobra.Command{Use: "transfer ID", Short: "Transfer leadership of a group to a member",
-		Args: cobra.ExactArgs(1),
+		Args: wantIDs(cobra.ExactArgs(1), &list),
 		Long: `Transfer leadership of a group to a member, and wait until that member is the leader. The member must be
 a reachable voter. In-flight commands are not lost.
 
 Exit codes: 0 success; 1 the transfer failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
-	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
-		list, err := parseIDs(args)
-		if err != nil {
-			return err
-		}
+	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		return c.transfer(ctx, group, list[0])
 	})
 }
