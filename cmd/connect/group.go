@@ -62,19 +62,14 @@ Exit codes: 0 all groups have a leader and are healthy; 1 a group is unhealthy; 
 }
 
 // groupRows asks every member for its groups, and the leader of the first group which groups exist.
-func (c *cluster) groupRows(ctx context.Context) ([]groupRow, error) {
+func (c *cluster) groupRows(ctx context.Context) ([]*groupRow, error) {
 	byID := make(map[uint64]*groupRow)
 	err := c.EveryGroup(ctx, func(on *admin.Status, g *admin.Group) { addGroup(byID, g, on) })
 	if err != nil {
 		return nil, err
 	}
 	c.compareCatalog(ctx, byID)
-	rows := []groupRow{}
-	for _, r := range byID {
-		rows = append(rows, *r)
-	}
-	slices.SortFunc(rows, func(a, b groupRow) int { return cmp.Compare(a.Group, b.Group) })
-	return rows, nil
+	return slices.SortedFunc(maps.Values(byID), func(a, b *groupRow) int { return cmp.Compare(a.Group, b.Group) }), nil
 }
 
 // compareCatalog drops removed groups that a lagging member still runs, and adds groups that no member runs. A program
@@ -129,7 +124,7 @@ func addGroup(byID map[uint64]*groupRow, g *admin.Group, on *admin.Status) {
 	}
 }
 
-func (c *cluster) printGroups(rows []groupRow) error {
+func (c *cluster) printGroups(rows []*groupRow) error {
 	if c.JSON {
 		return remote.PrintLines(c.Cluster, rows)
 	}
@@ -157,8 +152,8 @@ func newGroupCreate() *cobra.Command {
 		Long: `Create groups with the given IDs. Each new group has the same voters and learners as group 1.
 The ID of a removed group cannot be reused.`}
 	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
-		return c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
-			return c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id}, new(admin.Done))
+		return c.eachGroup(args, "created", func(id uint64) error {
+			return c.oneGroup(ctx, id, http.MethodPost, "/v1/groups", &admin.NewGroup{Group: id})
 		})
 	})
 }
@@ -169,22 +164,20 @@ func newGroupRemove() *cobra.Command {
 		Long: `Remove groups and all their data from all nodes. This cannot be undone, and the group IDs
 cannot be reused.`}
 	return newAsk(command, remote.QuickLimit, func(ctx context.Context, c *cluster, args []string) error {
-		return c.eachGroup(ctx, args, "removed", func(address string, id uint64) error {
-			return c.Call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/groups/%d", id), nil,
-				new(admin.Done))
+		return c.eachGroup(args, "removed", func(id uint64) error {
+			return c.oneGroup(ctx, id, http.MethodDelete, fmt.Sprintf("/v1/groups/%d", id), nil)
 		})
 	})
 }
 
 // eachGroup does something to each group that is named.
-func (c *cluster) eachGroup(ctx context.Context, args []string, done string,
-	do func(address string, id uint64) error) error {
+func (c *cluster) eachGroup(args []string, done string, do func(id uint64) error) error {
 	list, err := parseIDsOf("group", args)
 	if err != nil {
 		return err
 	}
 	for _, id := range list {
-		if err := c.oneGroup(ctx, id, do); err != nil {
+		if err := do(id); err != nil {
 			return err
 		}
 		if err := c.done("group %d %s", id, done); err != nil {
@@ -194,9 +187,8 @@ func (c *cluster) eachGroup(ctx context.Context, args []string, done string,
 	return nil
 }
 
-// oneGroup does something to a group, on whatever node answers, until it is done.
-func (c *cluster) oneGroup(ctx context.Context, id uint64,
-	do func(address string, id uint64) error) error {
+// oneGroup sends a request about a group to whatever node answers, until it is done.
+func (c *cluster) oneGroup(ctx context.Context, id uint64, method, path string, in any) error {
 	r := &remote.Retrier{Group: id}
 	for {
 		answers := c.Survey(ctx, remote.FirstGroup)
@@ -209,7 +201,7 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 			err = c.AskVoters(ctx, overview.Newest(answers, remote.FirstGroup))
 		}
 		if err == nil {
-			err = do(address, id)
+			err = c.Call(ctx, method, address, path, in, new(admin.Done))
 		}
 		switch {
 		case err == nil:

@@ -85,9 +85,7 @@ func (c *cluster) cancelRemoval(ctx context.Context, members []uint64) error {
 		return cli.Failf("--cancel applies only to a sharded cluster")
 	}
 	for _, id := range members {
-		err := c.oneGroup(ctx, remote.FirstGroup, func(address string, _ uint64) error {
-			return c.Call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/decommissions/%d", id), nil, new(admin.Done))
-		})
+		err := c.oneGroup(ctx, remote.FirstGroup, http.MethodDelete, fmt.Sprintf("/v1/decommissions/%d", id), nil)
 		if err == nil {
 			err = c.done("member %d stays in the cluster", id)
 		}
