@@ -34,13 +34,7 @@ func (Local) IsDir(path string) (bool, error) {
 	return err == nil && info.IsDir(), err
 }
 
-func (Local) Names(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, err
-}
+func (Local) Names(dir string) ([]string, error) { return vfs.OS{}.List(dir) }
 
 func (Local) Remove(dir string, paths []string) error {
 	for _, path := range paths {
