@@ -100,7 +100,7 @@ func (d *dump) visit(f *wal.Frame) error {
 	}
 	state := fmt.Sprintf("%d/%d/%d", f.Term, f.Vote, f.Commit)
 	d.printf(dumpFormat, f.File, f.Offset, f.Length, f.Sequence, kind, f.Group,
-		span(f.FirstIndex, f.LastIndex), terms(f), state, condition)
+		span(f.FirstIndex, f.LastIndex), span(terms(f)), state, condition)
 	if d.data == "" {
 		return nil
 	}
@@ -143,11 +143,12 @@ func span(first, last uint64) string {
 	return fmt.Sprintf("%d-%d", first, last)
 }
 
-func terms(f *wal.Frame) string {
+// terms returns the terms of a frame's first and last entry, or 0 if it has none.
+func terms(f *wal.Frame) (first, last uint64) {
 	if len(f.Entries) == 0 {
-		return "-"
+		return 0, 0
 	}
-	return span(f.Entries[0].Term, f.Entries[len(f.Entries)-1].Term)
+	return f.Entries[0].Term, f.Entries[len(f.Entries)-1].Term
 }
 
 // jsonFrame is a line of dump --json.
@@ -167,9 +168,7 @@ type jsonEntry struct {
 
 func (d *dump) jsonFrame(f *wal.Frame) jsonFrame {
 	j := jsonFrame{Frame: f}
-	if n := len(f.Entries); n > 0 {
-		j.FirstTerm, j.LastTerm = f.Entries[0].Term, f.Entries[n-1].Term
-	}
+	j.FirstTerm, j.LastTerm = terms(f)
 	if d.data == "" {
 		return j
 	}
