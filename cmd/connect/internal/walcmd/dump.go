@@ -64,12 +64,10 @@ func (d *dump) run() error {
 		d.printf(dumpFormat, "SEGMENT", "OFFSET", "LENGTH", "SEQUENCE", "KIND", "GROUP", "ENTRIES",
 			"TERMS", "TERM/VOTE/COMMIT", "CONDITION")
 	}
-	r, err := d.read(d.visit)
-	if err != nil {
-		return err
-	}
-	printDamage(d.ErrOrStderr(), r)
-	return verdict(r)
+	return d.read(d.visit, func(r *wal.Report) error {
+		printDamage(d.ErrOrStderr(), r)
+		return nil
+	})
 }
 
 // shown says whether a frame is asked for.

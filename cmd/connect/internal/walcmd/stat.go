@@ -22,7 +22,8 @@ func newStat() *cobra.Command {
 	return newInspect("stat", "Print statistics about a log", `List each segment file with its use, size, live
 bytes (entries not yet compacted) and frame count, followed by the other files. For each group, show the first and
 last index, commit index, term, vote, size, floor (the last index that the superblock records as
-durable) and whether the group is fenced.`, (*inspection).stat)
+durable) and whether the group is fenced.`,
+		func(n *inspection) error { return n.read(nil, n.stat) })
 }
 
 // otherFile is a file of the log that is no segment.
@@ -38,21 +39,14 @@ type stated struct {
 	UUID       string      `json:"uuid,omitempty"`
 }
 
-func (n *inspection) stat() error {
-	r, err := n.read(nil)
-	if err != nil {
-		return err
-	}
+func (n *inspection) stat(r *wal.Report) error {
 	others, err := otherFiles(n.dir)
 	if err != nil {
 		return err
 	}
 	uuid := n.uuid(r)
 	if n.json {
-		if err := n.printJSON(stated{n.verified(r), others, uuid}); err != nil {
-			return err
-		}
-		return verdict(r)
+		return n.printJSON(stated{n.verified(r), others, uuid})
 	}
 	printDamage(n.OutOrStdout(), r)
 	n.printf("cluster %q, node %d, incarnation %d\n", r.ClusterID, r.NodeID, r.Incarnation)
@@ -64,7 +58,7 @@ func (n *inspection) stat() error {
 	n.printFiles(r, others)
 	n.printf("\n")
 	n.printGroups(r)
-	return verdict(r)
+	return nil
 }
 
 // uuid returns the UUID of the log's cluster, or "" if the log is empty or the UUID is unreadable.

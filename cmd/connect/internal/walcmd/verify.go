@@ -15,7 +15,7 @@ and entries, that the frame sequence has no gaps, and that all data that the sup
 is present. A node runs the same checks when it opens the log. Each corruption is reported with its
 file, offset, group, lost entries, and the expected and actual values. An invalid region that causes
 no data loss is reported, but does not count as corruption.`,
-		(*inspection).verify)
+		func(n *inspection) error { return n.read(nil, n.verify) })
 }
 
 // verified is the object of verify --json.
@@ -30,16 +30,9 @@ func (n *inspection) verified(r *wal.Report) verified {
 	return verified{Dir: n.dir, Whole: r.Intact(), Seconds: n.took.Seconds(), Report: r}
 }
 
-func (n *inspection) verify() error {
-	r, err := n.read(nil)
-	if err != nil {
-		return err
-	}
+func (n *inspection) verify(r *wal.Report) error {
 	if n.json {
-		if err := n.printJSON(n.verified(r)); err != nil {
-			return err
-		}
-		return verdict(r)
+		return n.printJSON(n.verified(r))
 	}
 	printDamage(n.OutOrStdout(), r)
 	n.printf("%d frames with %d entries of %d groups in %d segments\n", r.Frames, r.Entries,
@@ -55,7 +48,7 @@ func (n *inspection) verify() error {
 		}
 		n.printf("%s is CORRUPTED\n", n.dir)
 	}
-	return verdict(r)
+	return nil
 }
 
 func (n *inspection) printFloor(r *wal.Report) {

@@ -84,8 +84,9 @@ func logDir(dir string) (string, error) {
 	return "", fmt.Errorf("no write-ahead log found in %s", dir)
 }
 
-// read reads the log. The report has member IDs where the log has replica IDs.
-func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
+// read reads the log, prints its report with show, and fails if the log is corrupted. The report has
+// member IDs where the log has replica IDs.
+func (n *inspection) read(visit func(*wal.Frame) error, show func(*wal.Report) error) error {
 	began := time.Now()
 	p := newProgress(escape.Raw(n.ErrOrStderr()), began)
 	r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: n.dir, Visit: visit,
@@ -93,13 +94,17 @@ func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	p.clear()
 	n.took = time.Since(began)
 	if err != nil {
-		return nil, err
+		return err
 	}
+
 	r.NodeID = replicaid.Member(r.NodeID)
 	for i := range r.Groups {
 		r.Groups[i].Vote = replicaid.Member(r.Groups[i].Vote)
 	}
-	return r, nil
+	if err := show(r); err != nil || r.Intact() {
+		return err
+	}
+	return cli.ErrFailed
 }
 
 // printJSON writes a value in one line.
@@ -110,14 +115,6 @@ func (n *inspection) printJSON(v any) error {
 // printf writes to stdout. A write error is reported when the buffer is flushed.
 func (n *inspection) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(n.OutOrStdout(), format, args...)
-}
-
-// verdict is the error for the exit code.
-func verdict(r *wal.Report) error {
-	if !r.Intact() {
-		return cli.ErrFailed
-	}
-	return nil
 }
 
 // printDamage writes a line for everything that is wrong.
