@@ -149,9 +149,9 @@ func (m *MemberStatus) addDetails(groups map[uint64]*Group) {
 }
 
 // lagOf returns how many entries are committed anywhere and not applied on one member. It returns 0 for a member that
-// has no replica of the group, or has left it.
+// has no replica of the group, or has left it. g is nil if only removed nodes report the group.
 func (g *Group) lagOf(member uint64, replica *admin.GroupBrief) uint64 {
-	if replica.Term == 0 || !slices.Contains(g.Members, member) {
+	if g == nil || replica.Term == 0 || !slices.Contains(g.Members, member) {
 		return 0
 	}
 	return g.Commit - min(replica.Applied, g.Commit)

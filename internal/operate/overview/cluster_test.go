@@ -56,6 +56,18 @@ func TestUnhealthyGroupsAreListedFirst(t *testing.T) {
 	}
 }
 
+func TestGroupThatOnlyARemovedNodeReports(t *testing.T) {
+	t.Parallel()
+	responses := three()
+	recent := addRecent(responses, 1)
+	recent.Groups = append(recent.Groups, admin.GroupBrief{Group: 2, Role: "follower", Term: 2})
+	responses[2].Status.State, responses[2].Status.Summary = admin.StateRemoved, admin.Summary{}
+
+	if c := overview.Of(responses, nil, ""); c.Groups.All != 1 || c.Members[2].MaxLag != 0 {
+		t.Errorf("got %d groups and a lag of %d, want 1 and 0", c.Groups.All, c.Members[2].MaxLag)
+	}
+}
+
 func TestGroupRunsOnlyOnItsMembers(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
