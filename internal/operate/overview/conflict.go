@@ -43,8 +43,9 @@ func Histories(rows []Row) (list []History) {
 // isSuperseded reports whether another node has a later generation that can descend from this node's cluster. It cannot if this
 // cluster was bootstrapped afterwards.
 func (r *Row) isSuperseded(rows []Row) bool {
+	created := r.status.Created.Truncate(time.Second)
 	return r.UUID != "" && slices.ContainsFunc(rows, func(other Row) bool {
-		return other.Generation > r.Generation && !r.status.Created.Truncate(time.Second).After(generation.ID(other.Generation).Time())
+		return other.Generation > r.Generation && !created.After(generation.ID(other.Generation).Time())
 	})
 }
 
