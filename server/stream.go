@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
@@ -76,10 +77,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 				return nil
 			}
 		}
-		select {
-		case <-time.After(b.Config.Raft.Tick):
-		case <-ctx.Done():
-		}
+		async.Sleep(ctx, b.Config.Raft.Tick)
 	}
 	return context.Cause(ctx)
 }

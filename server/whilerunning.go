@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // WhileRunning returns a copy of the service for which [Main] and [Run] call run on every node, for example to serve another
@@ -28,13 +30,12 @@ func (s *Server) startWhileRunning(ctx context.Context) (failed <-chan error, st
 		return nil, func() error { return nil }
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	failure, done := make(chan error, 1), make(chan struct{})
-	go func() {
-		defer close(done)
+	failure := make(chan error, 1)
+	done := async.Start(func() {
 		if err := run(ctx, s); err != nil && ctx.Err() == nil {
 			failure <- err
 		}
-	}()
+	})
 	return failure, func() error {
 		cancel()
 		select {

@@ -25,6 +25,8 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // uploader is the HTTP transport of the SDK's OTLP exporter. The SDK's own, otlptracehttp, links gRPC, which registers debug pages
@@ -133,9 +135,7 @@ func (u *uploader) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSp
 	err = errors.New("the batch timed out before it was sent; the collector may have requested a pause")
 	var pause time.Duration
 	for backoff := backoffMin; ; backoff = min(2*backoff, backoffMax) {
-		select {
-		case <-time.After(max(pause, time.Until(u.notBefore))):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, max(pause, time.Until(u.notBefore))) {
 			return err
 		}
 		var isTemporary bool

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -68,7 +69,7 @@ func (o *outbox) setBacklog(b typed.Backlog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if w := o.worker.Load(); w != nil && b.NewestID > o.mu.backlog.NewestID {
-		signal(w.queue.wake)
+		async.Signal(w.queue.wake)
 	}
 	if b.Len == 0 {
 		o.mu.lastError = ""

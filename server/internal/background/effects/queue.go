@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // tasksMax limits the memory of a queue. It exceeds the size of a full outbox. Further items wait until earlier ones complete.
@@ -144,7 +145,7 @@ func (q *queue) finishLocked(a *attempt, next *progress) {
 	}
 	a.task.progress = *next
 	q.moveLocked(a.task, delayed)
-	signal(q.wake)
+	async.Signal(q.wake)
 }
 
 // suspend releases the slots of the given attempts and of those that were not taken. The queue gets no slots until the next take.
@@ -200,7 +201,7 @@ func (q *queue) moveLocked(t *task, to taskState) {
 		q.updateLocked(t.tenant, func() { t.tenant.ready[t.class].Remove(t.element) })
 		t.element = nil
 		q.readyLen[t.class]--
-		signal(q.wake) // the capacity may have grown
+		async.Signal(q.wake) // the capacity may have grown
 	case delayed:
 		q.delayed.Delete(t)
 	}
@@ -213,7 +214,7 @@ func (q *queue) moveLocked(t *task, to taskState) {
 		t.attempt = &attempt{task: t}
 		q.setSlotLocked(t.attempt, true)
 		q.granted = append(q.granted, t.attempt)
-		signal(q.wake)
+		async.Signal(q.wake)
 	case delayed:
 		q.delayed.Set(t)
 	case done:
@@ -237,7 +238,7 @@ func (q *queue) unlinkLocked(t *task) {
 	t.previous, t.next = nil, nil // an abandoned call may retain t
 
 	if len(q.tasks) == tasksMax {
-		signal(q.wake)
+		async.Signal(q.wake)
 	}
 	delete(q.tasks, t.id)
 	t.tenant.tasks--

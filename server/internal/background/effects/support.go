@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/vfs"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
@@ -55,7 +56,7 @@ func (s *abandonSupport) run(ctx context.Context) {
 		if isStored := s.store(); isStored && !s.hasOptions {
 			return
 		}
-		sleep(ctx, supportPeriod)
+		async.Sleep(ctx, supportPeriod)
 	}
 }
 

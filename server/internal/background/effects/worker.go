@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 const (
@@ -46,14 +47,14 @@ func (w *worker) run(ctx context.Context) {
 	defer w.outbox.worker.CompareAndSwap(w, nil)
 	w.runner.wg.Go(func() { w.rejectInvalid(ctx) })
 	for ctx.Err() == nil && w.group.CatchUp(ctx) != nil {
-		sleep(ctx, recheckDelay)
+		async.Sleep(ctx, recheckDelay)
 	}
 	w.lastInherited = w.state().backlog.NewestID
 
 	for ctx.Err() == nil {
 		next, ok := w.step(ctx)
 		if !ok {
-			sleep(ctx, recheckDelay)
+			async.Sleep(ctx, recheckDelay)
 			continue
 		}
 		var due <-chan time.Time
@@ -94,7 +95,7 @@ func (w *worker) load(ctx context.Context) error {
 	if len(items) > 0 {
 		w.queue.add(items, w.lastInherited)
 		w.cursor = items[len(items)-1].ID
-		signal(w.queue.wake) // there may be more
+		async.Signal(w.queue.wake) // there may be more
 	}
 	return err
 }
@@ -137,7 +138,7 @@ func (w *worker) rejectInvalid(ctx context.Context) {
 			}
 		}
 		if len(items) < checksPerRead {
-			sleep(ctx, checkPeriod)
+			async.Sleep(ctx, checkPeriod)
 		}
 	}
 }
@@ -187,7 +188,7 @@ func (w *worker) record(ctx context.Context, item typed.Item, result []byte) err
 			return err
 		}
 		w.report(ctx, item.Key, err)
-		sleep(ctx, recheckDelay)
+		async.Sleep(ctx, recheckDelay)
 	}
 }
 
@@ -199,13 +200,5 @@ func (w *worker) report(ctx context.Context, subject string, err error) {
 	if shouldLog := w.setError(subject, err); shouldLog {
 		w.runner.backend.Logger.Warn("effect failed; retrying", "group", w.group.ID(), "effect", w.declaration.Name,
 			"error", fmt.Errorf("%s: %w", subject, err))
-	}
-}
-
-// signal wakes the receiver of a channel with capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

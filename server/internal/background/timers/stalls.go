@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // stallMin is the apply backlog that counts as a stall. Its cause may be one long task or many short ones.
@@ -17,12 +18,7 @@ const stallMin = 200 * time.Millisecond
 // the leader keeps appending entries, so the log would show no outage. Measuring the stall during apply would make replicas diverge.
 func (c *Clock) watchStalls(ctx context.Context) {
 	graces := slices.DeleteFunc(slices.Clone(c.declarations), func(d *typed.Declaration) bool { return !d.IsGrace })
-	for len(graces) > 0 {
-		select {
-		case <-time.After(minTickInterval):
-		case <-ctx.Done():
-			return
-		}
+	for len(graces) > 0 && async.Sleep(ctx, minTickInterval) {
 		for _, g := range c.backend.Node.Groups() {
 			b, ok := c.backlogOf(g.ID())
 			if !ok {

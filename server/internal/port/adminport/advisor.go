@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
@@ -34,15 +35,9 @@ const (
 )
 
 func (v *advisor) run(ctx context.Context) {
-	ticker := time.NewTicker(viewPeriod)
-	defer ticker.Stop()
+	ticks := time.Tick(viewPeriod)
 	var logged []overview.Advice
-	for failed := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for failed := 0; async.Await(ctx, ticks); {
 		if !v.port.backend.IsOpen() {
 			continue // a node has no status while it loads its state, and /readyz already reports the progress
 		}

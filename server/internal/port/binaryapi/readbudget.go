@@ -3,6 +3,8 @@ package binaryapi
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // readBudget bounds the memory for the answers to the reads of one connection: a read of a few bytes may have an answer
@@ -62,10 +64,7 @@ func (r *readBudget) release(size int64) {
 	}
 	r.answered.Add(-size)
 	r.used.Add(-size)
-	select {
-	case r.freed <- struct{}{}:
-	default:
-	}
+	async.Signal(r.freed)
 }
 
 // recordAnswer records the size of the answer to a read that has reserved size. After a large answer the estimate falls

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
@@ -21,13 +22,8 @@ func (p *Port) Drain(ctx context.Context) {
 	for _, conn := range p.openConnections() {
 		_ = conn.SetReadDeadline(time.Now())
 	}
-	done := make(chan struct{})
-	go func() { // exits once Close has closed the last connection
-		p.served.Wait()
-		close(done)
-	}()
 	select {
-	case <-done:
+	case <-async.Start(p.served.Wait): // returns once Close has closed the last connection
 	case <-ctx.Done():
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
@@ -72,10 +73,8 @@ func (c *connection) notifyDisconnectIn(ctx context.Context, db databaseRef) err
 		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, disconnectRetryPeriod) {
 			return err
-		case <-time.After(disconnectRetryPeriod):
 		}
 	}
 }

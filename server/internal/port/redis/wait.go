@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // When a command times out, client libraries close the connection and retry on a new one. To avoid applying the command twice, the
@@ -107,14 +108,9 @@ func (p *pipeline) proposeAgain(ctx context.Context, g *node.Group, command []by
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-p.clientCheck.C:
-				if !p.isConnected() {
-					cancel()
-				}
+		for async.Await(ctx, p.clientCheck.C) {
+			if !p.isConnected() {
+				cancel()
 			}
 		}
 	}()

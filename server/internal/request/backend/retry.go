@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // leaderCheckInterval is how often a waiting write with an idempotency key checks whether the leader has changed.
@@ -43,12 +44,10 @@ func (r *Request) proposeKeyed(ctx context.Context) (node.Result, error) {
 		if isInterrupted {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, backoff) { // the cause may be an overload instead of a leader change
 			return result, err
-		case <-time.After(backoff): // the cause may be an overload instead of a leader change
-			backoff *= 2
 		}
+		backoff *= 2
 	}
 }
 

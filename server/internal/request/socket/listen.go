@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // Listen listens at address, or at instead if that is not "". name is the port's name in errors and in the log. ctx
@@ -114,15 +116,8 @@ func (l *namedListener) Close() error {
 }
 
 func (l *namedListener) followName(ctx context.Context) {
-	ticker := time.NewTicker(lookupPeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			l.move(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for ticks := time.Tick(lookupPeriod); async.Await(ctx, ticks); {
+		l.move(ctx)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // A partitioned node applies nothing, which watchers cannot distinguish from an unchanged state. A notifier therefore confirms
@@ -50,7 +51,7 @@ func (n *notifier) confirm() {
 			n.isConfirmed = n.isConfirmed || isPeriodic
 		}
 		h.mu.Unlock()
-		signal(n.wake)
+		async.Signal(n.wake)
 	}
 }
 
@@ -78,10 +79,7 @@ func (n *notifier) catchUp(timeout time.Duration, retry bool) error {
 		case err == nil || !retry || !isTransient(err):
 			return err
 		}
-		select {
-		case <-time.After(n.hub.options.ElectionTimeout / 10):
-		case <-ctx.Done():
-		}
+		async.Sleep(ctx, n.hub.options.ElectionTimeout/10)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -62,7 +63,7 @@ func (h *Hook) AfterRestore() {
 
 func (n *notifier) invalidateAll() {
 	if !n.changes.isAllStale.Swap(true) {
-		signal(n.wake)
+		async.Signal(n.wake)
 	}
 }
 
@@ -72,7 +73,7 @@ func (n *notifier) invalidate(r *read) {
 	isFirst := len(n.changes.stale) == 1
 	n.changes.Unlock()
 	if isFirst {
-		signal(n.wake)
+		async.Signal(n.wake)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -26,7 +27,7 @@ func (n *notifier) bindLocked(dispatcher *node.Group) {
 	local, peer := n.hub.origin(dispatcher, n.key.hasWaiters)
 	n.dispatcher, n.group = dispatcher, local
 	n.leaderChanged = make(chan struct{}, 1)
-	signal(n.leaderChanged) // checkOrigin does not find the notifier until it is published
+	async.Signal(n.leaderChanged) // checkOrigin does not find the notifier until it is published
 	if n.group != nil {
 		return
 	}
@@ -52,7 +53,7 @@ func (n *notifier) hasMoved() bool {
 
 // checkOrigin wakes the monitors of a shard's notifiers.
 func (h *Hub) checkOrigin(group uint64) {
-	h.eachNotifier(group, func(n *notifier) { signal(n.leaderChanged) })
+	h.eachNotifier(group, func(n *notifier) { async.Signal(n.leaderChanged) })
 }
 
 // monitor replaces the notifier of a shard when its origin changes or fails, and enforces a proxy's time limit for confirmations.

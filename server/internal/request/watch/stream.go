@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // Stream multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.
@@ -121,7 +122,7 @@ func (w *watcher) joinLocked(g *node.Group, query []byte) {
 		n.enqueueLocked(w)
 	}
 	w.joining = n.joining.PushBack(w)
-	signal(n.joined)
+	async.Signal(n.joined)
 }
 
 // Cancel removes the watch with the given tag, if any, and discards its pending message.
@@ -200,7 +201,7 @@ func (w *watcher) notifyLocked(hasResponse bool) bool {
 	}
 	s := w.stream
 	if w.pending = s.pending.PushBack(w); s.pending.Len() == 1 {
-		signal(s.wake)
+		async.Signal(s.wake)
 	}
 	return true
 }
@@ -224,7 +225,7 @@ func (w *watcher) leaveLocked() {
 	if r.notifier.grantsTurns() {
 		r.notifier.dequeueLocked(w)
 	} else if r.notifier.key.hasWaiters {
-		signal(r.notifier.joined) // the waiter may have a turn at the source
+		async.Signal(r.notifier.joined) // the waiter may have a turn at the source
 	}
 	last := len(r.watchers) - 1
 	moved := r.watchers[last]

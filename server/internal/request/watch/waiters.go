@@ -8,6 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // A waiter is a watcher whose query is a write; see typed.Wait. Its read returns how many such writes
@@ -79,7 +80,7 @@ func (n *notifier) dequeueLocked(w *watcher) {
 
 	n.activateLocked(l)
 	n.hasWaitersChanged = true
-	signal(n.wake)
+	async.Signal(n.wake)
 }
 
 func (n *notifier) activateLocked(l *line) {

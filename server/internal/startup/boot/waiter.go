@@ -17,6 +17,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/vfs"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/wal"
 )
@@ -68,9 +69,7 @@ func (w *Waiter) Do(ctx context.Context, step func() error) error {
 			w.Logger.Error("cannot start yet, trying again", "error", err, "gives_up_in", remaining.Round(time.Second).String())
 			lastLog = time.Now()
 		}
-		select {
-		case <-time.After(min(remaining, retryInterval)):
-		case <-ctx.Done():
+		if !async.Sleep(ctx, min(remaining, retryInterval)) {
 			return ErrStopped
 		}
 	}

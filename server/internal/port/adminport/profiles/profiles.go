@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // Register adds the handlers to mux.
@@ -84,7 +86,7 @@ func (p recording) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.stop()
-	_ = wait(r.Context(), duration) // a canceled request gets what was recorded so far
+	async.Sleep(r.Context(), duration) // a canceled request gets what was recorded so far
 }
 
 // named serves a profile of runtime/pprof, such as heap. debug=1 or 2 selects a text format, gc=1 collects garbage
@@ -131,8 +133,8 @@ func delta(ctx context.Context, p *pprof.Profile, duration time.Duration) (*prof
 	if err != nil {
 		return nil, err
 	}
-	if err := wait(ctx, duration); err != nil {
-		return nil, err
+	if !async.Sleep(ctx, duration) {
+		return nil, ctx.Err()
 	}
 	after, err := capture(p)
 	if err != nil {
@@ -162,15 +164,6 @@ func extendDeadline(w http.ResponseWriter, duration time.Duration) {
 	const writeTimeout = 2 * time.Minute
 	// If the connection has no deadlines, there is nothing to extend.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + writeTimeout))
-}
-
-func wait(ctx context.Context, duration time.Duration) error {
-	select {
-	case <-time.After(duration):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // fail sends an error. "go tool pprof" prints the text only if the header X-Go-Pprof is set.

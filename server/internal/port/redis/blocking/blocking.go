@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
@@ -77,7 +78,7 @@ func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	}
 	w.queue.remove(w)
 	w.queue.add(w, seen)
-	w.queue.signal()
+	async.Signal(w.queue.wake)
 	return w.ready
 }
 
@@ -89,7 +90,7 @@ func (w *Waiter) Leave() {
 		q.remove(w)
 		q.waiters--
 		w.queue = nil
-		q.signal()
+		async.Signal(q.wake)
 	}
 }
 

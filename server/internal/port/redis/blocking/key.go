@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/state/txn"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -193,5 +194,5 @@ func (q *queue) fail(k *key, err error) {
 		}
 	}
 	q.drop(k)
-	q.signal()
+	async.Signal(q.wake)
 }

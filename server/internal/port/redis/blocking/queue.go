@@ -38,13 +38,6 @@ func (s *Scheduler) queueLocked(g *node.Group) *queue {
 	return q
 }
 
-func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-}
-
 // run processes events in batches until no waiters remain.
 func (q *queue) run() {
 	for {

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // ErrHasKeys is returned when a new group's ID is the number of a non-empty database.
@@ -65,10 +66,8 @@ func (m *Manager) initLayout(ctx context.Context) {
 			return
 		}
 		m.isFull.Store(errors.Is(err, node.ErrDiskFull))
-		select {
-		case <-ctx.Done():
+		if !async.Sleep(ctx, retryPeriod) {
 			return
-		case <-time.After(retryPeriod):
 		}
 	}
 }

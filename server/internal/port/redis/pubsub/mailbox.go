@@ -1,6 +1,10 @@
 package pubsub
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/connectraft/connect/server/internal/request/async"
+)
 
 var (
 	errSkipped = errors.New("this node installed a snapshot and missed the messages published before the snapshot")
@@ -209,12 +213,7 @@ func (m *Mailbox) failLocked(err error) {
 }
 
 // Signal signals the Wake channel. Any goroutine may call it.
-func (m *Mailbox) Signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Mailbox) Signal() { async.Signal(m.wake) }
 
 // invalidation returns a message that invalidates keys, or all keys if keys is nil.
 func invalidation(keys []string) *link {
