@@ -30,7 +30,7 @@ func (c *Clock) watchStalls(ctx context.Context) {
 				b.stalledAt.Store(nil)
 			} else if at := b.stalledAt.Load(); at == nil || time.Since(*at) >= suspendedTickInterval { // another member may have resumed them
 				b.stalledAt.Store(new(time.Now()))
-				c.wg.Go(func() { c.tick(ctx, []*node.Group{g}) })
+				c.tasks.Go(func(ctx context.Context) { c.tick(ctx, []*node.Group{g}) })
 			}
 		}
 	}

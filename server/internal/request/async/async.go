@@ -3,6 +3,7 @@ package async
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -35,4 +36,28 @@ func Start(f func()) (done <-chan struct{}) {
 		f()
 	}()
 	return returned
+}
+
+// Tasks is a set of goroutines that stop together. The zero value is empty. Only the owner and the
+// tasks themselves may call Go, and only the owner may call Stop.
+type Tasks struct {
+	ctx     context.Context // nil until the first call of Go
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Go runs a task in a new goroutine. The task must return when its context is done.
+func (t *Tasks) Go(task func(context.Context)) {
+	if t.ctx == nil {
+		t.ctx, t.cancel = context.WithCancel(context.Background())
+	}
+	t.running.Go(func() { task(t.ctx) })
+}
+
+// Stop cancels the context of the tasks, and waits for them.
+func (t *Tasks) Stop() {
+	if t.ctx != nil {
+		t.cancel()
+		t.running.Wait()
+	}
 }

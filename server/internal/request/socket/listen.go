@@ -56,8 +56,7 @@ func listenAt(ctx context.Context, name, address string, logger *slog.Logger, fi
 	}
 	l := &namedListener{name: name, host: host, port: port, logger: logger, find: find}
 	l.mu.listener = first
-	ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	l.following.Go(func() { l.followName(ctx) })
+	l.following.Go(l.followName)
 	return l, nil
 }
 
@@ -67,8 +66,7 @@ type namedListener struct {
 	name, host, port string
 	logger           *slog.Logger
 	find             lookup
-	cancel           context.CancelFunc
-	following        sync.WaitGroup
+	following        async.Tasks
 	mu               struct {
 		sync.Mutex
 		listener net.Listener
@@ -110,8 +108,7 @@ func (l *namedListener) Close() error {
 	if closed {
 		return net.ErrClosed
 	}
-	l.cancel()
-	l.following.Wait()
+	l.following.Stop()
 	return l.current().Close()
 }
 

@@ -42,7 +42,7 @@ func TestAListenerFollowsItsName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &namedListener{name: "client", host: "node-1", port: port, find: find, cancel: func() {},
+	l := &namedListener{name: "client", host: "node-1", port: port, find: find,
 		logger: slog.New(slog.DiscardHandler)}
 	l.mu.listener = first
 	accepted := make(chan net.Addr)

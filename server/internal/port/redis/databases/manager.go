@@ -28,34 +28,22 @@ type Manager struct {
 	count           int
 	electionTimeout time.Duration
 
-	cancel    context.CancelFunc
-	done      chan struct{} // closed when initLayout returns
-	isDecided atomic.Bool   // initLayout succeeded
-	isFull    atomic.Bool   // the last attempt of initLayout failed on a full disk
+	done      chan struct{} // closed when InitLayout returns
+	isDecided atomic.Bool   // InitLayout succeeded
+	isFull    atomic.Bool   // the last attempt of InitLayout failed on a full disk
 }
 
-// StartManager starts determining the layout for a service with count databases.
-func StartManager(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Manager {
-	ctx, cancel := context.WithCancel(context.Background())
-	k := &Manager{node: n, first: first, count: count, electionTimeout: electionTimeout, cancel: cancel, done: make(chan struct{})}
-	go k.initLayout(ctx)
-	return k
-}
-
-// Stop stops the background goroutine. k may be nil.
-func (m *Manager) Stop() {
-	if m != nil {
-		m.cancel()
-		<-m.done
-	}
+// NewManager returns the manager of a service with count databases. The caller must run InitLayout.
+func NewManager(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Manager {
+	return &Manager{node: n, first: first, count: count, electionTimeout: electionTimeout, done: make(chan struct{})}
 }
 
 // Count returns the number of databases that the service declares.
 func (m *Manager) Count() int { return m.count }
 
-// initLayout splits the keyspace if the cluster is new: it has no writes and no other groups, and all members support databases. A
-// node must therefore not propose a write or create a group until initLayout has succeeded; see Await.
-func (m *Manager) initLayout(ctx context.Context) {
+// InitLayout splits the keyspace if the cluster is new: it has no writes and no other groups, and all members support databases. A
+// node must therefore not propose a write or create a group until InitLayout has succeeded; see Await.
+func (m *Manager) InitLayout(ctx context.Context) {
 	defer close(m.done)
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 5*m.electionTimeout)
