@@ -38,8 +38,10 @@ func Start(f func()) (done <-chan struct{}) {
 	return returned
 }
 
-// Tasks is a set of goroutines that stop together. The zero value is empty. Only the owner and the
-// tasks themselves may call Go, and only the owner may call Stop.
+// Tasks is a set of goroutines that stop together. The zero value is empty.
+//
+// The first call of Go must not be concurrent with another call. Once Stop has been called, only a
+// running task may call Go.
 type Tasks struct {
 	ctx     context.Context // nil until the first call of Go
 	cancel  context.CancelFunc

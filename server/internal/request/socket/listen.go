@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -55,7 +55,7 @@ func listenAt(ctx context.Context, name, address string, logger *slog.Logger, fi
 		return first, nil
 	}
 	l := &namedListener{name: name, host: host, port: port, logger: logger, find: find}
-	l.mu.listener = first
+	l.listener.Store(first)
 	l.following.Go(l.followName)
 	return l, nil
 }
@@ -67,11 +67,7 @@ type namedListener struct {
 	logger           *slog.Logger
 	find             lookup
 	following        async.Tasks
-	mu               struct {
-		sync.Mutex
-		listener net.Listener
-		closed   bool
-	}
+	listener         atomic.Value // holds the current net.Listener
 }
 
 var _ net.Listener = (*namedListener)(nil)
@@ -79,11 +75,7 @@ var _ net.Listener = (*namedListener)(nil)
 // lookupPeriod is how often a name is looked up.
 const lookupPeriod = 3 * time.Second
 
-func (l *namedListener) current() net.Listener {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.listener
-}
+func (l *namedListener) current() net.Listener { return l.listener.Load().(net.Listener) }
 
 // Accept waits for a connection, at whatever address the name has meanwhile.
 func (l *namedListener) Accept() (net.Conn, error) {
@@ -101,13 +93,6 @@ func (l *namedListener) Addr() net.Addr { return l.current().Addr() }
 
 // Close ends the listener and waits until no lookup of its name is left.
 func (l *namedListener) Close() error {
-	l.mu.Lock()
-	closed := l.mu.closed
-	l.mu.closed = true
-	l.mu.Unlock()
-	if closed {
-		return net.ErrClosed
-	}
 	l.following.Stop()
 	return l.current().Close()
 }
@@ -136,9 +121,7 @@ func (l *namedListener) move(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		l.mu.Lock()
-		l.mu.listener = next
-		l.mu.Unlock()
+		l.listener.Store(next)
 		_ = present.Close()
 		l.logger.Info("host name resolves to a new address; moved the listener", "listener", l.name, "host", l.host,
 			"before", present.Addr(), "address", next.Addr())

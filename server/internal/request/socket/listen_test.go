@@ -44,7 +44,7 @@ func TestAListenerFollowsItsName(t *testing.T) {
 	}
 	l := &namedListener{name: "client", host: "node-1", port: port, find: find,
 		logger: slog.New(slog.DiscardHandler)}
-	l.mu.listener = first
+	l.listener.Store(first)
 	accepted := make(chan net.Addr)
 	go func() {
 		defer close(accepted)
