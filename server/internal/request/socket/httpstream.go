@@ -22,7 +22,8 @@ func (l streamListener) Accept() (net.Conn, error) {
 	return &streamConn{Conn: conn}, nil
 }
 
-// streamConn is a connection that writes with [Write] while it carries a stream.
+// streamConn is a connection that writes with [Write] while it carries a stream. For [UnderTLS],
+// the stream lasts as long as the connection.
 type streamConn struct {
 	net.Conn
 	period atomic.Int64 // passed to Write; 0 outside a stream, when the server's deadline applies
@@ -45,17 +46,12 @@ func (c *streamConn) Write(b []byte) (int, error) {
 // CloseWrite lets net/http deliver its response to a request whose body it has not read.
 func (c *streamConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-type streamConnKey struct{}
-
-// withStreamConn adds the streamConn under conn to ctx, if there is one.
-func withStreamConn(ctx context.Context, conn net.Conn) context.Context {
-	switch conn := conn.(type) {
-	case *streamConn:
-		return context.WithValue(ctx, streamConnKey{}, conn)
-	case interface{ NetConn() net.Conn }:
-		return withStreamConn(ctx, conn.NetConn())
+// streamConnOf returns the streamConn under a connection that was accepted through [ForStreams].
+func streamConnOf(conn net.Conn) *streamConn {
+	if c, ok := conn.(*streamConn); ok {
+		return c
 	}
-	return ctx
+	return streamConnOf(conn.(interface{ NetConn() net.Conn }).NetConn())
 }
 
 // Stream lifts the write timeout for r until the handler calls end. Instead, a write fails if the client reads nothing for one to
@@ -68,7 +64,7 @@ func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.
 		w.Header().Set("Connection", "close")
 	}
 
-	conn := r.Context().Value(streamConnKey{}).(*streamConn)
+	conn := streamConnOf(ConnOf(r))
 	conn.period.Store(int64(period))
 	stop := context.AfterFunc(h.streams, func() { _ = conn.Close() })
 	return func() {

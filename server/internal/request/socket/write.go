@@ -26,20 +26,6 @@ func Write(conn net.Conn, b []byte, period time.Duration) error {
 	}
 }
 
-type retryingConn struct {
-	net.Conn
-	period time.Duration
-}
-
-func (c *retryingConn) NetConn() net.Conn { return c.Conn }
-
-func (c *retryingConn) Write(b []byte) (int, error) {
-	if err := Write(c.Conn, b, c.period); err != nil {
-		return 0, err
-	}
-	return len(b), nil
-}
-
 // CloseWrite shuts down the sending side of conn, or returns errors.ErrUnsupported.
 func CloseWrite(conn net.Conn) error {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
@@ -61,4 +47,8 @@ func Underlying(conn net.Conn) net.Conn {
 
 // UnderTLS returns a connection that writes with [Write], for use beneath TLS. A TLS connection is unusable after a write timeout,
 // so retries must happen below it.
-func UnderTLS(conn net.Conn, period time.Duration) net.Conn { return &retryingConn{conn, period} }
+func UnderTLS(conn net.Conn, period time.Duration) net.Conn {
+	c := &streamConn{Conn: conn}
+	c.period.Store(int64(period))
+	return c
+}
