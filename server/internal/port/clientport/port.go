@@ -12,16 +12,15 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// Protocol is a client protocol served on the port.
-type Protocol interface {
-	// Serve handles a client's requests until the connection fails or either side closes it. Each client has its own
-	// goroutine. After Serve returns, the port closes the connection and releases the buffer.
-	Serve(Client)
-}
+// Protocol is a client protocol served on the port. It handles a client's requests until the
+// connection fails or either side closes it. Each client has its own goroutine. After the function
+// returns, the port closes the connection and releases the buffer.
+type Protocol func(Client)
 
 // Client is a connection that has sent its first bytes.
 type Client struct {
@@ -39,9 +38,10 @@ type Port struct {
 	Limit         int
 	served        sync.WaitGroup // the accepting goroutine and one for each connection
 
-	stop   chan struct{}   // closed by Drain
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
+	stopping context.Context // canceled by Drain
+	stop     context.CancelFunc
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
 
 	// proxied is a semaphore that limits the number of proxied clients; see proxy.go.
 	proxied chan struct{}
@@ -60,11 +60,11 @@ type Port struct {
 // New creates a port that accepts at most limit connections. A connection whose first byte is wire.Magic uses the binary
 // protocol; all others use the Redis protocol.
 func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) *Port {
-	ctx, cancel := context.WithCancel(context.Background())
 	p := &Port{backend: b, binary: binary, redis: redis, listener: l, Limit: limit,
-		stop: make(chan struct{}), ctx: ctx, cancel: cancel,
 		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, socket.OpenFiles())/2), // each uses two file descriptors
 	}
+	p.stopping, p.stop = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.mu.connections = make(map[net.Conn]struct{})
 	return p
 }
@@ -72,7 +72,7 @@ func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) 
 // Start starts accepting clients.
 func (p *Port) Start() {
 	p.served.Go(p.accept)
-	p.served.Go(func() { p.stalls.run(p.stop) })
+	p.served.Go(func() { p.stalls.run(p.stopping) })
 }
 
 const (
@@ -90,10 +90,7 @@ func (p *Port) accept() {
 		}
 		if err != nil {
 			p.backend.Logger.Warn("failed to accept client connection", "error", err, "pause", pause)
-			select {
-			case <-time.After(pause):
-			case <-p.stop:
-			}
+			async.Sleep(p.stopping, pause)
 			pause = min(2*pause, acceptPauseMax)
 			continue
 		}
@@ -167,5 +164,5 @@ func (p *Port) serve(tcp net.Conn, id int64) {
 	if in.Unread()[0] == wire.Magic {
 		protocol = p.binary
 	}
-	protocol.Serve(Client{Port: p, Conn: conn, In: in, ID: id})
+	protocol(Client{Port: p, Conn: conn, In: in, ID: id})
 }

@@ -1,8 +1,11 @@
 package clientport
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // While a process is suspended or starved of CPU, commands wait in its sockets. By the time they are read, the client may have
@@ -22,15 +25,10 @@ type stallDetector struct {
 	until atomic.Int64 // end of the stall window, in Unix nanoseconds
 }
 
-func (d *stallDetector) run(stop <-chan struct{}) {
-	ticker := time.NewTicker(samplePeriod)
-	defer ticker.Stop()
-	for d.sample(time.Now()); ; d.sample(time.Now()) {
-		select {
-		case <-ticker.C:
-		case <-stop:
-			return
-		}
+func (d *stallDetector) run(ctx context.Context) {
+	d.sample(time.Now())
+	for ticks := time.Tick(samplePeriod); async.Await(ctx, ticks); {
+		d.sample(time.Now())
 	}
 }
 

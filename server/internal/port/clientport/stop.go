@@ -18,7 +18,7 @@ import (
 // must be called only once.
 func (p *Port) Drain(ctx context.Context) {
 	_ = p.listener.Close()
-	close(p.stop)
+	p.stop()
 	for _, conn := range p.openConnections() {
 		_ = conn.SetReadDeadline(time.Now())
 	}
@@ -44,20 +44,13 @@ func (p *Port) openConnections() []net.Conn {
 }
 
 // Stopping returns a channel that is closed by Drain.
-func (p *Port) Stopping() <-chan struct{} { return p.stop }
+func (p *Port) Stopping() <-chan struct{} { return p.stopping.Done() }
 
 // Ended returns a context that is canceled by Close.
 func (p *Port) Ended() context.Context { return p.ctx }
 
 // IsStopping reports whether Drain was called.
-func (p *Port) IsStopping() bool {
-	select {
-	case <-p.stop:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Port) IsStopping() bool { return p.stopping.Err() != nil }
 
 // LastDeadline returns the read deadline for the requests that are in transit when the server stops.
 func (p *Port) LastDeadline() time.Time {

@@ -33,8 +33,6 @@ type Protocol struct {
 	enclosing             []*commands.Spec // see server.AroundTransaction
 }
 
-var _ clientport.Protocol = (*Protocol)(nil)
-
 // New returns the Redis protocol for a server. The state machine of group 1 must already exist.
 func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protocol {
 	timeout := b.ShortTimeout // an upper bound, because client libraries time out soon after
