@@ -20,13 +20,8 @@ import (
 )
 
 // postResumeEffects resumes the effects that were paused by a restore or recovery.
-func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request) error {
-	if err := decode(w, r, new(struct{})); err != nil {
-		return err
-	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
-	return writeDone(w, a.options.Effects.Resume(ctx))
+func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request, _ struct{}) error {
+	return writeDone(w, a.options.Effects.Resume(r.Context()))
 }
 
 // listEffects returns a page of the outbox items of a group that this node leads, by effect and then oldest first. A position consists
@@ -60,11 +55,7 @@ func (a *Port) listEffects(ctx context.Context, req listing.Request) (page listi
 }
 
 // postEffectItem retries or cancels an outbox item.
-func (a *Port) postEffectItem(w http.ResponseWriter, r *http.Request) error {
-	var item admin.EffectKey
-	if err := decode(w, r, &item); err != nil {
-		return err
-	}
+func (a *Port) postEffectItem(w http.ResponseWriter, r *http.Request, item admin.EffectKey) error {
 	if item.Order != (listing.Order{}) {
 		return a.cancelOrder(w, r, item)
 	}

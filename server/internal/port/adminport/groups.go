@@ -10,25 +10,20 @@ import (
 )
 
 // postGroups creates a group.
-func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) error {
-	var wanted admin.NewGroup
-	err := decode(w, r, &wanted)
-	if err == nil && wanted.Group == 0 {
-		err = invalid("group = 0: want a number of 1 or more")
+func (a *Port) postGroups(w http.ResponseWriter, r *http.Request, wanted admin.NewGroup) error {
+	if wanted.Group == 0 {
+		return invalid("group = 0: want a number of 1 or more")
 	}
-	if err == nil && wanted.Group != backend.FirstGroup { // the first group always exists
+	if wanted.Group != backend.FirstGroup { // the first group always exists
 		// A group that no node can start must not get into the catalog.
-		if cannot := a.options.CheckGroup(wanted.Group); cannot != nil {
-			err = invalid("%v", cannot)
+		if err := a.options.CheckGroup(wanted.Group); err != nil {
+			return invalid("%v", err)
 		}
 	}
-	if err != nil {
-		return err
-	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
+
 	a.backend.Logger.Info("group creation requested", "group", wanted.Group, "from", r.RemoteAddr)
-	if err = a.backend.CreateGroup(ctx, wanted.Group); errors.Is(err, databases.ErrHasKeys) {
+	err := a.backend.CreateGroup(r.Context(), wanted.Group)
+	if errors.Is(err, databases.ErrHasKeys) {
 		err = invalid("%v", err)
 	}
 	return writeDone(w, err)
@@ -43,8 +38,6 @@ func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
 	a.backend.Logger.Info("group removal requested", "group", id, "from", r.RemoteAddr)
-	return writeDone(w, a.backend.Node.RemoveGroup(ctx, id))
+	return writeDone(w, a.backend.Node.RemoveGroup(r.Context(), id))
 }

@@ -37,16 +37,6 @@ func (a *Port) getList(w http.ResponseWriter, r *http.Request) (err error) {
 	return a.serveList(w, r, req)
 }
 
-// postState serves a page of the state. It is not a GET, because its cursor contains keys of any length, and because no web page may
-// read the state, even through DNS rebinding.
-func (a *Port) postState(w http.ResponseWriter, r *http.Request) error {
-	var req admin.ListRequest
-	if err := decodeUpTo(w, r, relayBytesMax, &req); err != nil {
-		return err
-	}
-	return a.serveList(w, r, req)
-}
-
 // serveList fills one page from consecutive groups. A cursor consists of a group, a colon, and a position in that group.
 func (a *Port) serveList(w http.ResponseWriter, r *http.Request, req admin.ListRequest) error {
 	limit := cmp.Or(req.Limit, defaultListLimit)

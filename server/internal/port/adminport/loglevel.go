@@ -15,11 +15,7 @@ func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) error {
 }
 
 // postLog sets the log level until the process exits.
-func (a *Port) postLog(w http.ResponseWriter, r *http.Request) error {
-	var req admin.LogLevel
-	if err := decode(w, r, &req); err != nil {
-		return err
-	}
+func (a *Port) postLog(w http.ResponseWriter, _ *http.Request, req admin.LogLevel) error {
 	level, ok := process.ParseLevel(req.Level)
 	switch {
 	case !ok:

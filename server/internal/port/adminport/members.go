@@ -32,9 +32,7 @@ func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) error {
 		g, err = a.findGroup(id)
 	}
 	if err == nil && current {
-		ctx, cancel := operationContext(r)
-		defer cancel()
-		err = g.CatchUp(ctx)
+		err = g.CatchUp(r.Context())
 	}
 	if err != nil {
 		return err
@@ -53,16 +51,11 @@ func (a *Port) findGroup(id uint64) (*node.Group, error) {
 }
 
 // postMembers changes the members of a group. It streams lines of progress, and a last line with the result.
-func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) error {
-	var wanted admin.ChangeRequest
-	err := decode(w, r, &wanted)
-	if err == nil {
-		err = checkChange(&wanted)
+func (a *Port) postMembers(w http.ResponseWriter, r *http.Request, wanted admin.ChangeRequest) error {
+	if err := checkChange(&wanted); err != nil {
+		return err
 	}
-	var g *node.Group
-	if err == nil {
-		g, err = a.findGroup(wanted.Group)
-	}
+	g, err := a.findGroup(wanted.Group)
 	if err != nil {
 		return err
 	}
@@ -134,33 +127,21 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 }
 
 // postTransfer hands the leadership of a group over.
-func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) error {
-	var wanted admin.Transfer
-	err := decode(w, r, &wanted)
-	if err == nil && (wanted.To == 0 || wanted.To > replicaid.MemberMax) {
-		err = invalid("to = %d: want a member ID", wanted.To)
+func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request, wanted admin.Transfer) error {
+	if wanted.To == 0 || wanted.To > replicaid.MemberMax {
+		return invalid("to = %d: want a member ID", wanted.To)
 	}
-	var g *node.Group
-	if err == nil {
-		g, err = a.findGroup(wanted.Group)
-	}
+	g, err := a.findGroup(wanted.Group)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
-	return writeDone(w, g.TransferLeadership(ctx, wanted.To))
+	return writeDone(w, g.TransferLeadership(r.Context(), wanted.To))
 }
 
 // postDrain hands every leadership of this node over.
-func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) error {
-	if err := decode(w, r, new(admin.Drain)); err != nil {
-		return err
-	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
+func (a *Port) postDrain(w http.ResponseWriter, r *http.Request, _ admin.Drain) error {
 	a.options.OnDrain()
-	return writeDone(w, a.backend.Node.Drain(ctx))
+	return writeDone(w, a.backend.Node.Drain(r.Context()))
 }
 
 // checkChange reports all mistakes in a change that show without asking the group.

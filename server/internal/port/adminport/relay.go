@@ -90,14 +90,8 @@ func (a *Port) runLocally(ctx context.Context, req listing.Request) (listing.Pag
 }
 
 // postRelayed serves relayTo.
-func (a *Port) postRelayed(w http.ResponseWriter, r *http.Request) error {
-	var req listing.Request
-	if err := decodeUpTo(w, r, relayBytesMax, &req); err != nil {
-		return err
-	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
-	page, err := a.runLocally(ctx, req)
+func (a *Port) postRelayed(w http.ResponseWriter, r *http.Request, req listing.Request) error {
+	page, err := a.runLocally(r.Context(), req)
 	if err != nil {
 		return err
 	}

@@ -78,10 +78,8 @@ func (a *Port) deleteDecommission(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return invalid("member = %q: want a member ID", r.PathValue("member"))
 	}
-	ctx, cancel := operationContext(r)
-	defer cancel()
 	a.backend.Logger.Info("cancellation of a removal requested", "member", id, "from", r.RemoteAddr)
-	err = private.Of(a.backend.Node).Decommission(ctx, id, false)
+	err = private.Of(a.backend.Node).Decommission(r.Context(), id, false)
 	if _, isMember := a.backend.DefaultGroup.Member(id); err == nil && !isMember {
 		err = invalid("node %d is not a member", id)
 	}

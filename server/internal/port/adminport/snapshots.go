@@ -6,18 +6,12 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/node"
 )
 
 // postSnapshot takes a local snapshot of a group, and responds once it is on disk. There is no timeout, because a large state
 // takes long. Operators also use it to unblock writes on a node that is short of disk space or memory.
-func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) error {
-	var req admin.CutSnapshot
-	err := decode(w, r, &req)
-	var g *node.Group
-	if err == nil {
-		g, err = a.findGroup(req.Group)
-	}
+func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request, req admin.CutSnapshot) error {
+	g, err := a.findGroup(req.Group)
 	if err == nil {
 		err = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	}
