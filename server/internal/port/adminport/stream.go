@@ -18,10 +18,10 @@ const (
 
 // stream is an answer of JSON lines without a time limit. Only the goroutine of its request uses it.
 type stream struct {
-	w          http.ResponseWriter
-	r          *http.Request
-	controller *http.ResponseController
-	slots      chan struct{} // semaphore in which the stream holds a slot
+	w       http.ResponseWriter
+	r       *http.Request
+	timeout time.Duration // of each write
+	slots   chan struct{} // semaphore in which the stream holds a slot
 }
 
 // openStream begins an answer, unless too many streams are open. The caller must close the stream.
@@ -40,10 +40,10 @@ func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType 
 		return nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
 			Message: "too many streams are open on this node; retry later or use another node"}
 	}
-	s := &stream{w: w, r: r, slots: streams, controller: http.NewResponseController(w)}
+	s := &stream{w: w, r: r, slots: streams, timeout: streamWriteTime}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if err := s.flush(nil); err != nil {
+	if _, err := s.Write(nil); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -53,31 +53,27 @@ func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType 
 func (s *stream) close() { <-s.slots }
 
 // send writes a line at once. An error means that the caller has left, or has lost its rights.
-func (s *stream) send(v any) error {
-	line, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return s.flush(append(line, '\n'))
-}
+func (s *stream) send(v any) error { return json.NewEncoder(s).Encode(v) }
 
 // keepAlive writes an empty line.
-func (s *stream) keepAlive() error { return s.flush([]byte{'\n'}) }
-
-// beginWrite gives the next write its time. It fails if the caller may no longer read the stream.
-func (s *stream) beginWrite(limit time.Duration) error {
-	if err := context.Cause(s.r.Context()); err == auth.ErrRevoked {
-		return err
-	}
-	return s.controller.SetWriteDeadline(time.Now().Add(limit))
+func (s *stream) keepAlive() error {
+	_, err := s.Write([]byte{'\n'})
+	return err
 }
 
-func (s *stream) flush(line []byte) error {
-	if err := s.beginWrite(streamWriteTime); err != nil {
-		return err
+// Write sends p at once, with a new deadline. It fails if the caller may no longer read the stream.
+func (s *stream) Write(p []byte) (int, error) {
+	if err := context.Cause(s.r.Context()); err == auth.ErrRevoked {
+		return 0, err
 	}
-	if _, err := s.w.Write(line); err != nil {
-		return err
+	controller := http.NewResponseController(s.w)
+	if err := controller.SetWriteDeadline(time.Now().Add(s.timeout)); err != nil {
+		return 0, err
 	}
-	return s.controller.Flush()
+
+	n, err := s.w.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, controller.Flush()
 }
