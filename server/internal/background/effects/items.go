@@ -8,26 +8,13 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/protocol/listing"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/node"
 )
 
 // ErrNotPending means that the group has no item with the given key. After a split, another group may have it.
 var ErrNotPending = errors.New("no pending item has this key")
-
-// Item describes a pending item for operators.
-type Item struct {
-	ID                    int64
-	Key, OrderKey, Tenant string
-	Age                   time.Duration
-	Cancelable            bool
-	// State is "running", "backoff", "blocked", "ready" or "paused". NextAttempt is set during a backoff.
-	State       string
-	NextAttempt time.Time
-	// Attempts and LastError cover the current term.
-	Attempts  int
-	LastError string
-}
 
 // Names returns the names of the declared effects.
 func (r *Runner) Names() (names []string) {
@@ -39,13 +26,13 @@ func (r *Runner) Names() (names []string) {
 
 // List returns the first limit items of an outbox whose IDs are greater than after. Like Retry and Cancel, it returns a
 // *node.NotLeaderError unless this node runs the group's effects.
-func (r *Runner) List(ctx context.Context, group uint64, effect string, after int64, limit int) ([]Item, error) {
+func (r *Runner) List(ctx context.Context, group uint64, effect string, after int64, limit int) ([]listing.Effect, error) {
 	w, err := r.workerOf(group, effect)
 	if err != nil {
 		return nil, err
 	}
 	pending, err := w.fetch(ctx, node.Linearizable, typed.Selection{After: max(after, 0), Limit: max(limit, 0), OnlyIDs: true})
-	items := make([]Item, len(pending))
+	items := make([]listing.Effect, len(pending))
 	for i, item := range pending {
 		items[i] = w.describe(item)
 	}
@@ -105,9 +92,12 @@ func (r *Runner) find(ctx context.Context, group uint64, key string) (w *worker,
 	return w, items[0], nil
 }
 
-func (w *worker) describe(pending typed.Item) Item {
-	item := Item{ID: pending.ID, Key: pending.Key, OrderKey: pending.OrderKey, Tenant: pending.Tenant,
-		Age: ageOf(w.group, time.Unix(0, pending.ID)), Cancelable: w.IsCancelable, State: "ready"}
+// describe returns a pending item for operators. Its State is "running", "backoff", "blocked",
+// "ready" or "paused". NextAttempt is set during a backoff. Attempts and LastError cover the current term.
+func (w *worker) describe(pending typed.Item) listing.Effect {
+	item := listing.Effect{Group: w.group.ID(), Name: w.declaration.Name, ID: pending.ID,
+		Key: pending.Key, OrderKey: pending.OrderKey, Tenant: pending.Tenant, State: "ready",
+		Age: ageOf(w.group, time.Unix(0, pending.ID)).Seconds(), Cancelable: w.IsCancelable}
 	if w.runner.isPaused() {
 		item.State = "paused"
 		return item

@@ -43,10 +43,7 @@ func (a *Port) listEffects(ctx context.Context, req listing.Request) (page listi
 			return page, err
 		}
 		for _, item := range items {
-			e := listing.Effect{Group: req.Group, Name: name, Key: item.Key, ID: item.ID, Tenant: item.Tenant, OrderKey: item.OrderKey,
-				Age: item.Age.Seconds(), Cancelable: item.Cancelable, State: item.State,
-				Attempts: item.Attempts, LastError: item.LastError, NextAttempt: item.NextAttempt.UTC()}
-			if !page.Add(e, fmt.Sprintf("%s/%d", name, item.ID-1), req.Limit) {
+			if !page.Add(item, fmt.Sprintf("%s/%d", name, item.ID-1), req.Limit) {
 				return page, nil
 			}
 		}
