@@ -56,7 +56,7 @@ func (c *connection) infoSections() []infoSection {
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)
 	open, accepted := c.port.Connections()
-	watches, stats := c.backend.WatchStats(), c.pubsub.Stats()
+	watches, stats := c.backend.Watches.Stats(), c.pubsub.Stats()
 	return []infoSection{
 		{"Server", []infoField{
 			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},

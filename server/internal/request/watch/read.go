@@ -27,7 +27,7 @@ type read struct {
 	watchers   []*watcher // empty once the read is removed
 	response   *Response  // nil before the first execution
 	index      uint64     // log index of the last execution
-	accounted  int64      // size of the response and footprint, as included in Stats.Bytes
+	accounted  int64      // size of the response and footprint, as included in hub.mu.Bytes
 	tag        uint64     // identifies the proxy's upstream watch, or 0
 	notifiedAt time.Time  // when a proxy last notified the watchers
 
@@ -124,7 +124,7 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 	r.index = result.Index
 	size := responseSizeFactor*int64(len(result.Answer)) + spanBytes*r.spans.Load()
 	if h.mu.Bytes+size-r.accounted > h.options.Bytes {
-		h.mu.Rejected += uint64(len(r.watchers))
+		h.mu.Refused += uint64(len(r.watchers))
 		r.failLocked(h.memoryLimitError())
 		return 0
 	}

@@ -94,7 +94,7 @@ func (s *Stream) Watch(request Request) error {
 	w := &watcher{stream: s, tag: request.Tag, wantsProgress: request.ProgressNotify, bytes: watcherBytes + request.Bytes}
 	h.mu.arrivals++
 	w.arrival, s.watchers[w.tag] = h.mu.arrivals, w
-	h.mu.Watchers++
+	h.mu.Count++
 	h.mu.Bytes += w.bytes
 	w.joinLocked(request.Group, request.Query)
 	return nil
@@ -167,7 +167,7 @@ func (s *Stream) Next() (m Message, ok bool) {
 		if n.grantsTurns() {
 			m.Response = &Response{Bytes: typed.TurnIf(w.hasTurn())}
 		}
-		h.mu.Sent++
+		h.mu.Updates++
 	}
 	s.pending.Remove(first)
 	w.pending, w.hasResponse = nil, false
@@ -186,7 +186,7 @@ func (s *Stream) cancelLocked(tag uint64) {
 		s.pending.Remove(w.pending)
 	}
 	delete(s.watchers, tag)
-	s.hub.mu.Watchers--
+	s.hub.mu.Count--
 	s.hub.mu.Bytes -= w.bytes
 }
 
