@@ -11,14 +11,16 @@ import (
 
 // read is a watched query, shared by all of its watchers in a group.
 type read struct {
-	notifier   *notifier
-	id         uint64
-	key        string // in notifier.reads
-	query      []byte
-	line       *line  // nil unless the notifier grants turns
-	request    []byte // passed to the node: the query or its ticket
+	notifier *notifier
+	id       uint64
+	key      string // in notifier.reads
+	query    []byte
+	line     *line  // nil unless the notifier grants turns
+	request  []byte // passed to the node: the query or its ticket
+	// isVolatile is set if the response may change without a command, so that the read runs at each
+	// confirmation too. That is assumed for all RESP reads; a typed read must declare it.
 	isVolatile bool
-	isFeed     bool
+	isFeed     bool // the consumers fetch a page after each notification
 	footprint  footprint.Read
 	took       atomic.Int64 // duration of the last execution in ns, or 0
 	spans      atomic.Int64 // number of spans in footprint
@@ -44,8 +46,9 @@ func readSize(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 func (n *notifier) addReadLocked(key string, query []byte) *read {
 	h := n.hub
 	h.mu.lastReadID++
+	d := h.options.Commands.DeclarationOf(query)
 	r := &read{notifier: n, key: key, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID),
-		isVolatile: h.options.IsVolatile(query), isFeed: h.options.IsFeed(query)}
+		isVolatile: d == nil || d.IsVolatile, isFeed: d.IsFeed()}
 	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
 		r.request = r.query
 		r.took.Store(int64(diskReadCost))

@@ -56,7 +56,7 @@ func (h *Hub) origin(dispatcher *node.Group, hasWaiters bool) (local *node.Group
 func (n *notifier) enqueueLocked(w *watcher) {
 	r := w.read
 	if r.line == nil {
-		key := lineKey{command: n.hub.options.Awaited(r.query)}
+		key := lineKey{command: n.hub.options.Commands.Awaited(r.query)}
 		key.slot, _ = key.command.Slot(r.query) // 0 without a key
 		if n.lines[key] == nil {
 			n.lines[key] = &line{lineKey: key, results: map[int]int{}}
