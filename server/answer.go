@@ -60,22 +60,12 @@ func appendReply(dst []byte, v resp.Version, answer any) []byte {
 // RESP form; the appended bytes are then useless.
 func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	switch a := answer.(type) {
-	case nil:
-		return v.AppendNull(dst), true
+	case nil, int64, uint64, bool, float64, string, []byte:
+		return commands.AppendTree(dst, v, answer), true
 	case nullArray:
 		return v.AppendNullArray(dst), true
 	case int:
 		return resp.AppendInt(dst, int64(a)), true
-	case int64:
-		return resp.AppendInt(dst, a), true
-	case uint64:
-		return v.AppendUint(dst, a), true
-	case bool:
-		return v.AppendBool(dst, a), true
-	case float64:
-		return v.AppendFloat(dst, a), true
-	case string:
-		return resp.AppendBulk(dst, a), true
 	case Simple:
 		return resp.AppendSimple(dst, string(a)), true
 	case Verbatim:
@@ -88,26 +78,12 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		return v.AppendDouble(dst, string(a)), true
 	case error:
 		return commands.AppendError(dst, a), true
-	case []byte:
-		if a == nil {
-			return v.AppendNull(dst), true
-		}
-		return resp.AppendBulk(dst, a), true
 	case []string:
 		return appendArray(dst, v, a)
 	case [][]byte:
 		return appendArray(dst, v, a)
 	case []any:
 		return appendArray(dst, v, a)
-	case Map, Set, Pairs, PairedMap:
-		return appendList(dst, v, a)
-	}
-	return appendByReflection(dst, v, answer)
-}
-
-// appendList appends a Map, a Set, Pairs or a PairedMap.
-func appendList(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
-	switch a := answer.(type) {
 	case Map:
 		return appendItems(v.AppendMap(dst, len(a)/2), v, a)
 	case Set:
@@ -121,9 +97,9 @@ func appendList(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 		if v != resp.V3 {
 			return appendPairs(dst, v, a)
 		}
-		return appendList(dst, v, Map(a))
+		return appendAnswer(dst, v, Map(a))
 	}
-	return dst, false
+	return appendByReflection(dst, v, answer)
 }
 
 func appendPairs(dst []byte, v resp.Version, items []any) (_ []byte, ok bool) {
