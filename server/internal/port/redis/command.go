@@ -71,7 +71,7 @@ func appendCommands(dst []byte, v resp.Version, known map[string]*commands.Spec,
 	dst = resp.AppendArray(dst, len(names))
 	for _, name := range names {
 		if spec := known[name]; spec != nil {
-			dst = appendCommandInfo(dst, v, spec)
+			dst = commands.AppendTree(dst, v, commandInfo(spec))
 		} else {
 			dst = v.AppendNullArray(dst)
 		}
@@ -79,10 +79,10 @@ func appendCommands(dst []byte, v resp.Version, known map[string]*commands.Spec,
 	return dst
 }
 
-// appendCommandInfo appends the ten fields of COMMAND INFO: name, arity, flags, first key, last key, step, categories, tips, key
+// commandInfo returns the ten fields of COMMAND INFO: name, arity, flags, first key, last key, step, categories, tips, key
 // specifications and subcommands.
-func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
-	flags := []string{"write"}
+func commandInfo(s *commands.Spec) []any {
+	flags := commands.Flags{"write"}
 	if s.Kind == commands.Read {
 		flags[0] = "readonly"
 	}
@@ -92,28 +92,14 @@ func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	if s.KeysBy != nil {
 		flags = append(flags, "movablekeys")
 	}
-	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.RedisName())
-	dst = resp.AppendInt(dst, int64(s.Arity))
-	dst = appendFlags(dst, v, flags...)
-	for _, n := range [...]int{s.Keys.First, s.Keys.Last, s.Keys.Step} {
-		dst = resp.AppendInt(dst, int64(n))
-	}
-	dst = appendFlags(dst, v)
-	subcommands := s.Subcommands()
-	dst = resp.AppendArray(resp.AppendArray(resp.AppendArray(dst, 0), 0), len(subcommands))
-	for _, sub := range subcommands {
-		dst = appendCommandInfo(dst, v, withExtension(sub))
-	}
-	return dst
-}
 
-// appendFlags appends a set of simple strings, the format that redis-cli expects.
-func appendFlags(dst []byte, v resp.Version, flags ...string) []byte {
-	dst = v.AppendSet(dst, len(flags))
-	for _, flag := range flags {
-		dst = resp.AppendSimple(dst, flag)
+	var subcommands []any
+	for _, sub := range s.Subcommands() {
+		subcommands = append(subcommands, commandInfo(withExtension(sub)))
 	}
-	return dst
+	return []any{s.RedisName(), int64(s.Arity), flags,
+		int64(s.Keys.First), int64(s.Keys.Last), int64(s.Keys.Step),
+		commands.Flags{}, []any{}, []any{}, subcommands}
 }
 
 func appendBulks[T string | []byte](dst []byte, items []T) []byte {

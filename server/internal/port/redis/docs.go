@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -18,30 +19,27 @@ func appendDocs(dst []byte, v resp.Version, known map[string]*commands.Spec, nam
 	dst = v.AppendMap(dst, len(names))
 	for _, name := range names {
 		dst = resp.AppendBulk(dst, name)
-		dst = appendDoc(dst, v, known[name])
+		dst = commands.AppendTree(dst, v, commandDoc(known[name]))
 	}
 	return dst
 }
 
-// appendDoc appends the documentation of one command. For a typed command, it is derived from the declaration.
-func appendDoc(dst []byte, v resp.Version, s *commands.Spec) []byte {
+// commandDoc returns the documentation of one command. For a typed command, it is derived from the declaration.
+func commandDoc(s *commands.Spec) []jsonform.Member {
 	doc := s.Doc
 	if d := s.Declaration; d != nil {
 		doc = commands.Doc{Syntax: strings.TrimSpace(strings.TrimPrefix(d.Usage(), d.Name)), Summary: d.Summary}
 	}
-	arguments := splitSyntax(doc.Syntax)
-	dst = v.AppendMap(dst, 3+min(len(arguments), 1))
-	dst = appendField(dst, "summary", doc.Summary)
-	dst = appendField(dst, "since", "1.0.0")
-	dst = appendField(dst, "group", "generic")
+
+	var arguments []any
+	for _, text := range splitSyntax(doc.Syntax) {
+		arguments = append(arguments, argumentDoc(text))
+	}
+	reply := fields("summary", doc.Summary, "since", "1.0.0", "group", "generic")
 	if len(arguments) == 0 {
-		return dst
+		return reply
 	}
-	dst = resp.AppendArray(resp.AppendBulk(dst, "arguments"), len(arguments))
-	for _, text := range arguments {
-		dst = appendArgumentDoc(dst, v, text)
-	}
-	return dst
+	return append(reply, fields("arguments", arguments)...)
 }
 
 // splitSyntax splits "key value [EX seconds]" at the spaces outside of brackets.
@@ -58,9 +56,9 @@ func splitSyntax(syntax string) (arguments []string) {
 	})
 }
 
-// appendArgumentDoc describes one argument: "key", "key...", "[key]" or "[EX seconds]".
-func appendArgumentDoc(dst []byte, v resp.Version, text string) []byte {
-	var flags []string
+// argumentDoc describes one argument: "key", "key...", "[key]" or "[EX seconds]".
+func argumentDoc(text string) []jsonform.Member {
+	var flags commands.Flags
 	inner, isOptional := strings.CutPrefix(text, "[")
 	if isOptional {
 		text = strings.TrimSuffix(inner, "]")
@@ -71,16 +69,10 @@ func appendArgumentDoc(dst []byte, v resp.Version, text string) []byte {
 	if isOptional {
 		flags = append(flags, "optional")
 	}
-	dst = v.AppendMap(dst, 3+min(len(flags), 1))
-	dst = appendField(dst, "name", strings.ToLower(text))
-	dst = appendField(dst, "type", "string")
-	dst = appendField(dst, "display_text", text)
-	if len(flags) == 0 {
-		return dst
-	}
-	return appendFlags(resp.AppendBulk(dst, "flags"), v, flags...)
-}
 
-func appendField(dst []byte, name, text string) []byte {
-	return resp.AppendBulk(resp.AppendBulk(dst, name), text)
+	reply := fields("name", strings.ToLower(text), "type", "string", "display_text", text)
+	if len(flags) == 0 {
+		return reply
+	}
+	return append(reply, fields("flags", flags)...)
 }

@@ -52,8 +52,9 @@ func handlePubSub(c *connection, dst []byte, argv [][]byte) []byte {
 		query.Kind = pubsub.Pattern
 		return c.appendClusterCounts(dst, query, func(counts pubsub.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
 	case "help":
-		return appendFlags(dst, resp.V2, "These subcommands report the subscriptions on all nodes:", "CHANNELS [pattern]",
-			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
+		return commands.AppendTree(dst, resp.V2, commands.Flags{
+			"These subcommands report the subscriptions on all nodes:", "CHANNELS [pattern]",
+			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]"})
 	}
 	return unknownSubcommand(dst, argv)
 }

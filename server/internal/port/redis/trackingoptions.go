@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/state/jsonform"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -237,10 +238,7 @@ func (l *listener) appendTrackingInfo(dst []byte) []byte {
 		flags, prefixes = t.flags(l.client.caching == cachingNext), t.tracker.Prefixes()
 	}
 	v := l.client.version
-	dst = v.AppendSet(resp.AppendBulk(v.AppendMap(dst, 3), "flags"), len(flags))
-	for _, flag := range flags {
-		dst = resp.AppendBulk(dst, flag)
-	}
+	dst = commands.AppendTree(resp.AppendBulk(v.AppendMap(dst, 3), "flags"), v, jsonform.Set(flags))
 	dst = resp.AppendInt(resp.AppendBulk(dst, "redirect"), l.redirect())
 	return appendBulks(resp.AppendBulk(dst, "prefixes"), prefixes)
 }
