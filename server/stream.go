@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/engine/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -110,11 +111,6 @@ func (l *localStream) receive(ctx context.Context, outbox *watch.Stream, read *c
 // isPassing reports whether this node may serve a subscriber again that it has ended with err. A removed node may: it can be added
 // again, and a peer that lags may have been wrong.
 func isPassing(err error) bool {
-	for _, lasting := range []error{statemachine.ErrWatchLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
-		node.ErrQueryPanic, node.ErrTooLarge, shard.ErrFatalRead} {
-		if errors.Is(err, lasting) {
-			return false
-		}
-	}
-	return true
+	return !drive.IsAny(err, statemachine.ErrWatchLimit, node.ErrClosed, node.ErrGroupFailed,
+		node.ErrGroupRemoved, node.ErrQueryPanic, node.ErrTooLarge, shard.ErrFatalRead)
 }

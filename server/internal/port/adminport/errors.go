@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 )
@@ -94,12 +95,9 @@ func isDefinite(err error) bool {
 	if errors.Is(err, node.ErrUnknown) {
 		return false
 	}
-	for _, sure := range []error{node.ErrInvalidChange, node.ErrConflict, node.ErrNoQuorum,
-		node.ErrTransferFailed, node.ErrGroupExists, node.ErrGroupID, node.ErrTooManyGroups,
-		node.ErrNoGroup} {
-		if errors.Is(err, sure) {
-			return true
-		}
+	if drive.IsAny(err, node.ErrInvalidChange, node.ErrConflict, node.ErrNoQuorum, node.ErrTransferFailed,
+		node.ErrGroupExists, node.ErrGroupID, node.ErrTooManyGroups, node.ErrNoGroup) {
+		return true
 	}
 	// A change that has begun may itself be the pending change, or the one that removed this node, so its outcome is
 	// unknown after those errors.

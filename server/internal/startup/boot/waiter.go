@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/vfs"
 	"github.com/connectraft/connect/server/internal/request/async"
@@ -105,15 +106,11 @@ func isTemporary(err error) bool {
 		return true
 	}
 	if _, ok := errors.AsType[*net.OpError](err); ok { // fs.ErrPermission is permanent here: it indicates a privileged port
-		return isAny(err, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, wsaAddressInUse, wsaAddressNotAvailable,
+		return drive.IsAny(err, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, wsaAddressInUse, wsaAddressNotAvailable,
 			syscall.ENODEV) // the interface of a link-local address does not exist yet
 	}
-	return vfs.IsNoSpace(err) || isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, errNotMounted, wal.ErrLocked,
+	return vfs.IsNoSpace(err) || drive.IsAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, errNotMounted, wal.ErrLocked,
 		wal.ErrDiskFull, auth.ErrOwnToken)
-}
-
-func isAny(err error, targets ...error) bool {
-	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // isEmpty reports whether a file has been created and not yet written.
