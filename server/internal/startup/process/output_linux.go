@@ -5,6 +5,8 @@ import (
 	"os/signal"
 	"strconv"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // LogOutput makes stdout and stderr non-blocking, so that writes are dropped when their buffer is full. Otherwise a stalled
@@ -16,7 +18,7 @@ func LogOutput() *os.File {
 		setNonblocking(fd)
 	}
 	// Unlike os.Stderr, a file created from a non-blocking descriptor uses the runtime's poller, so its writes wait.
-	fd, err := fcntl(syscall.Stderr, syscall.F_DUPFD_CLOEXEC, 3)
+	fd, err := unix.FcntlInt(uintptr(syscall.Stderr), syscall.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
 		return os.Stderr
 	}
@@ -34,7 +36,7 @@ func setNonblocking(fd int) {
 	case syscall.S_IFSOCK:
 		_ = syscall.SetNonblock(fd, true)
 	case syscall.S_IFIFO, syscall.S_IFCHR:
-		mode, err := fcntl(fd, syscall.F_GETFL, 0)
+		mode, err := unix.FcntlInt(uintptr(fd), syscall.F_GETFL, 0)
 		if err != nil {
 			return
 		}
@@ -43,21 +45,11 @@ func setNonblocking(fd int) {
 		if err != nil {
 			return // it belongs to another user, or has no reader
 		}
-		_, _ = fcntl(reopened, setPipeSize, pipeBytes) // fails harmlessly for terminals
+		_, _ = unix.FcntlInt(uintptr(reopened), unix.F_SETPIPE_SZ, pipeBytes) // fails harmlessly for terminals
 		_ = syscall.Dup3(reopened, fd, 0)
 		_ = syscall.Close(reopened)
 	}
 }
 
-const (
-	setPipeSize = 1031    // F_SETPIPE_SZ
-	pipeBytes   = 1 << 20 // fits a panic's stack traces, and is the maximum for unprivileged users
-)
-
-func fcntl(fd, command, argument int) (int, error) {
-	r, _, errno := syscall.Syscall(syscall.SYS_FCNTL, uintptr(fd), uintptr(command), uintptr(argument))
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(r), nil
-}
+// pipeBytes fits a panic's stack traces, and is the maximum for unprivileged users.
+const pipeBytes = 1 << 20
