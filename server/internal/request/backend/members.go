@@ -41,5 +41,6 @@ func (b *Backend) ClientAddress(id uint64) string {
 	if m, ok := b.DefaultGroup.Member(id); ok && m.Client != "" {
 		return m.Client
 	}
-	return b.members[id].Client
+	configured, _ := b.Config.Member(id)
+	return configured.Client
 }
