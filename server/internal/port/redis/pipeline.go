@@ -35,8 +35,6 @@ type pipeline struct {
 
 	readIndex        uint64   // the highest index that a read among calls has returned
 	shardReadIndexes []uint64 // replaces readIndex on a sharded cluster; see readIndexOf
-
-	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
 
 // outcome is the result of node.Call.Wait, which may be called only once.
@@ -53,6 +51,7 @@ type pendingReply struct {
 	reply   []byte
 	format  replyFormat
 	awaited *outcome // the result of call, if retryKeepsOrder has waited for it
+	early   *outcome // the result of wait, if noneApplied has called it out of order
 }
 
 // replyFormat describes how to convert a state machine response to a RESP reply.
@@ -181,7 +180,7 @@ func (p *pipeline) awaitReplies() {
 	}
 	p.adapt(allBytes, txBytes)
 	p.listener.settle(ctx)
-	p.txReads, p.readIndex, p.early = 0, 0, nil
+	p.txReads, p.readIndex = 0, 0
 	clear(p.shardReadIndexes)
 	clear(p.calls)
 	p.calls = p.calls[:0]

@@ -42,10 +42,10 @@ func (p *pipeline) waitContext() (ctx context.Context, end func()) {
 
 // wait waits for the i-th call in flight.
 func (p *pipeline) wait(ctx context.Context, i int) outcome {
-	if early, ok := p.early[i]; ok {
-		return early
-	}
 	waiting := &p.calls[i]
+	if waiting.early != nil {
+		return *waiting.early
+	}
 	var check <-chan time.Time
 	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the response
 		check = p.clientCheck.C
