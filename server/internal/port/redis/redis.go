@@ -44,7 +44,6 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protoc
 	}
 	p := &Protocol{backend: b, pubsub: hub, layout: layout, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
 		onDisconnect: b.Commands.DisconnectHook(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
-	p.clients.byID = map[int64]*clientEntry{}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
 		if spec := b.Commands[name]; spec.Encloses != nil {

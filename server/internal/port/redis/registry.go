@@ -3,7 +3,6 @@ package redis
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -18,9 +17,7 @@ import (
 // clientRegistry holds this node's Redis clients, for CLIENT LIST, KILL and UNBLOCK.
 type clientRegistry struct {
 	blocked atomic.Int64 // number of blocked clients
-
-	mu   sync.Mutex
-	byID map[int64]*clientEntry
+	byID    sync.Map     // holds each *clientEntry by its id
 }
 
 // clientEntry is the part of a connection that other goroutines may access. The connection updates it after each batch.
@@ -46,29 +43,21 @@ type clientInfo struct {
 	isBlocked                         bool
 }
 
-func (r *clientRegistry) add(l *clientEntry) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.byID[l.id] = l
-}
+func (r *clientRegistry) add(l *clientEntry) { r.byID.Store(l.id, l) }
 
-func (r *clientRegistry) remove(l *clientEntry) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.byID, l.id)
-}
+func (r *clientRegistry) remove(l *clientEntry) { r.byID.Delete(l.id) }
 
 func (r *clientRegistry) find(id int64) *clientEntry {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.byID[id]
+	found, _ := r.byID.Load(id)
+	l, _ := found.(*clientEntry)
+	return l
 }
 
 // all returns the clients, the oldest first.
-func (r *clientRegistry) all() []*clientEntry {
-	r.mu.Lock()
-	all := slices.Collect(maps.Values(r.byID))
-	r.mu.Unlock()
+func (r *clientRegistry) all() (all []*clientEntry) {
+	for _, l := range r.byID.Range {
+		all = append(all, l.(*clientEntry))
+	}
 	slices.SortFunc(all, func(a, b *clientEntry) int { return cmp.Compare(a.id, b.id) })
 	return all
 }
