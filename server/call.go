@@ -32,19 +32,16 @@ var _ statemachine.Starter = (*Server)(nil)
 // have been applied, and node.AdviceOf reports whether and where to retry. If ctx has no deadline, the call times out after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return s.call(ctx, backend.FirstGroup, request, nil)
+	return groupCaller{server: s, id: backend.FirstGroup}.Call(ctx, request)
 }
 
 // Group returns a caller that sends commands to the given Raft group.
-func (s *Server) Group(id uint64) statemachine.Caller { return groupCaller{s, id} }
+func (s *Server) Group(id uint64) statemachine.Caller { return groupCaller{server: s, id: id} }
 
 type groupCaller struct {
-	server *Server
-	id     uint64
-}
-
-func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return c.server.call(ctx, c.id, request, nil)
+	server     *Server
+	id         uint64
+	hasSession bool // a write is proposed in the session of its group
 }
 
 // admit validates and routes a request addressed to the given group. If one of the service's own declarations encoded it, the
@@ -69,9 +66,9 @@ func (s *Server) admit(group uint64, r statemachine.Request) (backend.Request, e
 	return request, asRejection(err)
 }
 
-// call runs a request. If sessions is not nil, a write is proposed in the session of its group.
-func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request, sessions *sessionTable) ([]byte, error) {
-	request, err := s.admit(group, r)
+func (c groupCaller) Call(ctx context.Context, r statemachine.Request) ([]byte, error) {
+	s := c.server
+	request, err := s.admit(c.id, r)
 	if err != nil {
 		return nil, err
 	}
@@ -84,9 +81,9 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request,
 	request.MinIndex = private.Of(r).MinIndex()
 	ctx = s.backend.StartSpan(ctx, &request)
 	var result node.Result
-	inSession := sessions != nil && request.Kind == commands.Write
+	inSession := c.hasSession && request.Kind == commands.Write
 	if inSession {
-		result, err = sessions.of(request.Group).propose(ctx, request.Command)
+		result, err = s.sessions.of(request.Group).propose(ctx, request.Command)
 	} else if page := s.backend.SharePage(&request).Wait(ctx); page != nil {
 		result.Answer = bytes.Clone(page.Bytes) // the caller may change it
 	} else {

@@ -17,13 +17,7 @@ import (
 //
 // The server has one session per shard. It opens the session on first use, and replaces it when it has expired.
 func (s *Server) Session() statemachine.Caller {
-	return sessionCaller{groupCaller{s, backend.FirstGroup}}
-}
-
-type sessionCaller struct{ groupCaller }
-
-func (c sessionCaller) Call(ctx context.Context, r statemachine.Request) ([]byte, error) {
-	return c.server.call(ctx, backend.FirstGroup, r, &c.server.sessions)
+	return groupCaller{server: s, id: backend.FirstGroup, hasSession: true}
 }
 
 // sessionTable holds the sessions of Server.Session by group ID.

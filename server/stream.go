@@ -29,11 +29,13 @@ var (
 // If this node loses its leader, the iterator yields statemachine.ErrUnconfirmed once and then waits for a new leader. When
 // the server is closed, the iterator yields node.ErrClosed and stops.
 func (s *Server) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
-	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, progressNotify)
+	return s.GroupStreamer(backend.FirstGroup).Stream(ctx, request, progressNotify)
 }
 
 // GroupStreamer is like [Server.Group], but the result also supports watches.
-func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
+func (s *Server) GroupStreamer(id uint64) statemachine.Streamer {
+	return groupCaller{server: s, id: id}
+}
 
 func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return func(yield func(statemachine.StreamEvent, error) bool) {
