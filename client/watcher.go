@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // watcher is a watch on one connection. It buffers only the latest notification, so a slow consumer never blocks the connection's
@@ -39,14 +40,14 @@ func (s *watcher) put(n wire.Notice) {
 	}
 	s.mu.notice, s.mu.hasNotice = n, true
 	s.mu.Unlock()
-	signal(s.changed)
+	async.Signal(s.changed)
 }
 
 func (s *watcher) finish(reply wire.Frame) {
 	s.mu.Lock()
 	s.mu.end = &termination{reply, time.Now()}
 	s.mu.Unlock()
-	signal(s.changed)
+	async.Signal(s.changed)
 }
 
 // next waits for a notification or the termination, which is delivered last. It returns an error only if ctx is done.
@@ -136,11 +137,4 @@ func (c *connection) deliverLocked(reply *wire.Frame) error {
 		s.put(notice)
 	}
 	return nil
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

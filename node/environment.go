@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
 )
@@ -14,7 +15,7 @@ import (
 // membership.go and snapshots.go.
 type groupEnvironment struct{ *Group }
 
-func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
+func (s groupEnvironment) OnStartupResponse() { async.Signal(s.startupWake) }
 
 func (s groupEnvironment) OnCaughtUp() {
 	s.divergence.OnCaughtUp()

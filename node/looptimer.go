@@ -3,6 +3,8 @@ package node
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // loopTimer is a timer that sets a flag and wakes an event loop. It replaces a timer channel, which every blocking select would
@@ -17,7 +19,7 @@ func newLoopTimer(wake chan struct{}) *loopTimer {
 	t := new(loopTimer)
 	t.Timer = time.AfterFunc(time.Hour, func() {
 		t.fired.Store(true)
-		signal(wake)
+		async.Signal(wake)
 	})
 	t.Stop()
 	return t

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/engine/identity/replicaid"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // notices exchanges one opaque value per node for package server. Unlike the log, it needs no
@@ -44,7 +45,7 @@ func (s *notices) handle(peer uint64, notice []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.byMember[replicaid.Member(peer)] = notice
-	signal(s.received)
+	async.Signal(s.received)
 }
 
 // SetNotice replaces this node's notice, and sends it. In base64 it must fit in controlBytesMax.

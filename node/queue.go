@@ -1,6 +1,10 @@
 package node
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/connectraft/connect/internal/system/async"
+)
 
 // queue hands values from many producers to one consumer, in order. It has no bound of its own:
 // each user says in its comment what bounds it. It keeps the memory of its largest burst.
@@ -19,17 +23,8 @@ func (q *queue[T]) put(item T) (isFirst bool) {
 	isFirst = len(q.items) == 0
 	q.items = append(q.items, item)
 	q.mu.Unlock()
-	signal(q.wake)
+	async.Signal(q.wake)
 	return isFirst
-}
-
-// signal puts a token into a channel of capacity one, unless one is there already. The receiver wakes once and handles
-// everything that has arrived.
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
 }
 
 // take removes and returns all items, in order. The slice is valid until the next take.

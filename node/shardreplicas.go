@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/raft/apply"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/system/vfs"
 )
@@ -26,7 +27,7 @@ func (h *shardHost) run() {
 	defer h.jobs.Wait()
 	for h.node.awaitWakeup(ticker.C, h.wake) {
 		if progressed := h.node.shards.Replicas.Step(); progressed {
-			signal(h.wake)
+			async.Signal(h.wake)
 		}
 	}
 }
@@ -37,7 +38,7 @@ func (h *shardHost) do(group uint64, done func(error), work func() error) {
 		err := work()
 		h.node.reconciler.note(group, err)
 		done(err)
-		signal(h.wake)
+		async.Signal(h.wake)
 	})
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"

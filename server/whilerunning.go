@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // WhileRunning returns a copy of the service for which [Main] and [Run] call run on every node, for example to serve another

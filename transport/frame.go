@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/rawio"
 )
 
@@ -231,14 +232,7 @@ func writeFrame(conn net.Conn, h frameHeader, payload []byte) error {
 
 // keepAlive calls ping at each interval, until it fails or ctx ends.
 func keepAlive(ctx context.Context, interval time.Duration, ping func() error) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for ticks := time.Tick(interval); async.Await(ctx, ticks); {
 		if ping() != nil {
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // notifier calls PeerLost and PeerUp in its own goroutine, so that a call into the transport never calls back.
@@ -53,7 +55,7 @@ func (n *notifier) update(peer uint64, change func(*notice)) {
 	}
 	change(&n.mu.pending[i])
 	n.mu.Unlock()
-	signal(n.wake)
+	async.Signal(n.wake)
 }
 
 // run delivers until ctx ends.

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // item is the content of one queued frame.
@@ -67,15 +69,7 @@ func (q *queue) push(items ...item) error {
 }
 
 // signal wakes the lane's goroutine.
-func (q *queue) signal() { signal(q.wake) }
-
-// signal puts a token into a channel of capacity one, unless one is there already.
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) signal() { async.Signal(q.wake) }
 
 // popAll removes and returns all items, and uses the memory of reuse for later ones. The items count against
 // the limit until release.

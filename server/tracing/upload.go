@@ -26,7 +26,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // uploader is the HTTP transport of the SDK's OTLP exporter. The SDK's own, otlptracehttp, links gRPC, which registers debug pages

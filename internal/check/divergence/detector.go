@@ -25,6 +25,7 @@ import (
 	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -94,27 +95,13 @@ func (d *Detector) Run(ctx context.Context, eachGroup func(visit func(*Group))) 
 				return
 			}
 			if peers := g.peersToCompare(); len(peers) > 0 {
-				sleep(ctx, groupPause+time.Duration(g.compareWith(ctx, peers))*responsePause)
+				async.Sleep(ctx, groupPause+time.Duration(g.compareWith(ctx, peers))*responsePause)
 			}
 			if pause := time.Duration(g.Machine.pause.Swap(0)); pause > 0 {
-				sleep(ctx, min(pause, pauseMax))
+				async.Sleep(ctx, min(pause, pauseMax))
 			}
 		})
-		signal(roundEnded)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		async.Signal(roundEnded)
 	}
 }
 
@@ -343,7 +330,7 @@ func (g *Group) record(peer uint64, pair replicaPair, own, other *Checksums) {
 	g.mu.Unlock()
 
 	if len(g.Reports()) > 0 { // see peersToCompare
-		signal(g.detector.wake)
+		async.Signal(g.detector.wake)
 	}
 
 	compared := g.comparedWithAll()

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/typed"
 	"github.com/connectraft/connect/internal/state/value"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // If the state checksums are partial or not comparable, replicas also compare row checksums; see value.Type.Rows. These are large, so
@@ -102,7 +103,7 @@ func (g *Group) exchangeRows(ctx context.Context, peers []uint64, work int) {
 		}
 		bytes += rowMessageBytes + spent/value.WorkPerRowByte*4/3 // JSON uses base64
 	}
-	sleep(ctx, min(time.Duration(bytes)*time.Second/rowBytesPerSecond, pauseMax))
+	async.Sleep(ctx, min(time.Duration(bytes)*time.Second/rowBytesPerSecond, pauseMax))
 }
 
 // compareRows compares the rows in a response with the local ones of the same state. Equal rows never clear a mismatch.

@@ -1,6 +1,10 @@
 package divergence
 
-import "time"
+import (
+	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
+)
 
 // firstComparisonMax limits how long Group.IsComparing returns true. Under writes, a comparison needs observationPeriod, the start of a
 // window, and a round after it.
@@ -17,7 +21,7 @@ func (g *Group) OnCaughtUp() {
 		awaitLastWrite := func() { g.awaitedIndex.Store(max(1, g.Machine.index)) }
 		time.AfterFunc(observationPeriod, func() { g.host.Inspect(awaitLastWrite) })
 	}
-	signal(g.detector.wake)
+	async.Signal(g.detector.wake)
 }
 
 // IsComparing reports whether the replica has just started, and has no result for any peer yet. A rolling restart waits for that

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/datadir"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/vfs"
@@ -103,7 +104,7 @@ func (m *Manager) RecordAppend(updates []wal.Update) {
 // RecordWrite counts bytes that were added to the log or to an on-disk state, and starts a measurement if one is due.
 func (m *Manager) RecordWrite(bytes int) {
 	if m.written.Add(int64(bytes)) > m.measureAt.Load() {
-		signal(m.wakeMonitor)
+		async.Signal(m.wakeMonitor)
 	}
 }
 
@@ -148,7 +149,7 @@ func (m *Manager) check(isPeriodic bool) {
 		}
 	}
 	if level >= drive.Tight || volume.needsSnapshots() {
-		signal(m.wakeReclaim)
+		async.Signal(m.wakeReclaim)
 	}
 }
 
@@ -216,13 +217,6 @@ func (m *Manager) ReleaseReserve() {
 func LevelName(s drive.Shortage) string { return levelNames[s] }
 
 var levelNames = [...]string{"ample", "tight", "only_small", "no_commands"}
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
 
 // unlimited is the assumed free space of a file system that does not report it. Only a full WAL reveals a shortage there.
 const unlimited = 1 << 60

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 const (
@@ -57,7 +58,7 @@ func (m *Manager) Reclaim(ctx context.Context) {
 			backoff = min(2*backoff+measureInterval, earlyTimeout)
 		}
 		pauseEnd = time.Now().Add(max(measureInterval, backoff, earlyPause*time.Since(start)))
-		signal(m.wakeMonitor)
+		async.Signal(m.wakeMonitor)
 	}
 }
 

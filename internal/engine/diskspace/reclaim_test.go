@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/raft/drive"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 func TestSlightlyEarlyMeasurementStartsARoundOfReclaim(t *testing.T) {
@@ -22,7 +23,7 @@ func TestSlightlyEarlyMeasurementStartsARoundOfReclaim(t *testing.T) {
 			rounds int32
 		}{{0, 1}, {measureInterval - time.Millisecond, 2}, {time.Millisecond, 2}} {
 			time.Sleep(step.after) // virtual
-			signal(m.wakeReclaim)
+			async.Signal(m.wakeReclaim)
 			synctest.Wait()
 			if got := rounds.Load(); got != step.rounds {
 				t.Fatalf("%v later: %d rounds, want %d", step.after, got, step.rounds)

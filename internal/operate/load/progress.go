@@ -3,6 +3,8 @@ package load
 import (
 	"context"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // Second holds the statistics for one second of a run.
@@ -40,7 +42,7 @@ func (g *Generator) measurement() *measurement {
 func (g *Generator) reportPhase(ctx context.Context, start time.Time, length, offset time.Duration, onSecond func(Second)) bool {
 	before, failed, last := g.all(), g.failures.count(), start
 	for mark := time.Second; mark <= length; mark += time.Second {
-		if !sleep(ctx, mark-time.Since(start)) {
+		if !async.Sleep(ctx, mark-time.Since(start)) {
 			return false
 		}
 		now, all, failures := time.Now(), g.all(), g.failures.count()
@@ -49,7 +51,7 @@ func (g *Generator) reportPhase(ctx context.Context, start time.Time, length, of
 			P50: delta.quantile(0.5), P99: delta.quantile(0.99), Failed: failures - failed})
 		before, failed, last = all, failures, now
 	}
-	return sleep(ctx, length-time.Since(start))
+	return async.Sleep(ctx, length-time.Since(start))
 }
 
 // all returns the combined distribution of reads and writes.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // drainTimeout is how long an interrupted run waits for requests in flight.
@@ -64,11 +66,11 @@ func (g *Generator) client(requests, sending context.Context, number int, drive 
 		conn, err := g.dial(requests, number)
 		if err != nil {
 			g.failures.add("no connection", err)
-			sleep(sending, pause)
+			async.Sleep(sending, pause)
 			continue
 		}
 		if err := drive(requests, sending, conn); err != nil {
-			sleep(sending, pause)
+			async.Sleep(sending, pause)
 		}
 		_ = conn.Close() // no request is pending
 	}
@@ -108,7 +110,7 @@ func (g *Generator) drive(requests, sending context.Context, conn Conn) error {
 		if failure, ok := err.(*Failure); ok { //nolint:errorlint // never wrapped, and on the hot path
 			g.recordFailedLatency(queue[0])
 			g.RecordFailure(failure)
-			sleep(sending, time.Millisecond) // avoid a tight loop when the system rejects every request immediately
+			async.Sleep(sending, time.Millisecond) // avoid a tight loop when the system rejects every request immediately
 		} else if err != nil {
 			g.recordFailedLatency(queue...)
 			return g.RecordLost(requests, len(queue), err)

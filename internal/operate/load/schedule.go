@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // schedule determines when requests are due. All clients share it, so a blocked client does not delay the next request.
@@ -50,7 +52,7 @@ func (s *schedule) await(ctx context.Context) (since time.Time, ok bool) {
 	if early <= 0 {
 		return due, true
 	}
-	if !sleep(ctx, early) {
+	if !async.Sleep(ctx, early) {
 		return time.Time{}, false
 	}
 	if now := time.Now(); now.Sub(due) < timerSlack {
@@ -70,14 +72,4 @@ func (s *schedule) missed(at time.Time) uint64 {
 		return 0
 	}
 	return uint64(max(0, int64(at.Sub(s.start).Seconds()*s.rate)-s.taken.Load()))
-}
-
-// sleep waits for d. It returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

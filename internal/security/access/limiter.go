@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // hashLimiter bounds the cost of slow password hashes. Only one hash runs at a time, so login attempts use at most one
@@ -57,10 +59,7 @@ func (l *hashLimiter) do(ctx context.Context, from string, check func() bool) (b
 	}
 	pause := penaltyFactor * time.Since(begun)
 	time.AfterFunc(pause, end) // the machine waits even if the client leaves before
-	select {
-	case <-time.After(pause):
-	case <-ctx.Done():
-	}
+	async.Sleep(ctx, pause)
 	return false, nil
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 const (
@@ -125,10 +127,7 @@ func (c *keyCache) awaitFetch(ctx context.Context, set *keySet) error {
 	default:
 		return ErrUnavailable
 	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	async.Signal(c.wake)
 	select {
 	case <-set.replaced:
 		return nil

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // WindowSize is the maximum distance between a new sequence and the session's last acknowledged one. The replicated session table
@@ -106,9 +108,4 @@ func (w *Window) Close() {
 	w.signal()
 }
 
-func (w *Window) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
+func (w *Window) signal() { async.Signal(w.wake) }

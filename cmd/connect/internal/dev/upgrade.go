@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // rebuild builds the program after a file change, and upgrades the nodes if the binary changed.
@@ -115,7 +115,7 @@ func (d *dev) awaitService(ctx context.Context, n *devNode, p *process) error {
 		if _, failed := errors.AsType[*binaryError](err); err == nil || failed || d.watcher.hasSettled() {
 			return err
 		}
-		if !cli.Sleep(ctx, watchPeriod) {
+		if !async.Sleep(ctx, watchPeriod) {
 			return ctx.Err()
 		}
 		if !isLogged {
@@ -171,7 +171,7 @@ func (n *devNode) waitReady(ctx context.Context, p *process, deadline time.Time)
 				return reason
 			}
 		}
-		if time.Now().After(deadline) || !cli.Sleep(ctx, readyPollPeriod) {
+		if time.Now().After(deadline) || !async.Sleep(ctx, readyPollPeriod) {
 			return reason
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 const (
@@ -61,7 +61,7 @@ func (b *Bucket) Lock(ctx context.Context, dir string, onWait func()) (*Lease, u
 	}
 	ctx, l.stop = context.WithCancel(ctx)
 	go func() {
-		for cli.Sleep(ctx, l.untilRenewal()) {
+		for async.Sleep(ctx, l.untilRenewal()) {
 			_ = l.Confirm(ctx, 0) // the holder's next call reports a lasting error
 		}
 	}()
@@ -119,7 +119,7 @@ func (l *Lease) acquire(ctx context.Context, onWait func()) (record, error) {
 			}
 		}
 		onWait()
-		cli.Sleep(ctx, time.Second) // the next read reports a cancellation
+		async.Sleep(ctx, time.Second) // the next read reports a cancellation
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/state/typed"
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // tasksMax limits the memory of a queue. It exceeds the size of a full outbox. Further items wait until earlier ones complete.

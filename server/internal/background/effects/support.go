@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/vfs"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // stallMin is the apply backlog that counts as a stall. Its cause may be one long task or many short ones.

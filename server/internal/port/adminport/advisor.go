@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // readBudget bounds the memory for the answers to the reads of one connection: a read of a few bytes may have an answer

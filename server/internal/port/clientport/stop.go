@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 

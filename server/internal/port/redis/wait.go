@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // When a command times out, client libraries close the connection and retry on a new one. To avoid applying the command twice, the

@@ -8,9 +8,9 @@ import (
 
 	"github.com/connectraft/connect/internal/engine/idempotency"
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // leaderCheckInterval is how often a waiting write with an idempotency key checks whether the leader has changed.

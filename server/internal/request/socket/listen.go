@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // Listen listens at address, or at instead if that is not "". name is the port's name in errors and in the log. ctx

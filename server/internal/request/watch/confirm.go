@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // A partitioned node applies nothing, which watchers cannot distinguish from an unchanged state. A notifier therefore confirms

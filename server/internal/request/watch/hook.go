@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/state/adapter"
 	"github.com/connectraft/connect/internal/state/footprint"
 	"github.com/connectraft/connect/internal/state/typed"
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/statemachine"
 )
 

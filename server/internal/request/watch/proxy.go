@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/engine/shard"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/statemachine"
 )
 

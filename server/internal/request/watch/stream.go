@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // Stream multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/state/typed"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 )
 
 // A waiter is a watcher whose query is a write; see typed.Wait. Its read returns how many such writes

@@ -17,8 +17,8 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/engine/raft/drive"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/internal/system/vfs"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/wal"
 )

@@ -22,7 +22,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 // Register adds the handlers to mux.

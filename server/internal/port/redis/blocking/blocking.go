@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/state/txn"
+	"github.com/connectraft/connect/internal/system/async"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/async"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
 )

@@ -3,7 +3,7 @@ package pubsub
 import (
 	"errors"
 
-	"github.com/connectraft/connect/server/internal/request/async"
+	"github.com/connectraft/connect/internal/system/async"
 )
 
 var (

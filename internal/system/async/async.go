@@ -1,4 +1,4 @@
-// Package async has the helpers for goroutines, timers and channels that a server's packages share.
+// Package async has the helpers for goroutines, timers and channels that many packages share.
 package async
 
 import (
