@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"testing"
@@ -25,6 +26,9 @@ func TestPeerRestarts(t *testing.T) {
 	waitFor(t, "the first PeerUp", func() bool { times, _ := a.arrivals(2); return times > 0 }) // none is told of a peer that has left
 	b.Close()
 	waitFor(t, "PeerLost", func() bool { return a.losses(2) > 0 && !statsOf(a, 2).Connected })
+	waitFor(t, "the end of the bulk lane", func() bool { // each lane notices it by itself
+		return errors.Is(a.Send(2, 1, 1, []byte("lost")), transport.ErrNotConnected)
+	})
 	a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)}) // dropped
 
 	listener, err := net.Listen("tcp", b.address)
@@ -48,9 +52,9 @@ func TestPeerRestarts(t *testing.T) {
 	if events[0] != "up 2" || events[1] != "lost 2" || !slices.Contains(events[2:], "up 2") {
 		t.Errorf("events %q", events)
 	}
-	if n := len(a.log.lines("peer connected", "peer=2")); n < 2 {
-		t.Errorf("%d log lines about connections", n)
-	}
+	waitFor(t, "a log line for each connection", func() bool {
+		return len(a.log.lines("peer connected", "peer=2")) >= 2
+	})
 }
 
 func TestPeerMoves(t *testing.T) {
