@@ -27,6 +27,9 @@ const (
 
 // childRun is the input of a child process, which may kill itself.
 type childRun struct {
+	Test string
+	Call int // see subject.call
+
 	Seed       uint64
 	Number     int
 	Dies       bool
@@ -51,14 +54,17 @@ func (l *childRun) parseOutput(output string) {
 	}
 }
 
-// childMain is the main function of a child process. It returns the exit code if the process survives.
-func childMain(file string, s *subject) int {
+// serveDurable does the work of a child process and exits, if this is the call that the parent means.
+func (s *subject) serveDurable(file string) {
 	var l childRun
 	encoded, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(encoded, &l)
 	}
 	if err == nil {
+		if l.Test != s.t.Name() || l.Call != s.call {
+			return
+		}
 		c := s.newCheck(l.Seed)
 		c.drawRequests(nil, func(i int) []byte { return l.Answers[min(i, len(l.Answers)-1)] })
 		c.told = c.requests
@@ -66,9 +72,9 @@ func childMain(file string, s *subject) int {
 	}
 	if err != nil {
 		fmt.Printf("%s%v\n", failureMark, err)
-		return 1
+		os.Exit(1)
 	}
-	return 0
+	os.Exit(0)
 }
 
 func (l *childRun) run(c *check) error {

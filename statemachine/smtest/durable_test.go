@@ -12,7 +12,11 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/test/fulltest"
 	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
@@ -140,5 +144,23 @@ func TestCheckDurable(t *testing.T) {
 			}
 			t.Logf("%s", found)
 		})
+	}
+}
+
+// The child processes of the second call run the test again, and must not stop at the first call.
+func TestCheckDurableTwice(t *testing.T) {
+	fulltest.Only(t)
+	t.Setenv("CONNECT_SEED", "1")
+	r := &recorder{TB: t}
+	smtest.CheckDurable(r, newFileMachine("none"), drawScores)
+
+	next := statemachine.Write("next", func(tx *bbolt.Tx, _ statemachine.Meta, _ struct{}) (uint64, error) {
+		return tx.Bucket([]byte("ids")).NextSequence()
+	})
+	smtest.CheckDurable(r, bolt.Buckets("ids"), func(*rand.Rand) (statemachine.Request, error) {
+		return next.With(struct{}{})
+	})
+	if len(r.failures) > 0 {
+		t.Errorf("two correct machines failed: %q", r.failures)
 	}
 }
