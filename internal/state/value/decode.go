@@ -242,7 +242,7 @@ func (t *Type) decodeStruct(d *decoder, at unsafe.Pointer) {
 	}
 	for i := uint64(0); i < count && d.err == nil; i++ {
 		if i >= uint64(len(t.fields)) {
-			d.skip()
+			d.consume(nil)
 			continue
 		}
 		f := &t.fields[i]

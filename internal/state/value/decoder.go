@@ -220,31 +220,40 @@ func (d *decoder) time(t *Type) time.Time {
 	return time.Unix(seconds, int64(nanoseconds)).UTC()
 }
 
-// skip discards one item of any type.
-func (d *decoder) skip() {
-	if d.depth == DepthMax {
-		d.fail("nested too deeply")
-		return
-	}
-	major, n := d.head()
-	items := uint64(0)
-	switch major {
-	case majorBytes, majorText:
-		d.next(n)
-	case majorArray:
-		items = n
-	case majorMap:
-		items = 2 * min(n, math.MaxInt64)
-	case majorTag:
-		items = 1
-	case majorSimple:
-		if n >= 24 && n <= 27 {
-			d.next(1 << (n - 24))
+// consume reads one item of any type without a depth limit, and writes it without notes if w is set.
+func (d *decoder) consume(w io.Writer) {
+	write := func(b []byte) {
+		if w != nil {
+			_, _ = w.Write(b) // a hash or a buffer
 		}
 	}
-	d.depth++
-	for ; items > 0 && d.err == nil; items-- {
-		d.skip()
+	var head []byte
+	for items := uint64(1); items > 0 && d.err == nil; items-- {
+		d.skipNote()
+		major, n := d.head()
+		switch {
+		case w == nil:
+		case major == majorSimple:
+			head = append(head[:0], major|byte(n))
+		default:
+			head = appendHead(head[:0], major, n)
+		}
+		bytes := uint64(0)
+		switch {
+		case major == majorSimple && 24 <= n && n <= 27:
+			bytes = 1 << (n - 24)
+		case major == majorBytes || major == majorText:
+			bytes = n
+		case major == majorArray:
+			items += min(n, math.MaxUint32)
+		case major == majorMap:
+			items += 2 * min(n, math.MaxUint32)
+		case major == majorTag:
+			items++
+		}
+		write(head)
+		for ; bytes > 0 && d.err == nil; bytes -= min(bytes, flushBytes) {
+			write(d.next(min(bytes, flushBytes)))
+		}
 	}
-	d.depth--
 }

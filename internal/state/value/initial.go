@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"hash"
 	"io"
-	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -147,42 +146,4 @@ func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
 		}
 	}
 	u.position = of
-}
-
-// consume reads one item of any type without a depth limit, and writes it without notes if w is set.
-func (d *decoder) consume(w io.Writer) {
-	write := func(b []byte) {
-		if w != nil {
-			_, _ = w.Write(b) // a hash or a buffer
-		}
-	}
-	var head []byte
-	for items := uint64(1); items > 0 && d.err == nil; items-- {
-		d.skipNote()
-		major, n := d.head()
-		switch {
-		case w == nil:
-		case major == majorSimple:
-			head = append(head[:0], major|byte(n))
-		default:
-			head = appendHead(head[:0], major, n)
-		}
-		bytes := uint64(0)
-		switch {
-		case major == majorSimple && 24 <= n && n <= 27:
-			bytes = 1 << (n - 24)
-		case major == majorBytes || major == majorText:
-			bytes = n
-		case major == majorArray:
-			items += min(n, math.MaxUint32)
-		case major == majorMap:
-			items += 2 * min(n, math.MaxUint32)
-		case major == majorTag:
-			items++
-		}
-		write(head)
-		for ; bytes > 0 && d.err == nil; bytes -= min(bytes, flushBytes) {
-			write(d.next(min(bytes, flushBytes)))
-		}
-	}
 }

@@ -55,7 +55,7 @@ func (k Key) Find(src, scratch []byte) ([]byte, error) {
 			return nil, d.err
 		}
 		for range k.Position {
-			d.skip()
+			d.consume(nil)
 		}
 	}
 	var key []byte
@@ -64,10 +64,8 @@ func (k Key) Find(src, scratch []byte) ([]byte, error) {
 		key = strconv.AppendInt(scratch, d.int(k.Type), 10)
 	case k.Type.kind == kindUint:
 		key = strconv.AppendUint(scratch, d.expect(majorUint, k.Type), 10)
-	case d.isNext(majorText):
-		key = d.next(d.expect(majorText, k.Type))
 	case !d.isNull():
-		key = d.next(d.expect(majorBytes, k.Type))
+		key = d.stringBytes(k.Type)
 	}
 	return key, d.err
 }

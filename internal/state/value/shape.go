@@ -138,7 +138,7 @@ func FitsShape(encoded []byte, text string) error {
 
 func (s *shape) check(d *decoder) {
 	if s.form == '.' {
-		d.skip()
+		d.consume(nil)
 		return
 	}
 	if d.err != nil || d.isNull() {
