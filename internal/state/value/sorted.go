@@ -3,6 +3,7 @@ package value
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"unsafe"
 )
 
@@ -133,12 +134,7 @@ func (t *Type) decodeSorted(d *decoder, at unsafe.Pointer) {
 func (t *Type) IsFlat() bool {
 	switch t.kind {
 	case kindStruct:
-		for _, f := range t.fields {
-			if !f.IsFlat() {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(t.fields, func(f field) bool { return !f.IsFlat() })
 	case kindSorted:
 		return t.elem.isPlain()
 	}
@@ -146,19 +142,10 @@ func (t *Type) IsFlat() bool {
 }
 
 // isPlain reports whether a shallow copy of a value shares no mutable memory with the original.
-func (t *Type) isPlain() bool {
-	switch t.kind {
-	case kindStruct:
-		for _, f := range t.fields {
-			if !f.isPlain() {
-				return false
-			}
-		}
-		return true
-	case kindArray:
-		return t.elem.isPlain()
-	case kindBytes, kindSlice, kindMap, kindSorted, kindPointer, kindBinary, kindText:
-		return false
-	}
-	return true
+func (t *Type) isPlain() bool { return t.findInline((*Type).mayRefer) == nil }
+
+// mayRefer reports whether t is a pointer, a slice, a map of either kind, or a marshaler.
+func (t *Type) mayRefer() bool {
+	hasTarget := t.elem != nil && t.kind != kindArray
+	return hasTarget || t.isCustom()
 }
