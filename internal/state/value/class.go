@@ -37,18 +37,17 @@ func (t *Type) classify(parts map[reflect.Type]*Type) {
 		}
 	}
 
-	c := classifier{state: t, pointerTo: map[reflect.Type]*class{}}
 	t.pointerToRoot = &Type{kind: kindPointer, elem: t, stride: t.size}
-	c.holdParts(t.pointerToRoot, t.goType)
+	t.holdParts(t.pointerToRoot, t.goType)
 	for _, part := range parts {
-		part.pointerClass = c.classOfPointer(part.goType)
+		part.pointerClass = t.classOfPointer(part.goType)
 		part.hasTargets = part.contains(map[*Type]bool{}, func(p *Type) bool { return p.class != nil })
 		if part.isSlice = part.goType.Kind() == reflect.Slice; part.isSlice {
 			part.stride = part.goType.Elem().Size()
-			c.holdElements(part, part.goType.Elem())
+			t.holdElements(part, part.goType.Elem())
 		} else if part.kind == kindPointer {
 			part.stride = part.elem.size
-			c.holdParts(part, part.elem.goType)
+			t.holdParts(part, part.elem.goType)
 		}
 	}
 }
@@ -75,31 +74,18 @@ func (t *Type) addClass(of reflect.Type, size uintptr) *class {
 
 func (c *class) setStep(step uintptr) { c.step, c.shift = step, bits.Len(uint(step))-1 }
 
-// classifier fills Type.holds. It inspects Go types, because a pointer may also refer to a field or
-// an element of a marshaler.
-type classifier struct {
-	state     *Type
-	pointerTo map[reflect.Type]*class
-}
+func (t *Type) classOfPointer(to reflect.Type) *class { return t.findClass(reflect.PointerTo(to)) }
 
-func (c classifier) classOfPointer(to reflect.Type) *class {
-	found, isKnown := c.pointerTo[to]
-	if !isKnown {
-		found = c.state.findClass(reflect.PointerTo(to))
-		c.pointerTo[to] = found
-	}
-	return found
-}
-
-// holdParts adds the classes that could point to the fields or elements of a variable.
-func (c classifier) holdParts(holder *Type, variable reflect.Type) {
+// holdParts adds to holder.holds the classes of t that could point to the fields or elements of a
+// variable. It inspects Go types, because a pointer may also refer to a part of a marshaler.
+func (t *Type) holdParts(holder *Type, variable reflect.Type) {
 	if variable.Kind() == reflect.Array {
-		c.holdElements(holder, variable.Elem())
+		t.holdElements(holder, variable.Elem())
 	} else if variable.Kind() == reflect.Struct {
 		for f := range variable.Fields() {
 			if f.IsExported() {
-				holder.hold(c.classOfPointer(f.Type))
-				c.holdParts(holder, f.Type)
+				holder.hold(t.classOfPointer(f.Type))
+				t.holdParts(holder, f.Type)
 			}
 		}
 	}
@@ -107,11 +93,11 @@ func (c classifier) holdParts(holder *Type, variable reflect.Type) {
 
 // holdElements adds the classes that could point into a slice or an array. Those include pointers
 // to arrays, which a conversion creates from a slice.
-func (c classifier) holdElements(holder *Type, elem reflect.Type) {
-	holder.hold(c.classOfPointer(elem))
-	c.holdParts(holder, elem)
+func (t *Type) holdElements(holder *Type, elem reflect.Type) {
+	holder.hold(t.classOfPointer(elem))
+	t.holdParts(holder, elem)
 
-	for _, other := range c.state.classes {
+	for _, other := range t.classes {
 		isArray := other.goType.Kind() == reflect.Pointer && other.goType.Elem().Kind() == reflect.Array
 		if isArray && other.goType.Elem().Elem() == elem && other != holder.class {
 			other.setStep(elem.Size())
