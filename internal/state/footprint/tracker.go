@@ -95,7 +95,7 @@ func hasFloatKeys(maps []value.Sorted) bool {
 
 // SetState replaces the state with v, which must be addressable, and invalidates all reads.
 func (t *Tracker) SetState(v reflect.Value) {
-	t.invalidateAll()
+	t.InvalidateAll()
 	maps, plain, _ := t.state.Parts(v)
 	t.links, t.plain = nil, nil
 	for _, m := range maps {
@@ -132,7 +132,7 @@ func (t *Tracker) AfterCommand() {
 		return
 	}
 	if t.count.Load() > 0 && !t.isIntact() {
-		t.invalidateAll()
+		t.InvalidateAll()
 	}
 
 	if changed, _ := t.obtained.Changes(); changed > 0 || t.isUncertain {
@@ -140,13 +140,6 @@ func (t *Tracker) AfterCommand() {
 	}
 	t.obtained.Reset()
 	t.isUncertain = false
-}
-
-// InvalidateAll marks all reads as stale, after a change outside the state. t may be nil.
-func (t *Tracker) InvalidateAll() {
-	if t != nil {
-		t.invalidateAll()
-	}
 }
 
 func (t *Tracker) isIntact() bool {
@@ -224,7 +217,12 @@ func (t *Tracker) invalidateLocked(r *Read) {
 	r.OnStale()
 }
 
-func (t *Tracker) invalidateAll() {
+// InvalidateAll marks all reads as stale. t may be nil.
+func (t *Tracker) InvalidateAll() {
+	if t == nil {
+		return
+	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for r := range t.mu.fresh {

@@ -51,7 +51,8 @@ func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 // Read decodes the output of Write into v, which must be addressable. Fields absent from the input keep their values. Unknown
 // fields are rejected, unless r was returned by [Skipping].
 func (t *Type) Read(r io.Reader, v reflect.Value) error {
-	d := decoder{r: r, fromService: true, isState: true, skipper: skipperOf(r), budget: noBudgetLimit}
+	s, _ := r.(skipping)
+	d := decoder{r: r, fromService: true, isState: true, skipper: s.skipper, budget: noBudgetLimit}
 	d.links, d.owner = t.newLinks(), owner{of: t, at: address(v), isState: true}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {

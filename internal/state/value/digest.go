@@ -150,9 +150,9 @@ func (d *digester) value(t *Type, at unsafe.Pointer, budget int) uint64 {
 	case kindBool:
 		return uint64(*(*uint8)(at))
 	case kindInt, kindDuration:
-		return uint64(t.int(at))
+		return uint64(t.Int(at))
 	case kindUint:
-		return t.uint(at)
+		return t.Uint(at)
 	case kindFloat32:
 		return floatSum(float64(*(*float32)(at)))
 	case kindFloat64:

@@ -181,9 +181,9 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 		}
 		e.out = append(e.out, item)
 	case kindInt, kindDuration:
-		e.int(t.int(at))
+		e.int(t.Int(at))
 	case kindUint:
-		e.head(majorUint, t.uint(at))
+		e.head(majorUint, t.Uint(at))
 	case kindFloat32:
 		e.out = binary.BigEndian.AppendUint32(append(e.out, itemFloat32), math.Float32bits(float32(t.variable(at).Float())))
 	case kindFloat64:

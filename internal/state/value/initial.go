@@ -87,11 +87,11 @@ func (d digests) of(position string) hash.Hash {
 func (d digests) sum(position string) string { return hex.EncodeToString(d[position].Sum(nil)[:16]) }
 
 // Skipping wraps r so that [Type.Read] accepts unknown fields, provided that they have the initial values recorded in dropped.
-func Skipping(r io.Reader, dropped Initial) io.Reader { return skipping{r, dropped} }
+func Skipping(r io.Reader, dropped Initial) io.Reader { return skipping{r, newSkipper(dropped)} }
 
 type skipping struct {
 	io.Reader
-	dropped Initial
+	skipper *skipper
 }
 
 // skipper skips unknown state fields and verifies that they have their initial values.
@@ -105,14 +105,6 @@ type skipper struct {
 
 func newSkipper(dropped Initial) *skipper {
 	return &skipper{dropped: dropped, skipped: digests{}, position: RootPosition}
-}
-
-// skipperOf returns nil unless r was returned by Skipping.
-func skipperOf(r io.Reader) *skipper {
-	if s, ok := r.(skipping); ok {
-		return newSkipper(s.dropped)
-	}
-	return nil
 }
 
 func (u *skipper) skip(d *decoder, position string) { d.consume(u.skipped.of(position)) }

@@ -24,8 +24,8 @@ func (t *Type) target(at unsafe.Pointer) *unsafe.Pointer {
 	return (*unsafe.Pointer)(unsafe.Add(at, t.targetOffset))
 }
 
-// int loads a signed integer of any size.
-func (t *Type) int(at unsafe.Pointer) int64 {
+// Int loads a signed integer of any size from a variable of the type.
+func (t *Type) Int(at unsafe.Pointer) int64 {
 	switch t.size {
 	case 1:
 		return int64(*(*int8)(at))
@@ -49,22 +49,16 @@ func (t *Type) setInt(at unsafe.Pointer, n int64) bool {
 	default:
 		*(*int64)(at) = n
 	}
-	return t.int(at) == n
+	return t.Int(at) == n
 }
 
-// uint loads an unsigned integer of any size.
-func (t *Type) uint(at unsafe.Pointer) uint64 { return uint64(t.int(at)) & (1<<(8*t.size) - 1) }
+// Uint is like Int, for an unsigned integer.
+func (t *Type) Uint(at unsafe.Pointer) uint64 { return uint64(t.Int(at)) & (1<<(8*t.size) - 1) }
 
 func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
 	t.setInt(at, int64(n))
-	return t.uint(at) == n
+	return t.Uint(at) == n
 }
-
-// Int loads a signed integer from a variable of the type.
-func (t *Type) Int(at unsafe.Pointer) int64 { return t.int(at) }
-
-// Uint loads an unsigned integer from a variable of the type.
-func (t *Type) Uint(at unsafe.Pointer) uint64 { return t.uint(at) }
 
 // IsZero reports whether v, which must be addressable, equals the zero value after an encoding round trip.
 func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), &encoder{}) }
@@ -74,7 +68,7 @@ func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), &encod
 func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	switch t.kind {
 	case kindInt, kindDuration:
-		return t.int(at) == 0
+		return t.Int(at) == 0
 	case kindFloat32:
 		return *(*uint32)(at) == 0 // negative zero does not count, to keep its sign
 	case kindFloat64:
