@@ -189,25 +189,21 @@ func (t *Type) parseText(text string, v reflect.Value) error {
 		value.Unwrap(v)
 		return v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text))
 	}
-	bits := 0
-	if t.kind >= kindInt && t.kind <= kindFloat64 {
-		bits = t.goType.Bits()
-	}
 	switch t.kind {
 	case kindBool:
 		b, err := strconv.ParseBool(text)
 		v.SetBool(b)
 		return err
 	case kindInt:
-		n, err := strconv.ParseInt(text, 10, bits)
+		n, err := strconv.ParseInt(text, 10, t.goType.Bits())
 		v.SetInt(n)
 		return err
 	case kindUint:
-		n, err := strconv.ParseUint(text, 10, bits)
+		n, err := strconv.ParseUint(text, 10, t.goType.Bits())
 		v.SetUint(n)
 		return err
 	case kindFloat32, kindFloat64:
-		f, err := strconv.ParseFloat(text, bits)
+		f, err := strconv.ParseFloat(text, t.goType.Bits())
 		v.SetFloat(f)
 		return err
 	case kindDuration:

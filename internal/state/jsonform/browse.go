@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/protocol/listing"
+	"github.com/connectraft/connect/internal/state/backing"
 	"github.com/connectraft/connect/internal/state/value"
 )
 
@@ -183,13 +184,8 @@ func (l located) eachOfGoMap(first reflect.Value, yield func(key, elem reflect.V
 
 // sortKey returns a string that sorts like a key of t. Keys without a natural order sort by their text.
 func (t *Type) sortKey(key reflect.Value) string {
-	switch {
-	case key.CanInt():
-		return fmt.Sprintf("%016x", uint64(key.Int())^1<<63)
-	case key.CanUint():
-		return fmt.Sprintf("%016x", key.Uint())
-	case key.Kind() == reflect.String:
-		return key.String()
+	if key.CanInt() || key.CanUint() || key.Kind() == reflect.String {
+		return backing.SortKey(key.Interface())
 	}
 	return t.key.KeyText(value.Addressable(key))
 }

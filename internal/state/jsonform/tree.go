@@ -88,34 +88,24 @@ func Shortest(f float64) float64 {
 }
 
 func (t *Type) treeOfComposite(v reflect.Value) any {
-	switch t.kind {
-	case kindStruct:
+	switch isNullable := t.kind != kindArray && t.kind != kindSorted; {
+	case t.kind == kindStruct:
 		members := make([]Member, len(t.fields))
 		for i := range t.fields {
 			f := &t.fields[i]
 			members[i] = Member{Name: f.name, Value: f.Tree(f.in(v)), IsField: true}
 		}
 		return members
-	case kindArray:
-		return t.treeOfList(v)
-	case kindSorted:
-		return t.treeOfMap(v)
-	}
-	if v.IsNil() {
+	case isNullable && v.IsNil():
 		return nil
-	}
-	switch t.kind {
-	case kindPointer:
+	case t.kind == kindPointer:
 		return t.elem.Tree(v.Elem())
-	case kindBytes:
+	case t.kind == kindBytes:
 		return v.Bytes()
-	case kindMap:
+	case t.key != nil:
 		return t.treeOfMap(v)
 	}
-	return t.treeOfList(v)
-}
 
-func (t *Type) treeOfList(v reflect.Value) any {
 	list := make([]any, v.Len())
 	for i := range list {
 		list[i] = t.elem.Tree(v.Index(i))
