@@ -276,8 +276,7 @@ func (b *boundEffect) query(state any, args []byte) ([]byte, error) {
 	return b.list.query(state, args)
 }
 
-func (b *boundEffect) declared() *typed.Declaration { return b.declaration }
-func (b *boundEffect) address(state any) any        { return b.attach(state) }
+func (b *boundEffect) address(state any) any { return b.attach(state) }
 
 // Declaration implements [On], and is not for users.
 func (e *EffectOf[S, A, R]) Declaration() *typed.Declaration { return e.record.declaration }

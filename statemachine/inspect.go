@@ -39,7 +39,7 @@ func (t *wrapped[C, R]) State() any { return t.machine }
 // Declared returns the function that makes a new state, and the commands in the order of their names.
 func (m *machine) Declared() (newState any, commands []*typed.Declaration) {
 	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
-		commands = append(commands, m.commands.bindings[name].declared())
+		commands = append(commands, m.commands.bindings[name].Declaration())
 	}
 	return m.constructor, commands
 }
@@ -54,4 +54,4 @@ func (m *machine) EffectNames() map[string]string {
 	return names
 }
 
-func (b *bound) declared() *typed.Declaration { return b.command.declaration }
+func (b *bound) Declaration() *typed.Declaration { return b.command.declaration }

@@ -107,7 +107,7 @@ func (l *LeaseOf[S, K, V]) bind(s stateOf[S]) (binding, error) {
 		return nil, fmt.Errorf("%s: declared with a nil function", l.declaration.Name)
 	}
 
-	b := &boundLease{rule: rule{declaration: l.declaration}, grace: l.grace.rule,
+	b := &boundLease{reservedName: reservedName{l.declaration, errIsRule}, grace: l.grace.rule,
 		locate: func(state any) anyLeases { return l.field(state.(S)) }}
 	var errs []error
 	for _, part := range l.parts {
@@ -117,10 +117,9 @@ func (l *LeaseOf[S, K, V]) bind(s stateOf[S]) (binding, error) {
 	return b, errors.Join(errs...)
 }
 
-// boundLease is the binding of a Lease in one machine. As a rule, it reserves its name but accepts
-// no commands.
+// boundLease is the binding of a Lease in one machine.
 type boundLease struct {
-	rule
+	reservedName
 	parts  []binding
 	grace  *rule
 	locate func(state any) anyLeases

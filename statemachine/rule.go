@@ -17,10 +17,10 @@ import (
 // [Rule.Since] and [Rule.Until] to change the rules of a deployed service.
 type Rule[S any] struct{ rule *rule }
 
-// rule implements Rule. It is also a binding, which reserves its name but accepts no commands.
+// rule implements Rule.
 type rule struct {
-	declaration *typed.Declaration
-	isAtomic    bool
+	reservedName
+	isAtomic bool
 	// timer and grace are the arguments of Grace.
 	timer string
 	grace time.Duration
@@ -31,9 +31,8 @@ var errIsRule = errors.New("the name is declared as a rule")
 
 // declare names the rule by its description, which contains a space, unlike the name of a command.
 func (r *rule) declare(source any, description string) {
-	r.declaration = typed.Declare("rule", false, reflect.TypeFor[struct{}](), reflect.TypeFor[struct{}]())
-	d := r.declaration
-	d.Name, d.Rule, d.IsInternal, d.Source = description, description, true, source
+	r.reservedName = reserveName(description, source, errIsRule)
+	r.declaration.Rule = description
 }
 
 func newRule[S any](description string, r *rule) *Rule[S] {
@@ -145,12 +144,25 @@ func HTTPStatus[S any](err *Error, status int) On[S] {
 func (r *Rule[S]) Declaration() *typed.Declaration  { return r.rule.declaration }
 func (r *Rule[S]) bind(stateOf[S]) (binding, error) { return r.rule, nil }
 
-func (r *rule) declared() *typed.Declaration { return r.declaration }
-
-func (r *rule) apply(_ any, meta Meta, _ []byte) ([]byte, error) {
-	return nil, unknownCommand(meta, r.declaration.Name, errIsRule)
+// reservedName is a binding that accepts no commands. reason is the error for one.
+type reservedName struct {
+	declaration *typed.Declaration
+	reason      error
 }
 
-func (r *rule) query(any, []byte) ([]byte, error) {
-	return typed.AppendFailure(nil, failureOf(errIsRule)), nil
+// reserveName declares an internal name, which need not be valid for a command.
+func reserveName(name string, source any, reason error) reservedName {
+	d := typed.Declare("reserved", false, reflect.TypeFor[struct{}](), reflect.TypeFor[struct{}]())
+	d.Name, d.IsInternal, d.Source = name, true, source
+	return reservedName{d, reason}
+}
+
+func (r *reservedName) Declaration() *typed.Declaration { return r.declaration }
+
+func (r *reservedName) apply(_ any, meta Meta, _ []byte) ([]byte, error) {
+	return nil, unknownCommand(meta, r.declaration.Name, r.reason)
+}
+
+func (r *reservedName) query(any, []byte) ([]byte, error) {
+	return typed.AppendFailure(nil, failureOf(r.reason)), nil
 }

@@ -26,16 +26,16 @@ import (
 // timers have fired and an overdue [Waker] has been called once.
 func Timer[S any, K cmp.Ordered](name string, field func(state S) *Timers[K], fire func(state S, meta Meta, key K)) On[S] {
 	d := typed.Declare(name, false, reflect.TypeFor[K](), reflect.TypeFor[struct{}]())
-	t := &timerDeclaration[S, K]{declaration: d, field: field, fire: fire}
+	t := &timerDeclaration[S, K]{reservedName{d, errIsTimer}, field, fire}
 	d.Source, d.Func, d.IsInternal = t, fire, true
 	return t
 }
 
-// timerDeclaration is the result of Timer. It is also a binding, which reserves its name but accepts no commands.
+// timerDeclaration is the result of Timer. It is also its own binding.
 type timerDeclaration[S any, K cmp.Ordered] struct {
-	declaration *typed.Declaration
-	field       func(S) *Timers[K]
-	fire        func(S, Meta, K)
+	reservedName
+	field func(S) *Timers[K]
+	fire  func(S, Meta, K)
 }
 
 // timerOn is a timerDeclaration with any key type.
@@ -47,22 +47,11 @@ type timerOn interface {
 
 var errIsTimer = errors.New("the name is declared as a timer")
 
-func (t *timerDeclaration[S, K]) Declaration() *typed.Declaration { return t.declaration }
-func (t *timerDeclaration[S, K]) declared() *typed.Declaration    { return t.declaration }
-
 func (t *timerDeclaration[S, K]) bind(stateOf[S]) (binding, error) {
 	if t.field == nil || t.fire == nil {
 		return nil, fmt.Errorf("timer %s was declared with a nil function", t.declaration.Name)
 	}
 	return t, nil
-}
-
-func (t *timerDeclaration[S, K]) apply(_ any, meta Meta, _ []byte) ([]byte, error) {
-	return nil, unknownCommand(meta, t.declaration.Name, errIsTimer)
-}
-
-func (t *timerDeclaration[S, K]) query(any, []byte) ([]byte, error) {
-	return typed.AppendFailure(nil, failureOf(errIsTimer)), nil
 }
 
 func (t *timerDeclaration[S, K]) address(state any) any { return t.field(state.(S)) }
