@@ -58,12 +58,12 @@ func TestResponsesRoundTrip(t *testing.T) {
 func TestVersions(t *testing.T) {
 	keys := []string{"a", "", "long"}
 	query := txn.AppendVersionsOf(nil, keys)
-	response := txn.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
+	response := txn.Versions(query, func(key string) uint64 { return uint64(len(key)) << 40 })
 	got, err := txn.ParseVersions(response, len(keys))
 	if want := []uint64{1 << 40, 0, 4 << 40}; err != nil || !txn.IsVersionsOf(query) || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	response = txn.Versions(query, func(string) (uint64, bool) { return 0, false })
+	response = txn.Versions(query, nil)
 	if got, err := txn.ParseVersions(response, len(keys)); got != nil || err != nil {
 		t.Errorf("a service without versions: %v, %v", got, err)
 	}

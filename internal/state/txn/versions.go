@@ -23,15 +23,11 @@ func AppendVersionsOf[T string | []byte](dst []byte, keys []T) []byte {
 // IsVersionsOf reports whether query is a version query.
 func IsVersionsOf(query []byte) bool { return len(query) > 0 && query[0] == versionsFormat }
 
-// Versions executes a version query. version returns false if the service is not a Versioner.
-func Versions(query []byte, version func(key string) (uint64, bool)) (response []byte) {
+// Versions executes a version query. version is nil if the service is not a Versioner.
+func Versions(query []byte, version func(key string) uint64) (response []byte) {
 	r := codec.NewReader(query[1:])
-	for len(r.Rest()) > 0 {
-		v, ok := version(r.String())
-		if !ok {
-			return nil
-		}
-		response = binary.AppendUvarint(response, v)
+	for version != nil && len(r.Rest()) > 0 {
+		response = binary.AppendUvarint(response, version(r.String()))
 	}
 	return response
 }
