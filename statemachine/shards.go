@@ -136,9 +136,7 @@ func (m *machine) RetainTopics(owns func(topic string) bool) {
 	for _, b := range m.schedule.leases {
 		b.field.retain(owns)
 	}
-	if m.commands.indexes != nil {
-		m.commands.indexes.afterCommand()
-	}
+	m.commands.indexes.afterCommand()
 }
 
 // Shard returns the group to which [Command.Each] has addressed the request, or 0.

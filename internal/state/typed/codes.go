@@ -44,8 +44,6 @@ func ClusterCodeIn(response []byte) string {
 		if slices.Contains(redisCodes[:], string(code)) || isConsumerGroupError(response) {
 			return ""
 		}
-	default:
-		return ""
 	}
 	if !IsClusterCode(string(code)) {
 		return ""
