@@ -64,14 +64,7 @@ func (m *Machine) ReadCommit(read func(*Commit) error) error {
 	if s == nil {
 		return errNotOpen
 	}
-	return s.guard(func() error {
-		v, err := s.begin(false)
-		if err != nil {
-			return err
-		}
-		defer v.end()
-		return withCommit(v.tx, read)
-	})
+	return s.inspect(func(v *view) error { return withCommit(v.tx, read) })
 }
 
 func withCommit(tx *bbolt.Tx, read func(*Commit) error) error {

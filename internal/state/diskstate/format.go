@@ -194,7 +194,7 @@ func readCommit(tx *bbolt.Tx) (*root, []statemachine.Record, error) {
 		r.tables[i].deleted = deleted[r.tables[i].id]
 	}
 	if flags&journalFlag != 0 {
-		r.journal = readJournal(tx)
+		r.journal = readJournal(v)
 	}
 	if d.Failed() || storedSum(tx, records) != r.recordsSum {
 		return nil, nil, fmt.Errorf("%w: the records do not match the root", statemachine.ErrCorrupt)

@@ -52,12 +52,9 @@ func putJournal(tx *bbolt.Tx, journal []byte) error {
 }
 
 // readJournal returns a copy of the stored journal. It panics if that is missing or corrupt.
-func readJournal(tx *bbolt.Tx) (journal []byte) {
-	if bucket := tx.Bucket(journalKey); bucket != nil {
-		c := bucket.Cursor()
-		for key, chunk := c.First(); key != nil; key, chunk = c.Next() {
-			journal = append(journal, chunk...)
-		}
+func readJournal(v *view) (journal []byte) {
+	for _, chunk := range v.Cursor(journalKey).All {
+		journal = append(journal, chunk...)
 	}
 	verified(journalKey, journal)
 	return journal
