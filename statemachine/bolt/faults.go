@@ -8,25 +8,22 @@ import (
 	"github.com/connectraft/connect/internal/state/boltfile"
 )
 
-// faultGuard protects a call that touches bbolt's memory-mapped pages. While it is active, an unreadable page makes
-// this goroutine panic instead of crashing the process.
-type faultGuard struct {
-	machine  *machine
-	before   bool
-	returned bool // the call has not panicked
-}
+// guard runs a function that touches bbolt's memory-mapped pages. Meanwhile an unreadable page makes
+// this goroutine panic instead of crashing the process. After a panic inside bbolt, guard creates
+// the doubt file, so that the next Open checks the whole state.
+func (m *machine) guard(access func() error) error {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 
-func (m *machine) guardFaults() faultGuard {
-	return faultGuard{machine: m, before: debug.SetPanicOnFault(true)}
-}
+	hasReturned := false
+	defer func() {
+		if !hasReturned && bboltPanics() {
+			boltfile.MarkSuspect(m.dir)
+		}
+	}()
 
-// release must be deferred. After a panic inside bbolt it creates the doubt file, so that the next Open checks the
-// whole state.
-func (g *faultGuard) release() {
-	debug.SetPanicOnFault(g.before)
-	if !g.returned && bboltPanics() {
-		boltfile.MarkSuspect(g.machine.dir)
-	}
+	err := access()
+	hasReturned = true
+	return err
 }
 
 // bboltPanics reports whether the current panic was raised by bbolt, or by a page that it has read.

@@ -89,11 +89,7 @@ func (m *machine) Restore(r io.Reader) error {
 	if m.db == nil {
 		return errNotOpen
 	}
-	guard := m.guardFaults()
-	defer guard.release()
-	err := m.restore(r)
-	guard.returned = true
-	return err
+	return m.guard(func() error { return m.restore(r) })
 }
 
 func (m *machine) restore(r io.Reader) error {
