@@ -115,7 +115,7 @@ type loader struct {
 	*machine
 	r      *bufio.Reader
 	path   [][]byte      // names of the buckets that are open, from the outermost
-	bucket *bbolt.Bucket // the innermost; nil = there is none
+	bucket *bbolt.Bucket // the innermost, unless path is empty
 	size   int           // memory used since the last commit, in bytes
 }
 
@@ -142,7 +142,7 @@ func (l *loader) load() error {
 		case item == itemClose && len(l.path) > 0:
 			l.path = l.path[:len(l.path)-1]
 			l.findBucket()
-		case item == itemPair && l.bucket != nil:
+		case item == itemPair && len(l.path) > 0:
 			err = l.pair()
 		default:
 			err = errStream
@@ -166,7 +166,7 @@ func (l *loader) enterBucket() error {
 	if err != nil {
 		return noEOF(err)
 	}
-	if l.bucket == nil {
+	if len(l.path) == 0 {
 		l.bucket, err = l.tx.CreateBucketIfNotExists(name)
 	} else {
 		l.bucket, err = l.bucket.CreateBucket(name)
@@ -195,13 +195,9 @@ func (l *loader) pair() error {
 
 // findBucket looks up the innermost open bucket in the current transaction.
 func (l *loader) findBucket() {
-	l.bucket = nil
-	for i, name := range l.path {
-		if i == 0 {
-			l.bucket = l.tx.Bucket(name)
-		} else {
-			l.bucket = l.bucket.Bucket(name)
-		}
+	l.bucket = rootBucket(l.tx)
+	for _, name := range l.path {
+		l.bucket = l.bucket.Bucket(name)
 		l.bucket.FillPercent = loadFill
 	}
 }
