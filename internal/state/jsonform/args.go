@@ -18,7 +18,7 @@ import (
 // Arity returns the minimum and maximum number of positional arguments for a value. Each struct field takes one, in order. A
 // final slice takes all remaining arguments. Pointer fields are optional if no required field follows them.
 func (t *Type) Arity() (minArgs, maxArgs int) {
-	if t.kind != kindStruct {
+	if t.kind != value.KindStruct {
 		if t.isVariadic() {
 			return 0, unlimited
 		}
@@ -26,7 +26,7 @@ func (t *Type) Arity() (minArgs, maxArgs int) {
 	}
 	maxArgs = len(t.fields)
 	for i := range t.fields {
-		if t.fields[i].kind != kindPointer && !(i == len(t.fields)-1 && t.fields[i].isVariadic()) {
+		if t.fields[i].kind != value.KindPointer && !(i == len(t.fields)-1 && t.fields[i].isVariadic()) {
 			minArgs = i + 1
 		}
 	}
@@ -52,13 +52,13 @@ func (t *Type) Usage() string {
 		}
 		names = append(names, name)
 	}
-	if t.kind != kindStruct {
+	if t.kind != value.KindStruct {
 		names = append(names, t.goType.String())
 	}
 	return strings.Join(names, " ")
 }
 
-func (t *Type) isVariadic() bool { return t.kind == kindSlice && !t.isText }
+func (t *Type) isVariadic() bool { return t.kind == value.KindSlice && !t.isText }
 
 // ParseArgs decodes positional arguments into v, which must be addressable and zero. Their number must be within Arity.
 func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
@@ -67,7 +67,7 @@ func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 		size += len(arg) + 1
 	}
 	mem := value.BudgetFor(size)
-	if t.kind != kindStruct {
+	if t.kind != value.KindStruct {
 		return t.parseRest(args, v, t.goType.String(), &mem)
 	}
 	for i := range t.fields {
@@ -107,15 +107,16 @@ func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *value
 func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *value.Budget) error {
 	var err error
 	switch {
-	case t.kind == kindPointer:
+	case t.kind == value.KindPointer:
 		if !mem.Spend(1, t.elem.size) {
 			return errOverBudget(name.String())
 		}
 		v.Set(reflect.New(t.elem.goType))
 		return t.elem.parseArg(arg, v.Elem(), name, mem)
-	case t.kind == kindBytes:
+	case t.kind == value.KindBytes:
 		v.SetBytes(append([]byte{}, arg...))
-	case t.kind == kindJSON, t.isStandard && t.kind == kindFloat64: // the latter may be a json.Number, which parseText cannot set
+	case t.kind == value.KindJSON, t.isStandard && t.kind == value.KindFloat64:
+		// The latter may be a json.Number, which parseText cannot set.
 		return t.parseCustomArg(arg, v, name, mem)
 	case t.isScalar():
 		err = t.parseText(string(arg), v)
@@ -130,7 +131,7 @@ func (t *Type) parseArg(arg []byte, v reflect.Value, name place, mem *value.Budg
 
 // isScalar reports whether parseText supports the type.
 func (t *Type) isScalar() bool {
-	return t.isText || t.kind <= kindString || t.kind == kindTime || t.kind == kindDuration
+	return t.isText || t.kind <= value.KindString || t.kind == value.KindTime || t.kind == value.KindDuration
 }
 
 // echoBytes bounds how much of the caller's input an error quotes.
@@ -154,19 +155,19 @@ func (t *Type) mismatch(name, shown string, err error) error {
 	name = cmp.Or(name, "the arguments")
 	want := t.goType.String()
 	switch t.kind {
-	case kindBytes:
+	case value.KindBytes:
 		want = "base64"
-	case kindDuration:
+	case value.KindDuration:
 		want = "a duration such as 1m30s"
-	case kindTime:
+	case value.KindTime:
 		want = "a time such as 2006-01-02T15:04:05Z"
-	case kindBool:
+	case value.KindBool:
 		want = "true or false"
-	case kindInt, kindUint:
+	case value.KindInt, value.KindUint:
 		want = fmt.Sprintf("an integer (%v)", t.goType)
-	case kindFloat32, kindFloat64:
+	case value.KindFloat32, value.KindFloat64:
 		want = "a number"
-	case kindStruct:
+	case value.KindStruct:
 		want = "an object with " + t.fieldNames()
 	default:
 		switch {
@@ -174,7 +175,7 @@ func (t *Type) mismatch(name, shown string, err error) error {
 			return fmt.Errorf("%s = %s: %w", name, shown, err)
 		case t.isText:
 			want = "string"
-		case t.kind == kindBinary:
+		case t.kind == value.KindBinary:
 			want = "base64"
 		}
 	}
@@ -182,35 +183,35 @@ func (t *Type) mismatch(name, shown string, err error) error {
 }
 
 func (t *Type) parseText(text string, v reflect.Value) error {
-	if t.kind == kindText {
+	if t.kind == value.KindText {
 		return t.stored.Unmarshal([]byte(text), v, true)
 	}
-	if t.isText && t.kind != kindTime {
+	if t.isText && t.kind != value.KindTime {
 		value.Unwrap(v)
 		return v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text))
 	}
 	switch t.kind {
-	case kindBool:
+	case value.KindBool:
 		b, err := strconv.ParseBool(text)
 		v.SetBool(b)
 		return err
-	case kindInt:
+	case value.KindInt:
 		n, err := strconv.ParseInt(text, 10, t.goType.Bits())
 		v.SetInt(n)
 		return err
-	case kindUint:
+	case value.KindUint:
 		n, err := strconv.ParseUint(text, 10, t.goType.Bits())
 		v.SetUint(n)
 		return err
-	case kindFloat32, kindFloat64:
+	case value.KindFloat32, value.KindFloat64:
 		f, err := strconv.ParseFloat(text, t.goType.Bits())
 		v.SetFloat(f)
 		return err
-	case kindDuration:
+	case value.KindDuration:
 		d, err := time.ParseDuration(text)
 		v.SetInt(int64(d))
 		return err
-	case kindTime:
+	case value.KindTime:
 		at, err := parseTime(text)
 		*v.Addr().Interface().(*time.Time) = at.UTC()
 		return err
@@ -233,11 +234,11 @@ func parseTime(text string) (time.Time, error) {
 // ParseFields decodes named, case-insensitive parameters into v, which must be addressable and zero. A non-struct type takes one
 // parameter with any name.
 func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
-	if t.kind == kindJSON && len(fields) > 1 {
+	if t.kind == value.KindJSON && len(fields) > 1 {
 		return fmt.Errorf("got %d parameters, but the arguments have an UnmarshalJSON method: "+
 			`want one parameter with their JSON, such as args={...}, or a POST request`, len(fields))
 	}
-	if t.kind != kindStruct && len(fields) > 1 {
+	if t.kind != value.KindStruct && len(fields) > 1 {
 		return fmt.Errorf("got %d values: want one", len(fields))
 	}
 	size := 0
@@ -250,7 +251,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 	var seen []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), sanitize(key)
-		if f == nil && t.kind == kindStruct {
+		if f == nil && t.kind == value.KindStruct {
 			return t.unknownField(name)
 		}
 		if slices.Contains(seen, f) {

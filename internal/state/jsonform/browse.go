@@ -65,7 +65,7 @@ type browser struct {
 // visit adds the rows of l, starting at the relative path resume.
 func (b *browser) visit(l located, resume []string, depth int) error {
 	target := l.indirect()
-	isComposite := target.kind >= kindStruct && target.kind < kindPointer
+	isComposite := target.kind >= value.KindStruct && target.kind < value.KindPointer
 	switch {
 	case len(resume) > 0:
 		return b.split(target, resume, "", depth)
@@ -106,7 +106,7 @@ func (b *browser) split(l located, resume []string, to string, depth int) error 
 	case depth == browseDepthMax:
 		b.add(l, listing.Value{Omitted: "nested too deeply; select this path"})
 		return nil
-	case l.kind == kindMap && l.v.Len() > goMapEntriesMax:
+	case l.kind == value.KindMap && l.v.Len() > goMapEntriesMax:
 		b.add(l, listing.Value{Omitted: fmt.Sprintf("a Go map with %d entries; select one key, or use statemachine.Map", l.v.Len())})
 		return nil
 	}
@@ -141,15 +141,15 @@ func (l located) children(first reflect.Value) iter.Seq2[reflect.Value, located]
 			return yield(key, located{l.elem, elem, joinPath(l.path, l.key.KeyText(key))})
 		}
 		switch l.kind {
-		case kindSorted:
+		case value.KindSorted:
 			if listed, ok := l.listed(); ok {
 				listed.EachListed(first, yieldEntry)
 			} else {
 				sorted(l.v).EachFrom(first, yieldEntry)
 			}
-		case kindMap:
+		case value.KindMap:
 			l.eachOfGoMap(first, yieldEntry)
-		case kindStruct:
+		case value.KindStruct:
 			for _, f := range l.fields {
 				if f.index >= start && !yield(reflect.ValueOf(f.index), located{f.Type, l.v.Field(f.index), joinPath(l.path, f.name)}) {
 					return

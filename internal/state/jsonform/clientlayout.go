@@ -57,9 +57,9 @@ func (b *layoutBuilder) jsonForm(t *Type, mode formMode) string {
 		return "json"
 	case t.isText:
 		return "text"
-	case t.kind == kindDuration:
+	case t.kind == value.KindDuration:
 		return "duration"
-	case t.kind == kindPointer:
+	case t.kind == value.KindPointer:
 		return "pointer"
 	}
 	return ""

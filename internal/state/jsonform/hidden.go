@@ -1,5 +1,7 @@
 package jsonform
 
+import "github.com/connectraft/connect/internal/state/value"
+
 // HasHidden reports whether the encoding of a value can contain a field that json:"-" hides from
 // HTTP clients.
 func (t *Type) HasHidden() bool { return t.hides(modeDefault, map[formKey]bool{}) }
@@ -11,7 +13,7 @@ func (t *Type) hides(mode formMode, seen map[formKey]bool) bool {
 	}
 	seen[formKey{t, mode}] = true
 
-	if t.kind == kindBinary { // MarshalBinary may write any field
+	if t.kind == value.KindBinary { // MarshalBinary may write any field
 		return mode != modePlain && hasHidden(t.goType)
 	}
 	for _, f := range t.fields {

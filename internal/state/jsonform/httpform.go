@@ -96,12 +96,12 @@ func (b *formBuilder) of(t *Type, mode formMode, path string) *Type {
 	case isConverted && b.direction.omitsFields(t):
 		b.reject(path, fmt.Sprintf("%v inherits the methods of an embedded field, which would omit "+
 			"its other fields; use a named field, or declare the methods", t.goType))
-	case isConverted && form.kind == kindJSON:
+	case isConverted && form.kind == value.KindJSON:
 		form.isText = t.jsonIsText()
-	case mode == modeDefault && t.kind == kindBinary:
+	case mode == modeDefault && t.kind == value.KindBinary:
 		b.checkOpaque(t, path)
 	}
-	if form.kind < kindStruct { // includes the types that their own methods convert
+	if form.kind < value.KindStruct { // includes the types that their own methods convert
 		return form
 	}
 
@@ -121,7 +121,7 @@ func (b *formBuilder) key(t *Type, mode formMode, path string) *Type {
 	if mode == modeStandard || mode == modeDefault && b.direction.changesKey(t) {
 		return b.of(t, modeStandard, path)
 	}
-	if mode == modeDefault && t.kind >= kindBinary {
+	if mode == modeDefault && t.kind >= value.KindBinary {
 		b.checkOpaque(t, path)
 	}
 	return b.of(t, modeRedis, path)
@@ -138,7 +138,7 @@ func (b *formBuilder) checkOpaque(t *Type, path string) {
 // hasChangedPart reports whether a key contains a type whose methods change its form.
 func (b *formBuilder) hasChangedPart(key *Type) bool {
 	inField := func(f field) bool { return b.hasChangedPart(f.Type) }
-	if key.kind == kindArray && b.hasChangedPart(key.elem) {
+	if key.kind == value.KindArray && b.hasChangedPart(key.elem) {
 		return true
 	}
 	return b.direction.changes(key) || slices.ContainsFunc(key.fields, inField)
@@ -158,18 +158,18 @@ func (b *formBuilder) standardize(t *Type, path string) {
 	t.isStandard, t.largestItem = true, uintptr(ofComponent(t.goType).LargestItem())
 
 	switch method := b.direction.method(t); {
-	case t.kind == kindTime:
+	case t.kind == value.KindTime:
 	case t.goType == reflect.TypeFor[json.Number]():
-		t.kind = kindFloat64
+		t.kind = value.KindFloat64
 	case method == b.direction.json:
-		t.kind, t.isText = kindJSON, false
+		t.kind, t.isText = value.KindJSON, false
 	case method == b.direction.text:
-		t.kind, t.isText = kindText, true
-	case t.kind == kindDuration:
-		t.kind = kindInt
-	case t.kind == kindBytes && b.direction.method(t.elem) != nil:
-		t.kind = kindSlice
-	case t.kind == kindBinary:
+		t.kind, t.isText = value.KindText, true
+	case t.kind == value.KindDuration:
+		t.kind = value.KindInt
+	case t.kind == value.KindBytes && b.direction.method(t.elem) != nil:
+		t.kind = value.KindSlice
+	case t.kind == value.KindBinary:
 		b.reject(path, fmt.Sprintf("the binary form of %v would be ignored; use a string, or a type with text or JSON methods", t.goType))
 	case t.key != nil && !t.key.isStandardKey():
 		b.reject(path, fmt.Sprintf("a map cannot have keys of type %v; use a string or an integer", t.key.goType))
@@ -177,7 +177,8 @@ func (b *formBuilder) standardize(t *Type, path string) {
 }
 
 func (t *Type) isStandardKey() bool {
-	return t.isText || slices.Contains([]kind{kindInt, kindUint, kindDuration, kindString}, t.kind)
+	isInteger := t.kind == value.KindInt || t.kind == value.KindUint || t.kind == value.KindDuration
+	return t.isText || isInteger || t.kind == value.KindString
 }
 
 // fields returns the JSON members of a struct. The fields of a flattened struct have its index, so only field.in can locate them.
@@ -192,7 +193,7 @@ func (b *formBuilder) fields(t *Type, outer formMode, path string) (fields []fie
 		case !isFlattened(declared):
 			f.Type, f.name = b.of(f.Type, mode, at), cmp.Or(value.TaggedName(declared), declared.Name)
 			fields = append(fields, f)
-		case f.kind != kindStruct || b.direction.method(f.Type) != nil:
+		case f.kind != value.KindStruct || b.direction.method(f.Type) != nil:
 			b.reject(at, "an embedded pointer or type with marshal methods cannot be flattened; use a named field")
 		default:
 			for _, inner := range b.fields(f.Type, mode, at) {

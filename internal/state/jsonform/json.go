@@ -49,15 +49,15 @@ func (p *parser) value(t *Type, v reflect.Value) error {
 		return errJSONDepth
 	case t.isStandard:
 		return p.standard(t, v, false)
-	case t.kind == kindPointer && next != 'n':
+	case t.kind == value.KindPointer && next != 'n':
 		if !p.mem.Spend(1, t.elem.size) {
 			return cmp.Or(p.SkipValue(), errOverBudget(p.path()))
 		}
 		v.Set(reflect.New(t.elem.goType))
 		return p.value(t.elem, v.Elem())
-	case next == '[' && (t.kind == kindSlice || t.kind == kindArray):
+	case next == '[' && (t.kind == value.KindSlice || t.kind == value.KindArray):
 		return p.list(t, v)
-	case next == '{' && t.kind == kindStruct:
+	case next == '{' && t.kind == value.KindStruct:
 		return p.fields(t, v)
 	case next == '{' && t.key != nil:
 		return p.entries(t, v)
@@ -75,16 +75,16 @@ func (p *parser) scalar(t *Type, raw jsontext.Value, v reflect.Value) error {
 	switch raw.Kind() {
 	case 'n':
 		switch t.kind {
-		case kindPointer, kindSlice, kindMap, kindSorted, kindBytes, kindTime:
+		case value.KindPointer, value.KindSlice, value.KindMap, value.KindSorted, value.KindBytes, value.KindTime:
 			return nil
 		}
 	case 't', 'f':
-		if t.kind == kindBool {
+		if t.kind == value.KindBool {
 			v.SetBool(raw.Kind() == 't')
 			return nil
 		}
 	case '0':
-		isNumber := t.kind >= kindInt && t.kind <= kindFloat64 && !t.isText
+		isNumber := t.kind >= value.KindInt && t.kind <= value.KindFloat64 && !t.isText
 		text := view(raw)
 		if isNumber && (t.parseText(text, v) == nil || t.parseText(plainInteger(text), v) == nil) {
 			return nil
@@ -119,16 +119,16 @@ func (p *parser) string(t *Type, raw jsontext.Value, v reflect.Value) error {
 	text := unquote(raw)
 	var err error
 	switch {
-	case t.kind == kindBytes, t.kind == kindBinary && !t.isText:
+	case t.kind == value.KindBytes, t.kind == value.KindBinary && !t.isText:
 		var b []byte
 		if b, err = base64.StdEncoding.AppendDecode([]byte{}, text); err != nil {
 			err = errors.New("want base64")
-		} else if t.kind == kindBytes {
+		} else if t.kind == value.KindBytes {
 			v.SetBytes(b)
 		} else {
 			err = t.stored.Unmarshal(b, v, false)
 		}
-	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
+	case t.isText, t.kind == value.KindString, t.kind == value.KindTime, t.kind == value.KindDuration:
 		err = t.parseText(view(text), v)
 	default:
 		return t.wrongJSON(raw, p.path())
@@ -145,7 +145,7 @@ func (p *parser) list(t *Type, v reflect.Value) error {
 	isTooLong := func(count int) bool { return uint64(count)*uint64(t.elem.size) > value.UntrustedBytes }
 	start, count := p.open(), 0
 	for ; p.PeekKind() != ']'; count++ {
-		if t.kind == kindSlice && !isTooLong(count+1) && p.mem.Spend(1, t.elem.size) {
+		if t.kind == value.KindSlice && !isTooLong(count+1) && p.mem.Spend(1, t.elem.size) {
 			extend(v, t.elem.size)
 		}
 		var err error
@@ -162,14 +162,14 @@ func (p *parser) list(t *Type, v reflect.Value) error {
 	switch _, err := p.ReadToken(); {
 	case err != nil:
 		return err
-	case t.kind == kindArray && count != v.Len():
+	case t.kind == value.KindArray && count != v.Len():
 		return t.wrongJSON(p.src[start:p.InputOffset()], p.path())
 	case count > v.Len() && isTooLong(count):
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory",
 			cmp.Or(p.path(), "the arguments"), count, value.UntrustedBytes>>20)
 	case count > v.Len():
 		return errOverBudget(p.path())
-	case t.kind == kindSlice && count == 0:
+	case t.kind == value.KindSlice && count == 0:
 		v.Set(reflect.MakeSlice(t.goType, 0, 0))
 	}
 	return nil
@@ -213,7 +213,7 @@ func (p *parser) fields(t *Type, v reflect.Value) error {
 
 // entries decodes a Go map or a Sorted.
 func (p *parser) entries(t *Type, v reflect.Value) error {
-	if t.kind == kindMap {
+	if t.kind == value.KindMap {
 		v.Set(reflect.MakeMap(t.goType))
 	}
 	return p.members(func(name []byte) error {
@@ -240,7 +240,7 @@ func (p *parser) entries(t *Type, v reflect.Value) error {
 
 // entryCount returns the length of a Go map or a Sorted.
 func (t *Type) entryCount(v reflect.Value) int {
-	if t.kind == kindSorted {
+	if t.kind == value.KindSorted {
 		return sorted(v).Len()
 	}
 	return v.Len()
@@ -248,7 +248,7 @@ func (t *Type) entryCount(v reflect.Value) int {
 
 // newEntry is like [value.Sorted.Entry], also for a Go map.
 func (t *Type) newEntry(v reflect.Value) (_, _ reflect.Value, put func()) {
-	if t.kind == kindSorted {
+	if t.kind == value.KindSorted {
 		return sorted(v).Entry()
 	}
 	key, elem := reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()

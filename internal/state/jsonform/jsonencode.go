@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode/utf8"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 const null = "null"
@@ -24,42 +26,42 @@ func (t *Type) appendJSON(dst []byte, at unsafe.Pointer) []byte {
 	}
 
 	switch t.kind {
-	case kindBool:
+	case value.KindBool:
 		return strconv.AppendBool(dst, *(*bool)(at))
-	case kindInt:
+	case value.KindInt:
 		return strconv.AppendInt(dst, t.stored.Int(at), 10)
-	case kindUint:
+	case value.KindUint:
 		return strconv.AppendUint(dst, t.stored.Uint(at), 10)
-	case kindFloat32:
+	case value.KindFloat32:
 		return appendFloat(dst, Shortest(float64(*(*float32)(at))))
-	case kindFloat64:
+	case value.KindFloat64:
 		return appendFloat(dst, *(*float64)(at))
-	case kindString:
+	case value.KindString:
 		return AppendString(dst, *(*string)(at))
-	case kindTime:
+	case value.KindTime:
 		if when := (*time.Time)(at); !when.IsZero() || t.isStandard {
 			return append(when.UTC().AppendFormat(append(dst, '"'), time.RFC3339Nano), '"')
 		}
-	case kindBytes, kindDuration, kindBinary, kindText:
+	case value.KindBytes, value.KindDuration, value.KindBinary, value.KindText:
 		switch leaf := t.Tree(t.variable(at)).(type) {
 		case string:
 			return AppendString(dst, leaf)
 		case []byte:
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), leaf), '"')
 		}
-	case kindStruct:
+	case value.KindStruct:
 		return t.appendFields(dst, at)
-	case kindArray:
+	case value.KindArray:
 		return t.appendList(dst, at, t.goType.Len())
-	case kindSlice:
+	case value.KindSlice:
 		if header := *(*[]struct{})(at); header != nil {
 			return t.appendList(dst, unsafe.Pointer(unsafe.SliceData(header)), len(header))
 		}
-	case kindMap, kindSorted:
-		if v := t.variable(at); t.kind == kindSorted || !v.IsNil() {
+	case value.KindMap, value.KindSorted:
+		if v := t.variable(at); t.kind == value.KindSorted || !v.IsNil() {
 			return t.appendEntries(dst, v)
 		}
-	case kindPointer:
+	case value.KindPointer:
 		if target := *(*unsafe.Pointer)(at); target != nil {
 			return t.elem.appendJSON(dst, target)
 		}

@@ -171,7 +171,7 @@ func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, m
 	if t.isStandard {
 		return t.fromStandard(tree, source, v, name, mem)
 	}
-	if t.kind == kindPointer {
+	if t.kind == value.KindPointer {
 		if tree == nil {
 			return nil
 		}
@@ -183,17 +183,17 @@ func (t *Type) fromJSON(tree any, source []byte, v reflect.Value, name string, m
 	}
 	switch j := tree.(type) {
 	case nil:
-		if t.kind == kindSlice || t.kind == kindMap || t.kind == kindBytes || t.kind == kindTime ||
-			t.kind == kindSorted {
+		if t.kind == value.KindSlice || t.kind == value.KindMap || t.kind == value.KindBytes || t.kind == value.KindTime ||
+			t.kind == value.KindSorted {
 			return nil
 		}
 	case bool:
-		if t.kind == kindBool {
+		if t.kind == value.KindBool {
 			v.SetBool(j)
 			return nil
 		}
 	case json.Number:
-		isNumber := t.kind >= kindInt && t.kind <= kindFloat64 && !t.isText
+		isNumber := t.kind >= value.KindInt && t.kind <= value.KindFloat64 && !t.isText
 		if isNumber {
 			err := t.parseText(j.String(), v)
 			if err != nil {
@@ -221,17 +221,17 @@ func (t *Type) wrongTree(tree any, name string) error {
 func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	var err error
 	switch {
-	case t.kind == kindBytes, t.kind == kindBinary && !t.isText:
+	case t.kind == value.KindBytes, t.kind == value.KindBinary && !t.isText:
 		var b []byte
 		if b, err = base64.StdEncoding.DecodeString(text); err != nil {
 			return t.parseError(name, text, errors.New("want base64"))
 		}
-		if t.kind == kindBytes {
+		if t.kind == value.KindBytes {
 			v.SetBytes(b)
 			return nil
 		}
 		err = t.stored.Unmarshal(b, v, false)
-	case t.isText, t.kind == kindString, t.kind == kindTime, t.kind == kindDuration:
+	case t.isText, t.kind == value.KindString, t.kind == value.KindTime, t.kind == value.KindDuration:
 		err = t.parseText(text, v)
 	default:
 		return t.wrongTree(text, name)
@@ -244,14 +244,14 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 
 func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string, mem *value.Budget) error {
 	switch {
-	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > value.UntrustedBytes:
+	case t.kind == value.KindSlice && uint64(len(list))*uint64(t.elem.size) > value.UntrustedBytes:
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
 			value.UntrustedBytes>>20)
-	case t.kind == kindSlice && !mem.Spend(uint64(len(list)), t.elem.size):
+	case t.kind == value.KindSlice && !mem.Spend(uint64(len(list)), t.elem.size):
 		return errOverBudget(name)
-	case t.kind == kindSlice:
+	case t.kind == value.KindSlice:
 		v.Set(reflect.MakeSlice(t.goType, len(list), len(list)))
-	case t.kind != kindArray || len(list) != v.Len():
+	case t.kind != value.KindArray || len(list) != v.Len():
 		return t.wrongTree(list, name)
 	}
 	name = shortPath(name)
@@ -268,9 +268,9 @@ func (t *Type) fromList(list []any, source []byte, v reflect.Value, name string,
 // fromObject processes the members in name order, so that the reported error is deterministic.
 func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem *value.Budget) error {
 	switch t.kind {
-	case kindMap:
+	case value.KindMap:
 		v.Set(reflect.MakeMap(t.goType))
-	case kindStruct, kindSorted:
+	case value.KindStruct, value.KindSorted:
 	default:
 		return t.wrongTree(object, name)
 	}
@@ -286,7 +286,7 @@ func (t *Type) fromObject(object []jsonMember, v reflect.Value, name string, mem
 		switch {
 		case i > 0 && object[i-1].Name == m.Name, slices.Contains(seen, f):
 			err = errDuplicate(path)
-		case t.kind != kindStruct:
+		case t.kind != value.KindStruct:
 			err = t.putEntry(m, v, path, mem)
 		case f == nil:
 			err = t.unknownField(path)
@@ -307,7 +307,7 @@ func (t *Type) putEntry(m jsonMember, v reflect.Value, name string, mem *value.B
 	}
 	var k, elem reflect.Value
 	put := func() { v.SetMapIndex(k, elem) }
-	if t.kind == kindSorted {
+	if t.kind == value.KindSorted {
 		k, elem, put = sorted(v).Entry()
 	} else {
 		k, elem = reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
@@ -344,7 +344,7 @@ func (t *Type) fromStandard(tree any, source []byte, v reflect.Value, name strin
 	if !mem.Spend(1+countItems(tree), t.largestItem) {
 		return errOverBudget(name)
 	}
-	if tree != nil && t.kind == kindJSON && value.WrapsMarshalerPointer(v.Type()) {
+	if tree != nil && t.kind == value.KindJSON && value.WrapsMarshalerPointer(v.Type()) {
 		value.Unwrap(v)
 	}
 	if err := json.Unmarshal(source, v.Addr().Interface()); err != nil {
@@ -376,7 +376,7 @@ func (f *field) unquote(tree any) any {
 	if !isString || t == nil {
 		return tree
 	}
-	if t.kind == kindString && !strings.HasPrefix(text, `"`) {
+	if t.kind == value.KindString && !strings.HasPrefix(text, `"`) {
 		return tree
 	}
 	if inner, err := decodeJSON([]byte(text)); err == nil {
@@ -389,7 +389,7 @@ func (t *Type) jsonTree(v reflect.Value) any {
 	if t.isStandard && !t.mayContainTime() {
 		return t.standardTree(v, t.goType.String())
 	}
-	if t.isText && t.kind != kindTime {
+	if t.isText && t.kind != value.KindTime {
 		text, err := v.Addr().Interface().(encoding.TextMarshaler).MarshalText()
 		if err != nil {
 			return t.failedTree(v, err)
@@ -397,27 +397,27 @@ func (t *Type) jsonTree(v reflect.Value) any {
 		return string(text)
 	}
 	switch t.kind {
-	case kindBool:
+	case value.KindBool:
 		return v.Bool()
-	case kindInt:
+	case value.KindInt:
 		return v.Int()
-	case kindUint:
+	case value.KindUint:
 		return v.Uint()
-	case kindFloat32:
+	case value.KindFloat32:
 		return Shortest(v.Float())
-	case kindFloat64:
+	case value.KindFloat64:
 		return v.Float()
-	case kindString:
+	case value.KindString:
 		return v.String()
-	case kindDuration:
+	case value.KindDuration:
 		return time.Duration(v.Int()).String()
-	case kindTime:
+	case value.KindTime:
 		at := v.Addr().Interface().(*time.Time)
 		if at.IsZero() && !t.isStandard {
 			return nil
 		}
 		return at.UTC().Format(time.RFC3339Nano)
-	case kindBinary:
+	case value.KindBinary:
 		b, err := v.Addr().Interface().(encoding.BinaryMarshaler).MarshalBinary()
 		if err != nil {
 			return t.failedTree(v, err)
@@ -429,26 +429,26 @@ func (t *Type) jsonTree(v reflect.Value) any {
 
 func (t *Type) jsonOfComposite(v reflect.Value) any {
 	switch t.kind {
-	case kindStruct:
+	case value.KindStruct:
 		members := make([]jsonMember, len(t.fields))
 		for i := range t.fields {
 			members[i] = t.fields[i].member(t.fields[i].in(v), t.isStandard)
 		}
 		return members
-	case kindArray:
+	case value.KindArray:
 		return t.jsonOfList(v)
-	case kindSorted:
+	case value.KindSorted:
 		return t.jsonOfSorted(v)
 	}
 	if v.IsNil() {
 		return nil
 	}
 	switch t.kind {
-	case kindPointer:
+	case value.KindPointer:
 		return t.elem.jsonTree(v.Elem())
-	case kindBytes:
+	case value.KindBytes:
 		return v.Bytes()
-	case kindMap:
+	case value.KindMap:
 		return t.jsonOfMap(v)
 	}
 	return t.jsonOfList(v)
@@ -506,7 +506,7 @@ func (t *Type) mapOrSet(entries []jsonMember) any {
 	if t.mode != modeStored {
 		t.checkKeys(entries)
 	}
-	if t.elem.kind != kindStruct || len(t.elem.fields) > 0 {
+	if t.elem.kind != value.KindStruct || len(t.elem.fields) > 0 {
 		return entries
 	}
 	keys := make(Set, len(entries))
@@ -557,7 +557,7 @@ func (t *Type) standardTree(v reflect.Value, name string) any {
 		panic(MarshalError{fmt.Errorf("%s: %w", name, err)})
 	case string(encoded) == "null":
 		return nil
-	case t.kind >= kindStruct && hasReplacement(string(encoded)):
+	case t.kind >= value.KindStruct && hasReplacement(string(encoded)):
 		t.jsonTree(v) // panics if two keys have become equal
 	}
 	return json.RawMessage(encoded)

@@ -34,7 +34,7 @@ func (d Direction) method(t *Type) reflect.Type {
 		return d.json
 	}
 	for _, method := range []reflect.Type{d.json, d.text} {
-		if t.kind != kindSorted && reflect.PointerTo(t.goType).Implements(method) {
+		if t.kind != value.KindSorted && reflect.PointerTo(t.goType).Implements(method) {
 			return method
 		}
 	}
@@ -49,14 +49,14 @@ func (d Direction) method(t *Type) reflect.Type {
 func (d Direction) converts(t *Type) bool {
 	embedsMap := reflect.PointerTo(t.goType).Implements(reflect.TypeFor[value.Container]())
 	switch method := d.method(t); {
-	case t.kind == kindTime, t.goType == reflect.TypeFor[big.Int]():
+	case t.kind == value.KindTime, t.goType == reflect.TypeFor[big.Int]():
 		return false
 	case method == d.json:
 		return !embedsMap || d.isDeclaredBy(t.goType)
 	case method == d.text:
 		return !t.isText
 	}
-	return t.kind == kindBytes && d.converts(t.elem)
+	return t.kind == value.KindBytes && d.converts(t.elem)
 }
 
 // changes reports whether the methods of a type give it another form than it has with PlainTag.
@@ -87,7 +87,7 @@ func (d Direction) isDeclaredBy(t reflect.Type) bool {
 
 // omitsFields reports whether t inherits a method that cannot see all of its fields.
 func (d Direction) omitsFields(t *Type) bool {
-	if t.kind == kindPointer {
+	if t.kind == value.KindPointer {
 		t = t.elem
 	}
 	method := d.method(t)

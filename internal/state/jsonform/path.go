@@ -58,7 +58,7 @@ type Listed interface {
 
 // KeyText formats an addressable map key as a segment of a path.
 func (t *Type) KeyText(key reflect.Value) string {
-	if c, ok := key.Interface().(composite); ok && t.kind == kindString {
+	if c, ok := key.Interface().(composite); ok && t.kind == value.KindString {
 		format, _ := c.Syntax()
 		return format(key.String())
 	}
@@ -73,18 +73,18 @@ func (t *Type) parseSegment(segment string) (reflect.Value, error) {
 	switch {
 	case t.key != nil:
 		key, mem := reflect.New(t.key.goType).Elem(), value.BudgetFor(len(segment))
-		if c, ok := key.Interface().(composite); ok && t.key.kind == kindString {
+		if c, ok := key.Interface().(composite); ok && t.key.kind == value.KindString {
 			_, parse := c.Syntax()
 			key.SetString(parse(segment))
 			return key, nil
 		}
 		return key, t.key.parseArg([]byte(segment), key, place{name: "key"}, &mem)
-	case t.kind == kindStruct:
+	case t.kind == value.KindStruct:
 		if f := t.fieldOf(segment); f != nil {
 			return reflect.ValueOf(f.index), nil
 		}
 		return reflect.Value{}, t.unknownField(sanitize(segment))
-	case t.kind == kindSlice, t.kind == kindArray:
+	case t.kind == value.KindSlice, t.kind == value.KindArray:
 		if i, err := strconv.Atoi(segment); err == nil && i >= 0 {
 			return reflect.ValueOf(i), nil
 		}
@@ -102,7 +102,7 @@ type located struct {
 
 // indirect follows pointers, and gives a Listed the types that it is listed with.
 func (l located) indirect() located {
-	for depth := 0; l.kind == kindPointer && depth < value.DepthMax; depth++ {
+	for depth := 0; l.kind == value.KindPointer && depth < value.DepthMax; depth++ {
 		l.Type, l.v = l.elem, reflect.Indirect(l.v)
 	}
 	if listed, ok := l.listed(); ok {
@@ -114,7 +114,7 @@ func (l located) indirect() located {
 }
 
 func (l located) listed() (listed Listed, ok bool) {
-	if l.kind == kindSorted && l.v.IsValid() {
+	if l.kind == value.KindSorted && l.v.IsValid() {
 		listed, ok = sorted(l.v).(Listed)
 	}
 	return listed, ok
@@ -132,7 +132,7 @@ func (l located) child(segment string) (located, error) {
 	}
 	switch {
 	case !l.v.IsValid():
-	case l.kind == kindMap:
+	case l.kind == value.KindMap:
 		if elem := l.v.MapIndex(key); elem.IsValid() {
 			child.v = value.Addressable(elem)
 		}

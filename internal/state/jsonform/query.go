@@ -14,7 +14,7 @@ const base64Suffix = ":base64"
 
 // parameters returns the query parameters that ParseFields accepts.
 func (t *Type) parameters() []field {
-	if t.kind != kindStruct {
+	if t.kind != value.KindStruct {
 		return []field{{Type: t, name: "value"}} // ParseFields accepts any name
 	}
 	return t.fields
@@ -23,7 +23,7 @@ func (t *Type) parameters() []field {
 // UntaggedBytes returns the names of the query parameters that need base64Suffix.
 func (t *Type) UntaggedBytes() (names []string) {
 	for _, f := range t.parameters() {
-		if f.argType().kind == kindBytes && !value.IsURLTag(f.tag.inURL) {
+		if f.argType().kind == value.KindBytes && !value.IsURLTag(f.tag.inURL) {
 			names = append(names, f.name)
 		}
 	}
@@ -41,7 +41,7 @@ func (t *Type) argType() *Type {
 	if t.isVariadic() {
 		t = t.elem
 	}
-	for t.kind == kindPointer {
+	for t.kind == value.KindPointer {
 		t = t.elem
 	}
 	return t
@@ -51,7 +51,7 @@ func (t *Type) argType() *Type {
 func (f *field) queryArg(key, text string) ([]byte, error) {
 	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
-	case t.kind != kindBytes && hasSuffix:
+	case t.kind != value.KindBytes && hasSuffix:
 		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", sanitize(key), base64Suffix)
 	case hasSuffix || f.tag.inURL == value.Base64Tag:
 		decoded, err := base64.StdEncoding.DecodeString(restorePlus(text))
@@ -59,11 +59,11 @@ func (f *field) queryArg(key, text string) ([]byte, error) {
 			return nil, t.parseError(sanitize(key), text, err)
 		}
 		return decoded, nil
-	case t.kind == kindBytes && f.tag.inURL != value.RawTag:
+	case t.kind == value.KindBytes && f.tag.inURL != value.RawTag:
 		name := sanitize(key)
 		return nil, fmt.Errorf("%s is a []byte, which could be raw text or base64 in a URL: %s",
 			name, UntaggedBytesAdvice(name))
-	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
+	case t.kind == value.KindBinary && !t.isText && !strings.Contains(text, `"`):
 		return AppendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}
 	return []byte(text), nil

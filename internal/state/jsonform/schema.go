@@ -48,7 +48,7 @@ func (s *Schemas) Input(t *Type) Object { return s.of(t, true) }
 func (s *Schemas) Output(t *Type) Object { return s.of(t, false) }
 
 func (s *Schemas) of(t *Type, isInput bool) Object {
-	if t.kind < kindStruct {
+	if t.kind < value.KindStruct {
 		return t.scalarSchema(isInput)
 	}
 	if t.goType.Name() == "" {
@@ -90,31 +90,31 @@ const (
 )
 
 func (t *Type) scalarSchema(isInput bool) Object {
-	if t.isText && t.kind != kindTime {
+	if t.isText && t.kind != value.KindTime {
 		return Object{"type": "string", "description": "The text form of " + t.goType.String() + "."}
 	}
 	switch t.kind {
-	case kindJSON:
+	case value.KindJSON:
 		return Object{"description": "The JSON form of " + t.goType.String() + "."}
-	case kindBool:
+	case value.KindBool:
 		return Object{"type": "boolean"}
-	case kindInt:
+	case value.KindInt:
 		maxValue := int64(t.maxValue())
 		return Object{"type": "integer", "format": "int" + strconv.Itoa(t.goType.Bits()), "minimum": -maxValue - 1, "maximum": maxValue}
-	case kindUint:
+	case value.KindUint:
 		return Object{"type": "integer", "format": "uint" + strconv.Itoa(t.goType.Bits()), "minimum": 0, "maximum": t.maxValue()}
-	case kindFloat32, kindFloat64:
+	case value.KindFloat32, value.KindFloat64:
 		if isInput {
 			return Object{"type": "number", "minimum": -t.largestFloat(), "maximum": t.largestFloat()}
 		}
 		return Object{"anyOf": []Object{{"type": "number"}, {"type": "string", "enum": []string{"NaN", "+Inf", "-Inf"}}}}
-	case kindBytes:
+	case value.KindBytes:
 		return nullable(base64Schema())
-	case kindBinary:
+	case value.KindBinary:
 		return base64Schema()
-	case kindTime:
+	case value.KindTime:
 		return nullable(Object{"type": "string", "format": "date-time"})
-	case kindDuration:
+	case value.KindDuration:
 		schema := Object{"type": "string", "description": "A duration such as 1m30s."}
 		if isInput {
 			schema["pattern"] = durationPattern
@@ -129,39 +129,39 @@ func base64Schema() Object {
 }
 
 func (t *Type) maxValue() uint64 {
-	if t.kind == kindInt {
+	if t.kind == value.KindInt {
 		return math.MaxInt64 >> (64 - t.goType.Bits())
 	}
 	return math.MaxUint64 >> (64 - t.goType.Bits())
 }
 
 func (t *Type) largestFloat() float64 {
-	if t.kind == kindFloat32 {
+	if t.kind == value.KindFloat32 {
 		return Shortest(math.MaxFloat32)
 	}
 	return math.MaxFloat64
 }
 
 func (s *Schemas) composite(t *Type, isInput bool) Object {
-	if t.kind == kindStruct {
+	if t.kind == value.KindStruct {
 		return s.structure(t, isInput)
 	}
 	elem := s.of(t.elem, isInput)
 	switch t.kind {
-	case kindPointer:
+	case value.KindPointer:
 		return nullable(elem)
-	case kindSlice:
+	case value.KindSlice:
 		return nullable(Object{"type": "array", "items": elem})
-	case kindArray:
+	case value.KindArray:
 		return Object{"type": "array", "items": elem, "minItems": t.goType.Len(), "maxItems": t.goType.Len()}
 	}
 	entries := Object{"type": "object", "additionalProperties": elem}
-	if t.key.kind <= kindUint {
+	if t.key.kind <= value.KindUint {
 		entries["propertyNames"] = t.key.quotedSchema(isInput)
-	} else if isInput && t.key.kind != kindString {
+	} else if isInput && t.key.kind != value.KindString {
 		entries["propertyNames"] = s.text(t.key)
 	}
-	if t.kind == kindSorted && !isInput { // unlike a Go map, it is never nil
+	if t.kind == value.KindSorted && !isInput { // unlike a Go map, it is never nil
 		return entries
 	}
 	return nullable(entries)
@@ -189,7 +189,7 @@ func (s *Schemas) field(f *field, isInput bool) Object {
 	switch {
 	case quoted == nil:
 		return s.of(f.Type, isInput)
-	case f.kind == kindPointer:
+	case f.kind == value.KindPointer:
 		return nullable(quoted.quotedSchema(isInput))
 	}
 	return quoted.quotedSchema(isInput)
@@ -198,13 +198,13 @@ func (s *Schemas) field(f *field, isInput bool) Object {
 // quotedSchema describes a boolean, number or string that is written inside a JSON string.
 func (t *Type) quotedSchema(isInput bool) Object {
 	switch {
-	case t.kind == kindBool:
+	case t.kind == value.KindBool:
 		return Object{"type": "string", "enum": []string{"true", "false"}}
-	case t.kind == kindInt:
+	case t.kind == value.KindInt:
 		return Object{"type": "string", "pattern": fmt.Sprintf("^(-?(%s)|-%d)$", upTo(t.maxValue()), t.maxValue()+1)}
-	case t.kind == kindUint:
+	case t.kind == value.KindUint:
 		return Object{"type": "string", "pattern": "^(" + upTo(t.maxValue()) + ")$"}
-	case t.kind != kindString && isInput: // a float
+	case t.kind != value.KindString && isInput: // a float
 		exponent := upTo(uint64(math.Log10(t.largestFloat())) - 1)
 		return Object{"type": "string", "pattern": `^-?((0|[1-9][0-9]{0,20})(\.[0-9]+)?(e-[0-9]+)?|[0-9](\.[0-9]+)?e\+?(` + exponent + "))$"}
 	}
@@ -234,7 +234,7 @@ func (s *Schemas) Parameters(args *Type) []Object {
 	var parameters []Object
 	for _, f := range args.parameters() {
 		name := f.name
-		if f.argType().kind == kindBytes && f.tag.inURL != value.Base64Tag {
+		if f.argType().kind == value.KindBytes && f.tag.inURL != value.Base64Tag {
 			name += base64Suffix
 		}
 		schema := s.parameter(&f)
@@ -249,14 +249,14 @@ func (s *Schemas) Parameters(args *Type) []Object {
 // parameter describes one value of a query parameter. A query string has no null; the client omits the parameter instead.
 func (s *Schemas) parameter(f *field) Object {
 	switch t := f.argType(); {
-	case t.kind == kindBytes:
+	case t.kind == value.KindBytes:
 		return base64Schema()
-	case t.kind == kindTime:
+	case t.kind == value.KindTime:
 		return Object{"type": "string", "format": "date-time"}
-	case t.kind >= kindJSON:
+	case t.kind >= value.KindJSON:
 		// With the schema of the value itself, generated clients would send name[field]=value instead of JSON.
 		return s.text(t)
-	case f.quotedType() != nil && t.kind != kindString:
+	case f.quotedType() != nil && t.kind != value.KindString:
 		return t.quotedSchema(true)
 	default:
 		return s.Input(t)

@@ -26,14 +26,14 @@ func (t *Type) appendStandard(dst []byte, at unsafe.Pointer, name string) []byte
 		return t.appendJSON(dst, at)
 	case err != nil:
 		panic(MarshalError{fmt.Errorf("%s: %w", name, err)})
-	case t.kind >= kindStruct && hasReplacement(view(encoded)):
+	case t.kind >= value.KindStruct && hasReplacement(view(encoded)):
 		t.appendJSON(nil, at) // panics if two keys have become equal
 	}
 	return append(dst, encoded...)
 }
 
 // mayContainTime reports whether t is time.Time, or a composite type that is not converted by its own methods.
-func (t *Type) mayContainTime() bool { return t.kind == kindTime || t.kind >= kindStruct }
+func (t *Type) mayContainTime() bool { return t.kind == value.KindTime || t.kind >= value.KindStruct }
 
 // standard decodes the next value with encoding/json. isQuoted applies the option "string".
 func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
@@ -49,7 +49,7 @@ func (p *parser) standard(t *Type, v reflect.Value, isQuoted bool) error {
 	if isQuoted { // encoding/json applies the option only to a field of a struct
 		holder := reflect.StructOf([]reflect.StructField{{Name: "Value", Type: t.goType, Tag: `json:",string"`}})
 		raw, v = fmt.Appendf(nil, `{"Value":%s}`, []byte(raw)), reflect.NewAt(holder, address(v)).Elem()
-	} else if raw.Kind() != 'n' && t.kind == kindJSON && value.WrapsMarshalerPointer(t.goType) {
+	} else if raw.Kind() != 'n' && t.kind == value.KindJSON && value.WrapsMarshalerPointer(t.goType) {
 		value.Unwrap(v)
 	}
 	if err := json.Unmarshal(raw, v.Addr().Interface()); err != nil {

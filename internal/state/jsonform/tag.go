@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unsafe"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // tagOptions holds the options of a field's json tag, as defined by encoding/json. They affect only JSON; the stored encoding and
@@ -28,10 +30,10 @@ func (f *field) quotedType() *Type {
 		return nil
 	}
 	t := f.Type
-	if t.kind == kindPointer {
+	if t.kind == value.KindPointer {
 		t = t.elem
 	}
-	if t.kind > kindString || t.isText {
+	if t.kind > value.KindString || t.isText {
 		return nil
 	}
 	return t
@@ -53,7 +55,7 @@ func (p *parser) quoted(f *field, v reflect.Value) error {
 		return err
 	}
 	text := unquote(raw)
-	isPlainString := t.kind == kindString && !bytes.HasPrefix(text, []byte(`"`))
+	isPlainString := t.kind == value.KindString && !bytes.HasPrefix(text, []byte(`"`))
 	if isPlainString || checkSyntax(text) != nil {
 		text = raw
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Member is a struct field or a map entry in a result of Tree.
@@ -31,7 +33,7 @@ type Set []string
 // It ignores the JSON tags and methods, so it is not for a result of HTTPForm. For a result of
 // RedisForm, it may panic with a [MarshalError].
 func (t *Type) Tree(v reflect.Value) any {
-	if t.isText && t.kind != kindTime {
+	if t.isText && t.kind != value.KindTime {
 		text, err := v.Addr().Interface().(encoding.TextMarshaler).MarshalText()
 		if err != nil {
 			return t.failedTree(v, err)
@@ -39,27 +41,27 @@ func (t *Type) Tree(v reflect.Value) any {
 		return string(text)
 	}
 	switch t.kind {
-	case kindBool:
+	case value.KindBool:
 		return v.Bool()
-	case kindInt:
+	case value.KindInt:
 		return v.Int()
-	case kindUint:
+	case value.KindUint:
 		return v.Uint()
-	case kindFloat32:
+	case value.KindFloat32:
 		return Shortest(v.Float())
-	case kindFloat64:
+	case value.KindFloat64:
 		return v.Float()
-	case kindString:
+	case value.KindString:
 		return v.String()
-	case kindDuration:
+	case value.KindDuration:
 		return time.Duration(v.Int()).String()
-	case kindTime:
+	case value.KindTime:
 		at := v.Addr().Interface().(*time.Time)
 		if at.IsZero() {
 			return nil
 		}
 		return at.UTC().Format(time.RFC3339Nano)
-	case kindBinary:
+	case value.KindBinary:
 		b, err := v.Addr().Interface().(encoding.BinaryMarshaler).MarshalBinary()
 		if err != nil {
 			return t.failedTree(v, err)
@@ -88,8 +90,8 @@ func Shortest(f float64) float64 {
 }
 
 func (t *Type) treeOfComposite(v reflect.Value) any {
-	switch isNullable := t.kind != kindArray && t.kind != kindSorted; {
-	case t.kind == kindStruct:
+	switch isNullable := t.kind != value.KindArray && t.kind != value.KindSorted; {
+	case t.kind == value.KindStruct:
 		members := make([]Member, len(t.fields))
 		for i := range t.fields {
 			f := &t.fields[i]
@@ -98,9 +100,9 @@ func (t *Type) treeOfComposite(v reflect.Value) any {
 		return members
 	case isNullable && v.IsNil():
 		return nil
-	case t.kind == kindPointer:
+	case t.kind == value.KindPointer:
 		return t.elem.Tree(v.Elem())
-	case t.kind == kindBytes:
+	case t.kind == value.KindBytes:
 		return v.Bytes()
 	case t.key != nil:
 		return t.treeOfMap(v)
@@ -115,7 +117,7 @@ func (t *Type) treeOfComposite(v reflect.Value) any {
 
 // treeOfMap returns a Set if the elements are empty structs, and otherwise the entries.
 func (t *Type) treeOfMap(v reflect.Value) any {
-	isSet := t.elem.kind == kindStruct && len(t.elem.fields) == 0
+	isSet := t.elem.kind == value.KindStruct && len(t.elem.fields) == 0
 	keys, entries := Set{}, []Member{}
 	t.eachEntry(v, func(name string, elem reflect.Value) {
 		if isSet {
@@ -148,7 +150,7 @@ func (t *Type) eachEntry(v reflect.Value, f func(name string, elem reflect.Value
 		f(name, elem)
 	}
 
-	if t.kind == kindSorted {
+	if t.kind == value.KindSorted {
 		sorted(v).Each(func(key, elem reflect.Value) { visit(t.key.keyName(key), elem) })
 		return
 	}
@@ -206,7 +208,7 @@ func (t *Type) keyName(v reflect.Value) string {
 
 // keyText formats a map key. Strings and bytes are used as they are, and other values become JSON.
 func (t *Type) keyText(v reflect.Value) string {
-	if t.kind < kindStruct {
+	if t.kind < value.KindStruct {
 		switch leaf := t.Tree(v).(type) {
 		case string:
 			return leaf

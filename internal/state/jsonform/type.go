@@ -18,46 +18,10 @@ package jsonform
 import (
 	"reflect"
 	"slices"
-	"time"
 	"unsafe"
 
 	"github.com/connectraft/connect/internal/state/value"
 )
-
-// kind selects the form of a Type. The order matters: functions test ranges of kinds, such as the
-// numbers from kindInt to kindFloat64, and the composite kinds from kindStruct on.
-type kind uint8
-
-const (
-	kindBool kind = iota
-	kindInt
-	kindUint
-	kindFloat32
-	kindFloat64
-	kindString
-	kindBytes
-	kindTime
-	kindDuration
-	kindBinary // has MarshalBinary and UnmarshalBinary
-	kindText   // has MarshalText and UnmarshalText
-	kindJSON   // only in a result of HTTPForm: has MarshalJSON or UnmarshalJSON, and any JSON form
-	kindStruct
-	kindSlice
-	kindArray
-	kindMap
-	kindSorted
-	kindPointer
-)
-
-// kinds has the kind for each value.Part.Form. A duration is stored like an integer, and a
-// value.Sorted like a map.
-var kinds = map[string]kind{
-	value.FormBool: kindBool, value.FormInt: kindInt, value.FormUint: kindUint,
-	value.FormFloat32: kindFloat32, value.FormFloat64: kindFloat64, value.FormString: kindString,
-	value.FormBytes: kindBytes, value.FormTime: kindTime, value.FormBinary: kindBinary,
-	value.FormText: kindText, value.FormStruct: kindStruct, value.FormSlice: kindSlice,
-	value.FormArray: kindArray, value.FormMap: kindMap, value.FormPointer: kindPointer,
-}
 
 // Type is one form of a Go type. It is safe for concurrent use.
 //
@@ -68,8 +32,8 @@ type Type struct {
 	part   *value.Part // describes stored
 	goType reflect.Type
 	size   uintptr // goType.Size()
-	kind   kind
-	isText bool // has MarshalText and UnmarshalText, regardless of kind; for kindJSON, see jsonIsText
+	kind   value.Kind
+	isText bool // has MarshalText and UnmarshalText, regardless of kind; for value.KindJSON, see jsonIsText
 	fields []field
 	key    *Type        // key type of a map
 	elem   *Type        // element type of a slice, array, map or pointer
@@ -101,24 +65,22 @@ func Of(stored *value.Type) *Type {
 	for i, component := range stored.Components() {
 		goType := component.Go()
 		types[i] = Type{stored: component, part: &layout[i], goType: goType, size: goType.Size(),
-			kind: kinds[layout[i].Form], isText: value.HasText(goType)}
+			kind: component.Kind(), isText: value.HasText(goType)}
 		types[i].complete(types)
 	}
 	return &types[0]
 }
 
-// complete adds the components, and the kinds that a layout lacks. types has the order of the layout.
+// complete adds the components. types has the order of the layout.
 func (t *Type) complete(types []Type) {
 	switch of := t.part.Of; {
-	case t.goType == reflect.TypeFor[time.Duration]():
-		t.kind = kindDuration
-	case t.kind == kindBytes:
+	case t.kind == value.KindBytes:
 		t.elem = ofComponent(t.goType.Elem())
 	case t.part.IsList():
 		t.elem = &types[of[0]]
-	case t.kind == kindMap && value.IsSorted(t.goType):
-		t.kind, t.key, t.elem = kindSorted, &types[of[0]], &types[of[1]]
-	case t.kind == kindMap:
+	case t.kind == value.KindSorted:
+		t.key, t.elem = &types[of[0]], &types[of[1]]
+	case t.kind == value.KindMap:
 		t.key, t.elem, t.elems = &types[of[0]], &types[of[1]], reflect.SliceOf(t.goType.Elem())
 	}
 
@@ -144,7 +106,7 @@ func (t *Type) entrySize() uintptr { return t.key.size + t.elem.size }
 // Go indexes.
 func (t *Type) HasInput(ignored []int) bool {
 	isInput := func(f field) bool { return !slices.Contains(ignored, f.index) }
-	return t.kind != kindStruct || slices.ContainsFunc(t.fields, isInput)
+	return t.kind != value.KindStruct || slices.ContainsFunc(t.fields, isInput)
 }
 
 // WithoutField returns a copy of a struct type that ignores the field with the given Go index.
@@ -171,7 +133,7 @@ func address(v reflect.Value) unsafe.Pointer { return unsafe.Pointer(v.UnsafeAdd
 // variable is the inverse of address.
 func (t *Type) variable(at unsafe.Pointer) reflect.Value { return reflect.NewAt(t.goType, at).Elem() }
 
-// sorted returns the map in an addressable variable of kindSorted.
+// sorted returns the map in an addressable variable of value.KindSorted.
 func sorted(v reflect.Value) value.Sorted { return v.Addr().Interface().(value.Container).Stored() }
 
 // view returns b as a string without copying it.

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/connectraft/connect/internal/state/jsonform"
+	"github.com/connectraft/connect/internal/state/value"
 )
 
 // Identity describes an authenticated client. It is zero if authentication is disabled.
@@ -26,7 +27,7 @@ const (
 func (d *Declaration) findIdentityFields() error {
 	d.clientArgs = d.argsForm
 	args := d.args.Go()
-	if !d.args.IsStruct() {
+	if d.args.Kind() != value.KindStruct {
 		return rejectNestedTags(args, map[reflect.Type]bool{})
 	}
 	for f := range args.Fields() {

@@ -19,7 +19,7 @@ func (t *Type) AddedFields(v reflect.Value, budget int, earlier Structure) Added
 	defer func() { _ = recover() }() // as in Type.digest
 
 	parts := []int{0}
-	if t.kind == kindStruct {
+	if t.kind == KindStruct {
 		parts = earlier[0]
 	}
 

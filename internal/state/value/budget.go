@@ -36,9 +36,9 @@ func (t *Type) entrySize() uintptr { return t.key.size + t.elem.size }
 // itemSize is the memory that a decoder allocates for one item of a slice, a map or a pointer. It is 0 for other kinds.
 func (t *Type) itemSize() uintptr {
 	switch t.kind {
-	case kindSlice, kindPointer:
+	case KindSlice, KindPointer:
 		return t.elem.size
-	case kindMap, kindSorted:
+	case KindMap, KindSorted:
 		return t.entrySize()
 	}
 	return 0

@@ -27,17 +27,17 @@ const rootBytesMin = 32
 func (t *Type) classify(parts map[reflect.Type]*Type) {
 	for _, part := range parts {
 		switch {
-		case part.kind == kindMap:
+		case part.kind == KindMap:
 			part.class = t.addClass(part.goType, part.size)
-		case part.kind == kindSorted:
+		case part.kind == KindSorted:
 			part.class = t.addClass(part.goType, rootBytesMin)
 			part.class.isHeld = true
-		case part.kind == kindPointer && part.elem.size > 0: // empty values may have one address
+		case part.kind == KindPointer && part.elem.size > 0: // empty values may have one address
 			part.class = t.addClass(reflect.PointerTo(part.elem.goType), part.elem.size)
 		}
 	}
 
-	t.pointerToRoot = &Type{kind: kindPointer, elem: t, stride: t.size}
+	t.pointerToRoot = &Type{kind: KindPointer, elem: t, stride: t.size}
 	t.holdParts(t.pointerToRoot, t.goType)
 	for _, part := range parts {
 		part.pointerClass = t.classOfPointer(part.goType)
@@ -45,7 +45,7 @@ func (t *Type) classify(parts map[reflect.Type]*Type) {
 		if part.isSlice = part.goType.Kind() == reflect.Slice; part.isSlice {
 			part.stride = part.goType.Elem().Size()
 			t.holdElements(part, part.goType.Elem())
-		} else if part.kind == kindPointer {
+		} else if part.kind == KindPointer {
 			part.stride = part.elem.size
 			t.holdParts(part, part.elem.goType)
 		}

@@ -26,7 +26,7 @@ type typePair struct {
 // cutTo returns a copy of t for checksums. At any depth, it omits the trailing fields of structs that peer[at] lacks. The peer does the
 // same, so both get the same type if a release has only appended fields. Keys stay intact, or different keys would become equal.
 func (t *Type) cutTo(peer Structure, at int, copies map[typePair]*Type) *Type {
-	if t.kind < kindStruct || at < 0 || at >= len(peer) {
+	if t.kind < KindStruct || at < 0 || at >= len(peer) {
 		return t
 	}
 	if known := copies[typePair{t, at}]; known != nil {

@@ -71,31 +71,31 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	}
 
 	switch t.kind {
-	case kindBool:
+	case KindBool:
 		major, n := d.head()
 		if major != majorSimple || n != itemTrue&0x1f && n != itemFalse&0x1f {
 			d.mismatch(t)
 		}
 		*(*bool)(at) = n == itemTrue&0x1f
-	case kindInt, kindDuration:
+	case KindInt, KindDuration:
 		if !t.setInt(at, d.int(t)) {
 			d.mismatch(t)
 		}
-	case kindUint:
+	case KindUint:
 		if !t.setUint(at, d.expect(majorUint, t)) {
 			d.mismatch(t)
 		}
-	case kindFloat32, kindFloat64:
+	case KindFloat32, KindFloat64:
 		t.variable(at).SetFloat(d.float(t))
-	case kindString:
+	case KindString:
 		if d.discards() {
 			d.stringBytes(t)
 			return
 		}
 		*(*string)(at) = d.string(t)
-	case kindTime:
+	case KindTime:
 		*(*time.Time)(at) = d.time(t)
-	case kindBinary, kindText:
+	case KindBinary, KindText:
 		t.decodeCustom(d, at)
 	default:
 		if d.depth >= DepthMax && d.err == nil {
@@ -106,13 +106,13 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 		}
 		d.depth++
 		omitsZeros := d.omitsZeros
-		d.omitsZeros = omitsZeros || t.kind != kindStruct && t.kind != kindArray
+		d.omitsZeros = omitsZeros || t.kind != KindStruct && t.kind != KindArray
 		switch {
-		case t.kind == kindStruct:
+		case t.kind == KindStruct:
 			t.decodeStruct(d, at)
-		case t.kind == kindSorted:
+		case t.kind == KindSorted:
 			t.decodeSorted(d, at)
-		case t.kind != kindArray && d.isNull():
+		case t.kind != KindArray && d.isNull():
 			t.variable(at).SetZero()
 		case t.isLinked(d) && d.links.targets != nil:
 			t.decodeTarget(d, at)
@@ -127,7 +127,7 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 // decodeReferent decodes an array, or a pointer, slice or Go map that is not nil.
 func (t *Type) decodeReferent(d *decoder, at unsafe.Pointer) {
 	switch t.kind {
-	case kindPointer:
+	case KindPointer:
 		if d.expect(majorArray, t) != 1 {
 			d.mismatch(t)
 			return
@@ -137,15 +137,15 @@ func (t *Type) decodeReferent(d *decoder, at unsafe.Pointer) {
 		}
 		*t.target(at) = reflect.New(t.elem.goType).UnsafePointer()
 		t.elem.decodeOwner(d, *t.target(at))
-	case kindBytes:
+	case KindBytes:
 		if b := d.next(d.expect(majorBytes, t)); !d.discards() {
 			copied := make([]byte, len(b)) // with the copy directly after it, the memory is not cleared first
 			copy(copied, b)
 			t.variable(at).SetBytes(copied)
 		}
-	case kindSlice:
+	case KindSlice:
 		t.decodeSlice(d, t.variable(at))
-	case kindArray:
+	case KindArray:
 		v := t.variable(at)
 		if d.expect(majorArray, t) != uint64(v.Len()) {
 			d.mismatch(t)
@@ -154,7 +154,7 @@ func (t *Type) decodeReferent(d *decoder, at unsafe.Pointer) {
 		for i := range v.Len() {
 			t.elem.decode(d, address(v.Index(i)))
 		}
-	case kindMap:
+	case KindMap:
 		t.decodeMap(d, t.variable(at))
 	}
 }

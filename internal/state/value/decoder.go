@@ -187,7 +187,7 @@ func (d *decoder) string(t *Type) string {
 func (d *decoder) float(t *Type) float64 {
 	major, n := d.head()
 	want := uint64(itemFloat64 & 0x1f)
-	if t.kind == kindFloat32 {
+	if t.kind == KindFloat32 {
 		want = itemFloat32 & 0x1f
 	}
 	if major != majorSimple || n != want {
@@ -198,7 +198,7 @@ func (d *decoder) float(t *Type) float64 {
 	for _, b := range d.next(1 << (n - 24)) {
 		bits = bits<<8 | uint64(b)
 	}
-	if t.kind == kindFloat32 {
+	if t.kind == KindFloat32 {
 		return float64(math.Float32frombits(uint32(bits)))
 	}
 	return math.Float64frombits(bits)

@@ -45,9 +45,9 @@ func (t *Type) checkDepth(e *encoder, at unsafe.Pointer) {
 	}
 	this := ancestor{of: t, at: at}
 	switch v := t.variable(at); t.kind { // identify the target, since the variable may be a copy of a map element
-	case kindSlice:
+	case KindSlice:
 		this.at, this.length = v.UnsafePointer(), v.Len()
-	case kindPointer, kindMap:
+	case KindPointer, KindMap:
 		this.at = v.UnsafePointer()
 	}
 	// Floyd's cycle detection: in a cycle, the values at some depths i and 2i are identical.

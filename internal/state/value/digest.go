@@ -72,7 +72,7 @@ func (t *Type) digest(v reflect.Value, d digester) (result Digest) {
 		}
 	}()
 	d.sizes, result.Enums = map[*Type]digestSize{}, map[int][]byte{}
-	if t.kind != kindStruct {
+	if t.kind != KindStruct {
 		d.addField(&result, t, address(v), digestValues)
 	}
 	share := digestValues / max(1, d.sizeOf(t).dynamic)
@@ -126,9 +126,9 @@ type digestSize struct {
 
 func (d *digester) sizeOf(t *Type) digestSize {
 	switch t.kind {
-	case kindSlice, kindArray, kindMap, kindSorted, kindPointer:
+	case KindSlice, KindArray, KindMap, KindSorted, KindPointer:
 		return digestSize{1, 1}
-	case kindStruct:
+	case KindStruct:
 	default:
 		return digestSize{fixed: 1}
 	}
@@ -147,24 +147,24 @@ func (d *digester) sizeOf(t *Type) digestSize {
 func (d *digester) value(t *Type, at unsafe.Pointer, budget int) uint64 {
 	d.work++
 	switch t.kind {
-	case kindBool:
+	case KindBool:
 		return uint64(*(*uint8)(at))
-	case kindInt, kindDuration:
+	case KindInt, KindDuration:
 		return uint64(t.Int(at))
-	case kindUint:
+	case KindUint:
 		return t.Uint(at)
-	case kindFloat32:
+	case KindFloat32:
 		return floatSum(float64(*(*float32)(at)))
-	case kindFloat64:
+	case KindFloat64:
 		return floatSum(*(*float64)(at))
-	case kindString:
+	case KindString:
 		s := *(*string)(at)
 		return d.bytes(unsafe.Slice(unsafe.StringData(s), len(s)), budget)
-	case kindBytes:
+	case KindBytes:
 		return d.bytes(*(*[]byte)(at), budget)
-	case kindTime:
+	case KindTime:
 		return Mix(uint64((*time.Time)(at).Unix()), uint64((*time.Time)(at).Nanosecond()))
-	case kindBinary, kindText:
+	case KindBinary, KindText:
 		return d.custom(t, at, budget)
 	}
 	if d.depth == digestDepth {
@@ -209,7 +209,7 @@ func (t *Type) isByteArray() bool {
 
 func (d *digester) composite(t *Type, at unsafe.Pointer, budget int) (sum uint64) {
 	switch t.kind {
-	case kindStruct:
+	case KindStruct:
 		if d.onStruct != nil {
 			d.onStruct(t, at)
 		}
@@ -219,7 +219,7 @@ func (d *digester) composite(t *Type, at unsafe.Pointer, budget int) (sum uint64
 			sum = Mix(sum, d.value(t.fields[i].Type, unsafe.Add(at, t.fields[i].offset), share))
 		}
 		return sum
-	case kindPointer:
+	case KindPointer:
 		to := *(*unsafe.Pointer)(at)
 		if to == nil {
 			return 0
@@ -228,9 +228,9 @@ func (d *digester) composite(t *Type, at unsafe.Pointer, budget int) (sum uint64
 			return Mix(1, d.omit())
 		}
 		return Mix(1, d.value(t.elem, to, budget-1))
-	case kindMap:
+	case KindMap:
 		return d.goMap(t, t.variable(at), budget)
-	case kindSorted:
+	case KindSorted:
 		if count := t.sorted(at).Len(); d.isRow || d.readsEnums && d.samplesConstants(t, count, budget) {
 			return d.sampled(count, 1, 0, nil)
 		}

@@ -174,25 +174,25 @@ func appendBytes[B string | []byte](e *encoder, major byte, b B) {
 
 func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 	switch t.kind {
-	case kindBool:
+	case KindBool:
 		item := byte(itemFalse)
 		if *(*bool)(at) {
 			item = itemTrue
 		}
 		e.out = append(e.out, item)
-	case kindInt, kindDuration:
+	case KindInt, KindDuration:
 		e.int(t.Int(at))
-	case kindUint:
+	case KindUint:
 		e.head(majorUint, t.Uint(at))
-	case kindFloat32:
+	case KindFloat32:
 		e.out = binary.BigEndian.AppendUint32(append(e.out, itemFloat32), math.Float32bits(float32(t.variable(at).Float())))
-	case kindFloat64:
+	case KindFloat64:
 		e.out = binary.BigEndian.AppendUint64(append(e.out, itemFloat64), math.Float64bits(*(*float64)(at)))
-	case kindString:
+	case KindString:
 		e.text(*(*string)(at))
-	case kindTime:
+	case KindTime:
 		e.time((*time.Time)(at))
-	case kindBinary, kindText:
+	case KindBinary, KindText:
 		if e.sharing != nil && t.holds != nil {
 			e.visitVariable(t, at)
 		}
@@ -213,12 +213,12 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 		}
 		e.depth++
 		omitsZeros := e.omitsZeros
-		e.omitsZeros = omitsZeros || t.kind != kindStruct && t.kind != kindArray
+		e.omitsZeros = omitsZeros || t.kind != KindStruct && t.kind != KindArray
 		if e.cowState != nil {
 			e.cowState.deepest = max(e.cowState.deepest, e.depth)
 		}
 		switch {
-		case t.kind == kindStruct:
+		case t.kind == KindStruct:
 			t.encodeStruct(e, at)
 		case e.cowState != nil:
 			e.cowState.encode(e, t, at)
@@ -236,11 +236,11 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 // encodeReferent encodes an array, or a variable that may refer to other memory.
 func (t *Type) encodeReferent(e *encoder, at unsafe.Pointer) {
 	switch t.kind {
-	case kindBinary, kindText:
+	case KindBinary, KindText:
 		t.encodeCustom(e, at)
-	case kindSorted:
+	case KindSorted:
 		t.encodeSorted(e, t.sorted(at))
-	case kindPointer:
+	case KindPointer:
 		t.encodePointer(e, at)
 	default:
 		t.encodeContainer(e, t.variable(at))
@@ -267,7 +267,7 @@ func (t *Type) encodePointer(e *encoder, at unsafe.Pointer) {
 
 // encodeContainer encodes a slice, array or Go map.
 func (t *Type) encodeContainer(e *encoder, v reflect.Value) {
-	if t.kind != kindArray && v.IsNil() {
+	if t.kind != KindArray && v.IsNil() {
 		e.out = append(e.out, itemNull)
 		return
 	}
@@ -275,9 +275,9 @@ func (t *Type) encodeContainer(e *encoder, v reflect.Value) {
 		return
 	}
 	switch t.kind {
-	case kindBytes:
+	case KindBytes:
 		e.bytes(v.Bytes())
-	case kindSlice, kindArray:
+	case KindSlice, KindArray:
 		e.head(majorArray, uint64(v.Len()))
 		start := len(e.out)
 		for i := range v.Len() {
@@ -288,7 +288,7 @@ func (t *Type) encodeContainer(e *encoder, v reflect.Value) {
 				e.growForList(len(e.out)-start, v.Len()-sampledElements)
 			}
 		}
-	case kindMap:
+	case KindMap:
 		t.encodeMap(e, v)
 	}
 }

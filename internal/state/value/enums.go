@@ -39,7 +39,7 @@ func EnumsDiffer(a, b []byte) bool { return checksumsDiffer(a, b, enumSumBytes, 
 
 // isScalarEnum reports whether t is a boolean, number or string with marshal methods.
 func (t *Type) isScalarEnum() bool {
-	return t.underlying != nil && t.underlying.goType == t.goType && t.underlying.kind <= kindString
+	return t.underlying != nil && t.underlying.goType == t.goType && t.underlying.kind <= KindString
 }
 
 // enumForms holds the sums of a value in memory and as it is stored.
@@ -129,7 +129,7 @@ func (d *digester) entryWithEnums(t *Type, key, elem reflect.Value, budget int) 
 	sum := Mix(keySum, d.value(t.elem, address(elem), budget))
 	if hasEnumKey { // keySum omits enums, so sum does not show which key has this element
 		d.addToEnums(t.key, enumForms{sum, sum})
-		if t.kind == kindSorted {
+		if t.kind == KindSorted {
 			return 0 // the caller's sum depends on the order of the keys
 		}
 	}

@@ -34,7 +34,7 @@ func (b *builder) underlyingOf(t reflect.Type, path string) *Type {
 	underlying := &Type{goType: t, size: t.Size()}
 	switch k := t.Kind(); {
 	case t == floatType:
-		underlying.kind = kindBinary
+		underlying.kind = KindBinary
 	case k >= reflect.Bool && k <= reflect.Float64 && k != reflect.Uintptr, k == reflect.String,
 		k == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
 		b.compose(underlying, t, path)
@@ -60,12 +60,12 @@ func (t *Type) isSame(a, b unsafe.Pointer) bool {
 	}
 	x, y := t.underlying.variable(a), t.underlying.variable(b)
 	switch t.underlying.kind {
-	case kindBinary:
+	case KindBinary:
 		x, y := (*big.Float)(a), (*big.Float)(b)
 		return x.Prec() == y.Prec() && x.Mode() == y.Mode() && x.Signbit() == y.Signbit() && x.Cmp(y) == 0
-	case kindBytes:
+	case KindBytes:
 		return bytes.Equal(x.Bytes(), y.Bytes())
-	case kindFloat32, kindFloat64:
+	case KindFloat32, KindFloat64:
 		return math.Float64bits(x.Float()) == math.Float64bits(y.Float())
 	}
 	return x.Equal(y)
@@ -73,7 +73,7 @@ func (t *Type) isSame(a, b unsafe.Pointer) bool {
 
 // narrow adjusts a value decoded from text: it shortens an IP address to 4 bytes, and zeroes any other value.
 func (t *Type) narrow(at unsafe.Pointer) {
-	if underlying := t.underlyingAt(at); underlying != nil && t.underlying.kind == kindBytes {
+	if underlying := t.underlyingAt(at); underlying != nil && t.underlying.kind == KindBytes {
 		*(*[]byte)(underlying) = (*net.IP)(underlying).To4()
 		return
 	}
@@ -82,7 +82,7 @@ func (t *Type) narrow(at unsafe.Pointer) {
 
 // encodeExact appends a value that did not round-trip. encoded is its marshaled form, and back points to the unmarshaled result.
 func (t *Type) encodeExact(e *encoder, at, back unsafe.Pointer, encoded []byte) {
-	if t.narrow(back); t.kind == kindText && utf8.Valid(encoded) && t.isSame(at, back) {
+	if t.narrow(back); t.kind == KindText && utf8.Valid(encoded) && t.isSame(at, back) {
 		e.bytes(encoded)
 		return
 	}
@@ -92,7 +92,7 @@ func (t *Type) encodeExact(e *encoder, at, back unsafe.Pointer, encoded []byte) 
 		return
 	}
 	e.head(majorTag, tagExact)
-	if t.underlying.kind != kindBinary {
+	if t.underlying.kind != KindBinary {
 		t.underlying.encode(e, underlying)
 		return
 	}
@@ -111,7 +111,7 @@ func (t *Type) decodeExact(d *decoder, at unsafe.Pointer) {
 	}
 	t.variable(at).SetZero()
 	underlying := address(Unwrap(t.variable(at)))
-	if t.underlying.kind != kindBinary {
+	if t.underlying.kind != KindBinary {
 		t.underlying.decode(d, underlying)
 	} else if err := (*big.Float)(underlying).GobDecode(d.next(d.expect(majorBytes, t))); err != nil {
 		d.fail("a %v: %v", t.goType, err)

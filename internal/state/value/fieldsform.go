@@ -37,7 +37,7 @@ func fieldsFormOf(t reflect.Type, path string) *fieldsForm {
 	}
 	b, form := builder{known: map[reflect.Type]*Type{}}, &Type{goType: t, size: t.Size()}
 	if t.ConvertibleTo(timeType) {
-		form.kind = kindTime
+		form.kind = KindTime
 	} else if b.compose(form, t, path); len(b.errs) > 0 {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (t *Type) noteFields(e *encoder, at unsafe.Pointer, back reflect.Value) {
 // hasSameBytes is a fast test for equal structs. It may return false if they are equal too.
 func (f *fieldsForm) hasSameBytes(a, b unsafe.Pointer) bool {
 	bytesOf := func(at unsafe.Pointer, of *field) string {
-		if of.kind == kindString {
+		if of.kind == KindString {
 			return *(*string)(unsafe.Add(at, of.offset))
 		}
 		return unsafe.String((*byte)(unsafe.Add(at, of.offset)), of.size)
@@ -116,7 +116,7 @@ func (f *fieldsForm) hasSameBytes(a, b unsafe.Pointer) bool {
 			return false
 		}
 	}
-	return f.kind == kindStruct
+	return f.kind == KindStruct
 }
 
 // noteFieldsInPlace is like noteFields, for a struct that is restored in place. See also [ReadBack].
@@ -132,7 +132,7 @@ func (t *Type) noteFieldsInPlace(e *encoder, at unsafe.Pointer, encoded []byte) 
 func (f *fieldsForm) encodeNote(outer *encoder, at unsafe.Pointer) ([]byte, error) {
 	e := encoder{out: bytes.Clone(f.signature), isState: true, notes: outer.notes, omitsZeros: true}
 	e.sharing, e.field = outer.sharing, outer.field
-	if f.kind == kindTime { // UTC in place of time.Local could change what the marshaler writes
+	if f.kind == KindTime { // UTC in place of time.Local could change what the marshaler writes
 		at = unsafe.Pointer(new(withFixedZone(*(*time.Time)(at))))
 	}
 	f.encode(&e, at)

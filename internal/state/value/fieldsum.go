@@ -68,7 +68,7 @@ func StructureOf(sums []FieldSum) Structure {
 
 // stateFields returns the fields of a state. A type that is not a struct has one field without a name.
 func (t *Type) stateFields() []field {
-	if t.kind != kindStruct {
+	if t.kind != KindStruct {
 		return []field{{Type: t}}
 	}
 	return t.fields

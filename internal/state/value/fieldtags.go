@@ -46,13 +46,13 @@ func lowerFirst(name string) string {
 
 // takesBytes reports whether t is a []byte, a pointer to one, or a slice of either.
 func (t *Type) takesBytes() bool {
-	if t.kind == kindSlice {
+	if t.kind == KindSlice {
 		t = t.elem
 	}
-	for t.kind == kindPointer {
+	for t.kind == KindPointer {
 		t = t.elem
 	}
-	return t.kind == kindBytes
+	return t.kind == KindBytes
 }
 
 // hasUncheckedTag reports whether f has the tag snapshot:"unchecked", which accepts what a snapshot

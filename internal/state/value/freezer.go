@@ -114,11 +114,11 @@ func (f *Freezer) References() (inElements, outside []string) {
 	visit = func(t *Type, path string, to *[]string) {
 		switch {
 		case t.isPlain():
-		case t.kind == kindStruct:
+		case t.kind == KindStruct:
 			for _, part := range t.fields {
 				visit(part.Type, t.pathOf(path, part), to)
 			}
-		case t.kind == kindArray:
+		case t.kind == KindArray:
 			visit(t.elem, path+"[]", to)
 		case t.isCopied() && to == &outside:
 			visit(t.elem, path+"[]", &inElements)

@@ -120,16 +120,16 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, in *field, depth i
 	case t.isPlain():
 		plain := Addressable(t.variable(at))
 		z.parts = append(z.parts, func(e *encoder) { t.encode(e, address(plain)) })
-	case t.kind == kindStruct:
+	case t.kind == KindStruct:
 		z.parts = append(z.parts, func(e *encoder) { e.head(majorArray, uint64(len(t.fields))) })
 		for i, f := range t.fields {
 			z.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(path, f), in.enter(&t.fields[i]), depth+1)
 		}
-	case t.kind == kindMap && z.copies[at] != nil:
+	case t.kind == KindMap && z.copies[at] != nil:
 		m := t.markOf(at, in)
 		visit := func(e *encoder) { e.visit(m) }
 		z.scans, z.parts = append(z.scans, visit), append(z.parts, visit, z.copies[at].write)
-	case t.kind == kindArray && t.findInline((*Type).isCopied) != nil:
+	case t.kind == KindArray && t.findInline((*Type).isCopied) != nil:
 		z.parts = append(z.parts, func(e *encoder) { e.head(majorArray, uint64(t.goType.Len())) })
 		for i := range t.goType.Len() {
 			z.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), path+"[]", in, depth+1)
@@ -168,7 +168,7 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, in *field, depth i
 // isCopied reports whether t is a Sorted map that is frozen by cloning its tree. A Guard needs comparable keys, which excludes
 // float types with MarshalText because of NaN.
 func (t *Type) isCopied() bool {
-	if t.kind != kindSorted {
+	if t.kind != KindSorted {
 		return false
 	}
 	key := t.key.goType.Kind()

@@ -60,7 +60,7 @@ func (i Initial) ChangedSince(before Initial) (positions []string) {
 }
 
 func (t *Type) digestFields(e *encoder, at unsafe.Pointer, position string, all digests) {
-	if t.kind == kindArray && (t.elem.kind == kindStruct || t.elem.kind == kindArray) {
+	if t.kind == KindArray && (t.elem.kind == KindStruct || t.elem.kind == KindArray) {
 		for i := range t.goType.Len() {
 			t.elem.digestFields(e, unsafe.Add(at, uintptr(i)*t.elem.size), position, all)
 		}

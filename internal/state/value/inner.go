@@ -37,7 +37,7 @@ func (o *owner) appendPath(path []byte, c *class, target unsafe.Pointer) (_ []by
 		switch {
 		case i >= 0:
 			t, offset = t.fields[i].Type, offset-t.fields[i].offset
-		case t.kind == kindArray:
+		case t.kind == KindArray:
 			i, t, offset = int(offset/t.elem.size), t.elem, offset%t.elem.size
 		default:
 			return nil, false
@@ -60,7 +60,7 @@ func (o *owner) follow(path []byte, c *class) unsafe.Pointer {
 			return nil
 		case i < uint64(len(t.fields)):
 			t, at = t.fields[i].Type, unsafe.Add(at, t.fields[i].offset)
-		case t.kind == kindArray && i < uint64(t.goType.Len()):
+		case t.kind == KindArray && i < uint64(t.goType.Len()):
 			t, at = t.elem, unsafe.Add(at, uintptr(i)*t.elem.size)
 		default:
 			return nil
@@ -76,7 +76,7 @@ func (o *owner) follow(path []byte, c *class) unsafe.Pointer {
 
 // isInner reports whether a variable is an inner pointer that the encoding preserves.
 func (e *encoder) isInner(t *Type, at unsafe.Pointer) bool {
-	mayBeInner := e.notes == AllNotes && t.kind == kindPointer && t.class != nil
+	mayBeInner := e.notes == AllNotes && t.kind == KindPointer && t.class != nil
 	if !mayBeInner || !e.owner.contains(at) || !e.owner.contains(*t.target(at)) {
 		return false
 	}
@@ -87,7 +87,7 @@ func (e *encoder) isInner(t *Type, at unsafe.Pointer) bool {
 // enterTarget makes the target of a pointer the owner, unless it is a part of the current one. The
 // caller restores e.owner.
 func (e *encoder) enterTarget(t *Type, at unsafe.Pointer) {
-	if t.kind == kindPointer && !e.isInner(t, at) {
+	if t.kind == KindPointer && !e.isInner(t, at) {
 		e.owner = owner{of: t.elem, at: *t.target(at)}
 	}
 }

@@ -35,7 +35,7 @@ func (t *Type) FieldKey(name string) (Key, error) {
 
 func (t *Type) checkKeyKind() error {
 	switch t.kind {
-	case kindString, kindBytes, kindInt, kindUint:
+	case KindString, KindBytes, KindInt, KindUint:
 		return nil
 	}
 	return fmt.Errorf("%v cannot be a key: want a string, a byte slice or an integer, without marshal methods", t.goType)
@@ -45,7 +45,7 @@ func (t *Type) checkKeyKind() error {
 // Any other key aliases src.
 func (k Key) Find(src, scratch []byte) ([]byte, error) {
 	d := decoder{buffer: src}
-	isInteger := k.Type.kind == kindInt || k.Type.kind == kindUint
+	isInteger := k.Type.kind == KindInt || k.Type.kind == KindUint
 	if k.Position != wholeValue {
 		fields := d.expect(majorArray, k.parent)
 		if fields <= uint64(k.Position) { // Append omits trailing zero fields
@@ -60,9 +60,9 @@ func (k Key) Find(src, scratch []byte) ([]byte, error) {
 	}
 	var key []byte
 	switch {
-	case k.Type.kind == kindInt:
+	case k.Type.kind == KindInt:
 		key = strconv.AppendInt(scratch, d.int(k.Type), 10)
-	case k.Type.kind == kindUint:
+	case k.Type.kind == KindUint:
 		key = strconv.AppendUint(scratch, d.expect(majorUint, k.Type), 10)
 	case !d.isNull():
 		key = d.stringBytes(k.Type)

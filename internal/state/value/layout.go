@@ -69,10 +69,10 @@ const (
 	FormMap     = "map"
 )
 
-var forms = [...]string{kindBool: FormBool, kindInt: FormInt, kindUint: FormUint, kindFloat32: FormFloat32,
-	kindFloat64: FormFloat64, kindString: FormString, kindBytes: FormBytes, kindTime: FormTime, kindDuration: FormInt,
-	kindBinary: FormBinary, kindText: FormText, kindStruct: FormStruct, kindSlice: FormSlice, kindArray: FormArray,
-	kindMap: FormMap, kindSorted: FormMap, kindPointer: FormPointer}
+var forms = [...]string{KindBool: FormBool, KindInt: FormInt, KindUint: FormUint, KindFloat32: FormFloat32,
+	KindFloat64: FormFloat64, KindString: FormString, KindBytes: FormBytes, KindTime: FormTime, KindDuration: FormInt,
+	KindBinary: FormBinary, KindText: FormText, KindStruct: FormStruct, KindSlice: FormSlice, KindArray: FormArray,
+	KindMap: FormMap, KindSorted: FormMap, KindPointer: FormPointer}
 
 // OwnLayout returns the layout of a state with a custom snapshot format.
 func OwnLayout(name string) Layout { return Layout{{Name: name, Form: FormOwn}} }

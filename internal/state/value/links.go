@@ -60,7 +60,7 @@ func (t *Type) decodeShared(d *decoder, at unsafe.Pointer, note int) {
 	}
 
 	// A Sorted map has these notes if it was a Go map when the state was written.
-	mustCopy := t.kind == kindSorted && (!isLabel || d.owner.isFieldOfState(at))
+	mustCopy := t.kind == KindSorted && (!isLabel || d.owner.isFieldOfState(at))
 	if mustCopy || !t.isLinked(d) {
 		t.decode(d, at)
 		return

@@ -59,7 +59,7 @@ func (m mapCopies) plan(t *Type, at unsafe.Pointer) (bytes int64) {
 	return int64(v.Len()) * (int64(entry.Size()) + sortItemBytes)
 }
 
-func (t *Type) isPlainMap() bool { return t.kind == kindMap && t.key.isPlain() && t.elem.isPlain() }
+func (t *Type) isPlainMap() bool { return t.kind == KindMap && t.key.isPlain() && t.elem.isPlain() }
 
 // hasPlainMap reports whether isPlainMap holds for t or for one of its fields, at any depth.
 func (t *Type) hasPlainMap() bool {

@@ -88,7 +88,7 @@ func (s *mapSorter) prefetch(items []sortItem, part *Type, offset uintptr) (sum 
 		sum += s.prefetch(items, part.fields[i].Type, offset+part.fields[i].offset)
 	}
 	for _, item := range items[:min(len(items), prefetchBatch)] {
-		if part.kind != kindString {
+		if part.kind != KindString {
 			sum += *(*byte)(s.entry(item))
 		} else if text := *(*string)(unsafe.Add(s.entry(item), offset)); text != "" {
 			sum += text[0] + text[len(text)-1]

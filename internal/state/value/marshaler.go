@@ -16,7 +16,7 @@ import (
 // must not stop the service.
 func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
 	defer t.recoverPanic(&err)
-	if t.kind == kindBinary {
+	if t.kind == KindBinary {
 		return t.pointer(at).(encoding.BinaryMarshaler).MarshalBinary()
 	}
 	return t.pointer(at).(encoding.TextMarshaler).MarshalText()
@@ -24,7 +24,7 @@ func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
 
 func (t *Type) unmarshal(at unsafe.Pointer, encoded []byte) (err error) {
 	defer t.recoverPanic(&err)
-	if t.kind == kindBinary {
+	if t.kind == KindBinary {
 		return t.pointer(at).(encoding.BinaryUnmarshaler).UnmarshalBinary(encoded)
 	}
 	return t.pointer(at).(encoding.TextUnmarshaler).UnmarshalText(encoded)
@@ -86,7 +86,7 @@ func (t *Type) encodeCustom(e *encoder, at unsafe.Pointer) {
 	if err != nil {
 		e.fail(err)
 	}
-	if t.kind == kindBinary {
+	if t.kind == KindBinary {
 		e.bytes(encoded)
 	} else {
 		e.text(string(encoded))
@@ -107,9 +107,9 @@ func (t *Type) decodeCustom(d *decoder, at unsafe.Pointer) {
 		t.decodeExact(d, at)
 		return
 	}
-	isNarrow := mayBeExact && t.kind == kindText && d.isNext(majorBytes)
+	isNarrow := mayBeExact && t.kind == KindText && d.isNext(majorBytes)
 	var encoded []byte
-	if t.kind == kindBinary {
+	if t.kind == KindBinary {
 		encoded = d.next(d.expect(majorBytes, t))
 	} else {
 		encoded = []byte(d.string(t))
@@ -129,9 +129,9 @@ func (t *Type) decodeCustom(d *decoder, at unsafe.Pointer) {
 // Unmarshal decodes v, which must be addressable, with the method by which the type is stored, or
 // with UnmarshalText if isText is set. It returns a panic as an error.
 func (t *Type) Unmarshal(encoded []byte, v reflect.Value, isText bool) error {
-	if isText && t.kind != kindText {
+	if isText && t.kind != KindText {
 		t = new(*t) // only a client's form uses the text method
-		t.kind = kindText
+		t.kind = KindText
 	}
 	return t.read(address(v), encoded, false)
 }
@@ -206,18 +206,18 @@ func withFixedZone(t time.Time) time.Time {
 }
 
 // isCustom reports whether the type is stored by its own marshal methods.
-func (t *Type) isCustom() bool { return t.kind == kindBinary || t.kind == kindText }
+func (t *Type) isCustom() bool { return t.kind == KindBinary || t.kind == KindText }
 
 // decodeOmitted initializes an omitted field as if its zero value had been unmarshaled. The service may rely on the unmarshaler's
 // initialization, and the encoder omits any value that marshals like the zero value.
 func (t *Type) decodeOmitted(at unsafe.Pointer) {
 	switch {
 	case !t.hasInlineCustom:
-	case t.kind == kindStruct:
+	case t.kind == KindStruct:
 		for i := range t.fields {
 			t.fields[i].decodeOmitted(unsafe.Add(at, t.fields[i].offset))
 		}
-	case t.kind == kindArray:
+	case t.kind == KindArray:
 		for i := range t.goType.Len() {
 			t.elem.decodeOmitted(unsafe.Add(at, uintptr(i)*t.elem.size))
 		}

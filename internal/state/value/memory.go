@@ -67,21 +67,21 @@ func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), &encod
 // after a subtraction, can be zero although its memory is not. e selects the kind of encoding.
 func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 	switch t.kind {
-	case kindInt, kindDuration:
+	case KindInt, KindDuration:
 		return t.Int(at) == 0
-	case kindFloat32:
+	case KindFloat32:
 		return *(*uint32)(at) == 0 // negative zero does not count, to keep its sign
-	case kindFloat64:
+	case KindFloat64:
 		return *(*uint64)(at) == 0
-	case kindString:
+	case KindString:
 		return *(*string)(at) == ""
-	case kindTime:
+	case KindTime:
 		return (*time.Time)(at).IsZero() && !e.keepsZone((*time.Time)(at))
-	case kindPointer, kindMap, kindSlice, kindBytes:
+	case KindPointer, KindMap, KindSlice, KindBytes:
 		return *(*unsafe.Pointer)(at) == nil // the first word of each is the address of its target
-	case kindSorted:
+	case KindSorted:
 		return t.isEmpty(at, e)
-	case kindBinary, kindText:
+	case KindBinary, KindText:
 		if t.keepsFields(e) {
 			return t.fieldsForm.isZero(at, e) && !t.zeroForm().needsInit
 		}
@@ -96,14 +96,14 @@ func (t *Type) isZero(at unsafe.Pointer, e *encoder) bool {
 		}
 		encoded, err := t.marshal(at)
 		return err == nil && t.zeroForm().is(encoded)
-	case kindStruct:
+	case KindStruct:
 		for i := range t.fields {
 			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset), e) {
 				return false
 			}
 		}
 		return true
-	case kindArray:
+	case KindArray:
 		for i := range t.goType.Len() {
 			if !t.elem.isZero(unsafe.Add(at, uintptr(i)*t.elem.size), e) {
 				return false

@@ -77,7 +77,7 @@ func (t *Type) decodeNoted(d *decoder, at unsafe.Pointer) {
 		first := int(d.int(t))
 		d.recording.truncate(d, recorded) // a row on disk is a copy
 		t.decodeShared(d, at, first)
-	case d.isNext(majorBytes) && t.kind == kindPointer:
+	case d.isNext(majorBytes) && t.kind == KindPointer:
 		t.decodeInner(d, at, bytes.Clone(d.stringBytes(t)))
 	case d.isNext(majorBytes):
 		fields := bytes.Clone(d.stringBytes(t))

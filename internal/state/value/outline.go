@@ -66,17 +66,17 @@ func (t *Type) Outline(v reflect.Value) *Outline {
 func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string, in *field, depth int) {
 	last := &o.pieces[len(o.Maps)]
 	switch {
-	case t.kind == kindSorted:
+	case t.kind == KindSorted:
 		o.Maps = append(o.Maps, &MapField{Name: name, Position: position, Map: t.sorted(at), of: t, depth: depth + 1,
 			HasReferences: !t.elem.isPlain(), HasCustomKeys: !t.key.isPlain(), state: o.state, at: at, field: in})
 		o.pieces = append(o.pieces, nil)
-	case t.kind == kindStruct:
+	case t.kind == KindStruct:
 		*last = append(*last, piece{items: len(t.fields)})
 		for i, f := range t.fields {
 			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), FieldPosition(position, i),
 				in.enter(&t.fields[i]), depth+1)
 		}
-	case t.kind == kindArray && ContainsType(t.goType, IsSorted, nil):
+	case t.kind == KindArray && ContainsType(t.goType, IsSorted, nil):
 		*last = append(*last, piece{items: t.goType.Len()})
 		for i := range t.goType.Len() {
 			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), FieldPosition(position, i), in, depth+1)
@@ -139,7 +139,7 @@ func (o *Outline) CopyIndirectMaps() error {
 	if !slices.ContainsFunc(pieces, piece.hasSorted) {
 		return nil
 	}
-	isReference := func(t *Type) bool { return t.kind == kindPointer || t.kind == kindMap }
+	isReference := func(t *Type) bool { return t.kind == KindPointer || t.kind == KindMap }
 	pieces = slices.DeleteFunc(pieces, func(p piece) bool {
 		isCandidate := o.state.notes != NoNotes && p.of != nil && !p.of.hasInlineCustom
 		mayShare := isCandidate && p.of.contains(map[*Type]bool{}, isReference)

@@ -10,12 +10,12 @@ import (
 // v must be addressable, and the results alias it.
 func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value, ok bool) {
 	switch {
-	case t.kind == kindSorted:
+	case t.kind == KindSorted:
 		return []Sorted{t.sorted(address(v))}, nil, true
 	case t.isPlain():
 		return nil, []reflect.Value{v}, true
 	}
-	ok = t.kind == kindStruct
+	ok = t.kind == KindStruct
 	for i := 0; ok && i < len(t.fields); i++ {
 		m, p, isSplit := t.fields[i].Parts(v.Field(t.fields[i].index))
 		maps, plain, ok = append(maps, m...), append(plain, p...), isSplit

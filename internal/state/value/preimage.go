@@ -109,7 +109,7 @@ func (r *cowState) encode(e *encoder, t *Type, at unsafe.Pointer) {
 		e.appendEncoded(encoded{old.encoded, old.marks, old.base})
 		return
 	}
-	if t.kind == kindMap && slices.Contains(r.preimages.copied, uintptr(ref.at)) {
+	if t.kind == KindMap && slices.Contains(r.preimages.copied, uintptr(ref.at)) {
 		e.fail(contract.ErrCopyIsShared)
 	}
 	start, firstMark, outer := len(e.out), len(e.marks()), r.deepest
@@ -122,7 +122,7 @@ func (r *cowState) encode(e *encoder, t *Type, at unsafe.Pointer) {
 
 // add is separate from encode to keep the recursive stack frame small.
 func (r *cowState) add(e *encoder, t *Type, at unsafe.Pointer, ref reference, start, firstMark int) {
-	isZero := (t.hasPointers || t.kind == kindSorted) && t.isZero(at, &encoder{isState: true})
+	isZero := (t.hasPointers || t.kind == KindSorted) && t.isZero(at, &encoder{isState: true})
 	old := preimage{height: int32(r.deepest - e.depth), isZero: isZero, base: start}
 	r.found = append(r.found, span{ref, old, len(e.out), firstMark, len(e.marks())})
 }
@@ -142,12 +142,12 @@ func (r *cowState) wasZero(t *Type, at unsafe.Pointer) (isZero, isKnown bool) {
 // referenceAt returns a variable's reference, or false if it points to no mutable memory.
 func (t *Type) referenceAt(at unsafe.Pointer) (reference, bool) {
 	switch t.kind {
-	case kindPointer, kindMap:
+	case KindPointer, KindMap:
 		to := *(*unsafe.Pointer)(at)
 		return reference{of: t.elem, at: to}, to != nil
-	case kindSorted:
+	case KindSorted:
 		return reference{of: t, at: *t.target(at)}, *t.target(at) != nil
-	case kindSlice, kindBytes:
+	case KindSlice, KindBytes:
 		length := len(*(*[]byte)(at)) // all slices have the same header
 		return reference{of: t.elem, at: *(*unsafe.Pointer)(at), length: length}, length > 0
 	}

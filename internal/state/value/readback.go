@@ -49,12 +49,12 @@ func (t *Type) NewReadBack(first any) *ReadBack {
 func (r *ReadBack) add(p part, state reflect.Value) {
 	switch {
 	case p.size == 0: // its unmarshaler can only change something outside the state
-	case p.kind == kindStruct:
+	case p.kind == KindStruct:
 		for _, f := range p.fields {
 			isChecked := p.isChecked && !f.hasUncheckedTag
 			r.add(part{Type: f.Type, offset: p.offset + f.offset, path: p.pathOf(p.path, f), isChecked: isChecked}, state)
 		}
-	case p.kind == kindArray && p.hasInlineCustom:
+	case p.kind == KindArray && p.hasInlineCustom:
 		for i := range uintptr(p.goType.Len()) {
 			r.add(part{Type: p.elem, offset: p.offset + i*p.elem.size, path: p.path, isChecked: p.isChecked}, state)
 		}

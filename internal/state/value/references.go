@@ -14,21 +14,21 @@ func (f *MapField) References(elem reflect.Value) (variables []reflect.Value, ok
 }
 
 func (t *Type) addReferences(variables *[]reflect.Value, v reflect.Value, depth int) bool {
-	if k := t.kind; k == kindPointer || k == kindBytes || k == kindSlice || k == kindMap {
+	if k := t.kind; k == KindPointer || k == KindBytes || k == KindSlice || k == KindMap {
 		*variables = append(*variables, t.variable(address(v)))
 	}
-	ok := depth < referenceDepthMax && t.kind != kindSorted && !t.hasPointers
+	ok := depth < referenceDepthMax && t.kind != KindSorted && !t.hasPointers
 	switch {
 	case !ok:
-	case t.kind == kindStruct:
+	case t.kind == KindStruct:
 		for _, f := range t.fields {
 			ok = ok && f.addReferences(variables, v.Field(f.index), depth+1)
 		}
-	case t.kind == kindPointer && !v.IsNil():
+	case t.kind == KindPointer && !v.IsNil():
 		ok = t.elem.addReferences(variables, v.Elem(), depth+1)
-	case t.kind == kindMap && v.Len() > 0:
+	case t.kind == KindMap && v.Len() > 0:
 		ok = t.key.isPlain() && t.elem.isPlain()
-	case (t.kind == kindSlice || t.kind == kindArray) && !t.elem.isPlain():
+	case (t.kind == KindSlice || t.kind == KindArray) && !t.elem.isPlain():
 		for i := 0; ok && i < v.Len(); i++ {
 			ok = t.elem.addReferences(variables, v.Index(i), depth+1)
 		}

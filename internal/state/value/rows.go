@@ -71,7 +71,7 @@ func (f *field) rowID() (id uint64, parts map[*Type]int) {
 	// Most type names do not affect a sum. The kind does: a Go map and a Sorted have the same layout, but different sums.
 	for part, i := range parts {
 		layout[i].Name = part.goType.Kind().String()
-		if part.isByteArray() && part.kind != kindArray { // its marshal methods define what its memory means
+		if part.isByteArray() && part.kind != KindArray { // its marshal methods define what its memory means
 			layout[i].Name += fmt.Sprint(part.goType, part.size)
 		}
 	}
@@ -158,9 +158,9 @@ func (s *rowSampler) addParts(limit int, r row) {
 	switch {
 	case s.work >= limit:
 	case r.key != nil && r.key.hasInlineCustom && !r.key.isByteArray() && !hasEnumKey: // an ID would omit a part of the key
-	case r.kind == kindPointer:
+	case r.kind == KindPointer:
 		s.add(limit, r.part(r.elem, *(*unsafe.Pointer)(r.at), 0))
-	case r.kind == kindStruct:
+	case r.kind == KindStruct:
 		var fields []row
 		for i, f := range r.fields {
 			if s.sizeOf(f.Type).dynamic > 0 { // the sum of r covers the others
@@ -168,11 +168,11 @@ func (s *rowSampler) addParts(limit int, r row) {
 			}
 		}
 		s.add(limit, fields...)
-	case r.kind == kindMap:
+	case r.kind == KindMap:
 		s.addFromGoMap(limit, r)
-	case r.kind == kindSorted && s.isOnDisk:
+	case r.kind == KindSorted && s.isOnDisk:
 		s.addFromDisk(limit, r)
-	case r.kind == kindSorted:
+	case r.kind == KindSorted:
 		count, entry := r.sorted(r.at).(Indexed).Entries()
 		s.eachPosition(limit, r, count, func(limit, i int) {
 			key, elem := entry(i)

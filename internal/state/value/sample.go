@@ -97,11 +97,11 @@ func (t *Type) subtractSize(v reflect.Value, limit int, measuresSorted bool) int
 		return limit
 	}
 	switch t.kind {
-	case kindString, kindBytes:
+	case KindString, KindBytes:
 		return limit - v.Len()
-	case kindPointer:
+	case KindPointer:
 		return t.elem.subtractSize(v.Elem(), limit, measuresSorted)
-	case kindSorted:
+	case KindSorted:
 		s := t.sorted(address(v))
 		if s.Len() > 0 && !measuresSorted {
 			return -1
@@ -110,15 +110,15 @@ func (t *Type) subtractSize(v reflect.Value, limit int, measuresSorted bool) int
 			limit = t.subtractEntry(key, elem, limit, measuresSorted)
 			return limit >= 0
 		})
-	case kindStruct:
+	case KindStruct:
 		for _, f := range t.fields {
 			limit = f.subtractSize(v.Field(f.index), limit, measuresSorted)
 		}
-	case kindSlice, kindArray:
+	case KindSlice, KindArray:
 		for i := 0; i < v.Len() && limit >= 0; i++ {
 			limit = t.elem.subtractSize(v.Index(i), limit, measuresSorted)
 		}
-	case kindMap:
+	case KindMap:
 		for entry := v.MapRange(); limit >= 0 && entry.Next(); {
 			limit = t.subtractEntry(Addressable(entry.Key()), Addressable(entry.Value()), limit, measuresSorted)
 		}

@@ -54,31 +54,31 @@ type partVisitor interface {
 // eachPart visits the variables that a variable contains or directly refers to. It may omit those
 // without targets, and omits the elements of a map on disk, which share nothing.
 func (t *Type) eachPart(at unsafe.Pointer, v partVisitor) {
-	if t.kind == kindStruct {
+	if t.kind == KindStruct {
 		for i := range t.fields {
 			v.visitPart(t.fields[i].Type, &t.fields[i], unsafe.Add(at, t.fields[i].offset))
 		}
 		return
 	}
-	if t.elem == nil || !t.elem.hasTargets || t.kind != kindArray && *t.target(at) == nil {
+	if t.elem == nil || !t.elem.hasTargets || t.kind != KindArray && *t.target(at) == nil {
 		return
 	}
 
 	switch t.kind {
-	case kindPointer:
+	case KindPointer:
 		v.visitPart(t.elem, nil, *t.target(at))
-	case kindSlice, kindArray:
+	case KindSlice, KindArray:
 		list := t.variable(at)
 		for i := range list.Len() {
 			v.visitPart(t.elem, nil, address(list.Index(i)))
 		}
-	case kindMap:
+	case KindMap:
 		elem := reflect.New(t.elem.goType).Elem()
 		for entries := t.variable(at).MapRange(); entries.Next(); {
 			elem.SetIterValue(entries)
 			v.visitPart(t.elem, nil, address(elem))
 		}
-	case kindSorted:
+	case KindSorted:
 		t.eachElement(t.sorted(at), v)
 	}
 }

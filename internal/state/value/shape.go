@@ -34,22 +34,22 @@ func (t *Type) shape(b *strings.Builder, structs map[reflect.Type]int, sorted st
 		return
 	}
 	switch t.kind {
-	case kindSlice, kindArray:
+	case KindSlice, KindArray:
 		b.WriteByte('[')
 		t.elem.shape(b, structs, sorted)
 		b.WriteByte(']')
-	case kindSorted:
+	case KindSorted:
 		b.WriteString(sorted)
 		fallthrough
-	case kindMap:
+	case KindMap:
 		b.WriteByte('{')
 		t.key.shape(b, structs, sorted)
 		t.elem.shape(b, structs, sorted)
 		b.WriteByte('}')
-	case kindPointer:
+	case KindPointer:
 		b.WriteByte('*')
 		t.elem.shape(b, structs, sorted)
-	case kindStruct:
+	case KindStruct:
 		if n, ok := structs[t.goType]; ok {
 			b.WriteString("#" + strconv.Itoa(n) + ";")
 			return

@@ -135,7 +135,7 @@ func (e *encoder) visitVariable(t *Type, at unsafe.Pointer) {
 	case e.isInner(t, at):
 		e.noteInner(t, at)
 	case e.sharing == nil:
-	case t.kind == kindSorted && (e.owner.isFieldOfState(at) || t.isEmpty(at, e)):
+	case t.kind == KindSorted && (e.owner.isFieldOfState(at) || t.isEmpty(at, e)):
 	default:
 		e.visit(m)
 	}

@@ -133,9 +133,9 @@ func (t *Type) decodeSorted(d *decoder, at unsafe.Pointer) {
 // can be modified only through the map's methods.
 func (t *Type) IsFlat() bool {
 	switch t.kind {
-	case kindStruct:
+	case KindStruct:
 		return !slices.ContainsFunc(t.fields, func(f field) bool { return !f.IsFlat() })
-	case kindSorted:
+	case KindSorted:
 		return t.elem.isPlain()
 	}
 	return t.isPlain()
@@ -146,6 +146,6 @@ func (t *Type) isPlain() bool { return t.findInline((*Type).mayRefer) == nil }
 
 // mayRefer reports whether t is a pointer, a slice, a map of either kind, or a marshaler.
 func (t *Type) mayRefer() bool {
-	hasTarget := t.elem != nil && t.kind != kindArray
+	hasTarget := t.elem != nil && t.kind != KindArray
 	return hasTarget || t.isCustom()
 }

@@ -31,28 +31,31 @@ import (
 	"time"
 )
 
-// kind selects the encoding of a Type. The order matters: some functions test ranges of kinds, such as
-// the booleans, numbers and strings up to kindString.
-type kind uint8
+// Kind selects the encoding of a Type, and its form in package jsonform. The order matters: functions
+// test ranges of kinds, such as the booleans, numbers and strings up to KindString, and the composite
+// kinds from KindStruct on.
+type Kind uint8
 
+// The values of Kind. They are not stored.
 const (
-	kindBool kind = iota
-	kindInt
-	kindUint
-	kindFloat32
-	kindFloat64
-	kindString
-	kindBytes
-	kindTime
-	kindDuration
-	kindBinary // has MarshalBinary and UnmarshalBinary
-	kindText   // has MarshalText and UnmarshalText
-	kindStruct
-	kindSlice
-	kindArray
-	kindMap
-	kindSorted
-	kindPointer
+	KindBool Kind = iota
+	KindInt
+	KindUint
+	KindFloat32
+	KindFloat64
+	KindString
+	KindBytes
+	KindTime
+	KindDuration
+	KindBinary // has MarshalBinary and UnmarshalBinary
+	KindText   // has MarshalText and UnmarshalText
+	KindJSON   // only in package jsonform: has MarshalJSON or UnmarshalJSON, and any JSON form
+	KindStruct
+	KindSlice
+	KindArray
+	KindMap
+	KindSorted
+	KindPointer
 )
 
 // Type is the codec for one Go type. It is safe for concurrent use, except for SetNotes.
@@ -67,7 +70,7 @@ const (
 type Type struct {
 	goType reflect.Type
 	size   uintptr // goType.Size()
-	kind   kind
+	kind   Kind
 	fields []field
 	key    *Type        // key type of a map
 	elem   *Type        // element type of a slice, array, map or pointer
@@ -75,14 +78,14 @@ type Type struct {
 
 	largestItem uintptr // the maximum itemSize of all parts; set only in the result of Of
 
-	zeroForm        func() *zeroForm // kindBinary and kindText only
-	underlying      *Type            // kindBinary and kindText only; see underlyingOf
-	hasInlineCustom bool             // is kindBinary or kindText, or contains one directly in a struct or an array
+	zeroForm        func() *zeroForm // KindBinary and KindText only
+	underlying      *Type            // KindBinary and KindText only; see underlyingOf
+	hasInlineCustom bool             // is KindBinary or KindText, or contains one directly in a struct or an array
 
-	hasPointers bool            // is kindBinary or kindText, and its copies may share memory
+	hasPointers bool            // is KindBinary or KindText, and its copies may share memory
 	unpadded    func() []extent // see referenceAt
 
-	fieldsForm *fieldsForm // kindBinary and kindText only; may be nil
+	fieldsForm *fieldsForm // KindBinary and KindText only; may be nil
 	// class is set for a Go map, a Sorted map, and a pointer to a value that is not empty. hasTargets
 	// is set if the type has a class or can reach one. pointerClass is that of a pointer to the type.
 	class, pointerClass *class
@@ -194,15 +197,15 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	}
 	switch {
 	case t == reflect.TypeFor[time.Time]():
-		result.kind = kindTime
+		result.kind = KindTime
 	case t == reflect.TypeFor[time.Duration]():
-		result.kind = kindDuration
+		result.kind = KindDuration
 	case t.Kind() == reflect.Pointer: // checked before marshalers, because a pointer inherits its target's methods
-		result.kind, result.elem = kindPointer, b.of(t.Elem(), path)
+		result.kind, result.elem = KindPointer, b.of(t.Elem(), path)
 	case hasBinary(t):
-		result.kind, result.underlying, result.hasPointers = kindBinary, b.underlyingOf(t, path), hasPointers(t)
+		result.kind, result.underlying, result.hasPointers = KindBinary, b.underlyingOf(t, path), hasPointers(t)
 	case HasText(t):
-		result.kind, result.underlying, result.hasPointers = kindText, b.underlyingOf(t, path), hasPointers(t)
+		result.kind, result.underlying, result.hasPointers = KindText, b.underlyingOf(t, path), hasPointers(t)
 	default:
 		b.compose(result, t, path)
 	}
@@ -252,36 +255,36 @@ func hasMethods[M, U any](t reflect.Type) bool {
 func (b *builder) compose(result *Type, t reflect.Type, path string) {
 	switch t.Kind() {
 	case reflect.Bool:
-		result.kind = kindBool
+		result.kind = KindBool
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		result.kind = kindInt
+		result.kind = KindInt
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		result.kind = kindUint
+		result.kind = KindUint
 	case reflect.Float32:
-		result.kind = kindFloat32
+		result.kind = KindFloat32
 	case reflect.Float64:
-		result.kind = kindFloat64
+		result.kind = KindFloat64
 	case reflect.String:
-		result.kind = kindString
+		result.kind = KindString
 	case reflect.Slice:
-		result.kind, result.elem = kindSlice, b.of(t.Elem(), path+"[]")
-		if t.Elem().Kind() == reflect.Uint8 && result.elem.kind == kindUint {
-			result.kind = kindBytes
+		result.kind, result.elem = KindSlice, b.of(t.Elem(), path+"[]")
+		if t.Elem().Kind() == reflect.Uint8 && result.elem.kind == KindUint {
+			result.kind = KindBytes
 		}
 	case reflect.Array:
-		result.kind, result.elem = kindArray, b.of(t.Elem(), path+"[]")
+		result.kind, result.elem = KindArray, b.of(t.Elem(), path+"[]")
 	case reflect.Map:
-		result.kind, result.elems = kindMap, reflect.SliceOf(t.Elem())
+		result.kind, result.elems = KindMap, reflect.SliceOf(t.Elem())
 		result.key, result.elem = b.of(t.Key(), path+" (key)"), b.of(t.Elem(), path+"[]")
 		b.maps = append(b.maps, mapAt{result.key, path, b.foreign})
 	case reflect.Struct:
 		if key, elem := sortedTypes(t); key != nil {
-			result.kind, result.targetOffset = kindSorted, rootOffset(t)
+			result.kind, result.targetOffset = KindSorted, rootOffset(t)
 			result.key, result.elem = b.of(key, path+" (key)"), b.of(elem, path+"[]")
 			b.maps = append(b.maps, mapAt{result.key, path, b.foreign})
 			return
 		}
-		result.kind = kindStruct
+		result.kind = KindStruct
 		b.structure(result, t, path)
 	default:
 		b.reject(path, fmt.Sprintf("a %v cannot be stored", t))
@@ -291,7 +294,7 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 // isInvalidInKey reports whether a part of a map key makes it unusable. Such a part could give distinct keys the same encoding, or
 // make a decoded key impossible to look up, as with a NaN or a pointer.
 func (t *Type) isInvalidInKey() bool {
-	isInvalidKind := slices.Contains([]kind{kindFloat32, kindFloat64, kindPointer, kindTime}, t.kind)
+	isInvalidKind := slices.Contains([]Kind{KindFloat32, KindFloat64, KindPointer, KindTime}, t.kind)
 	return isInvalidKind || (t.isCustom() && WrapsMarshalerPointer(t.goType))
 }
 
@@ -301,7 +304,7 @@ func (t *Type) findInline(matches func(*Type) bool) *Type {
 	if matches(t) {
 		return t
 	}
-	if t.kind == kindArray {
+	if t.kind == KindArray {
 		return t.elem.findInline(matches)
 	}
 	for _, f := range t.fields {
@@ -348,8 +351,8 @@ func (t *Type) contains(seen map[*Type]bool, matches func(*Type) bool) bool {
 	return matches(t) || t.key.contains(seen, matches) || t.elem.contains(seen, matches)
 }
 
-// IsStruct reports whether the type is a struct that is encoded field by field.
-func (t *Type) IsStruct() bool { return t.kind == kindStruct }
+// Kind returns the kind of the type.
+func (t *Type) Kind() Kind { return t.kind }
 
 // Go returns the Go type.
 func (t *Type) Go() reflect.Type { return t.goType }

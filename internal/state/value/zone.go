@@ -92,7 +92,7 @@ func (t *Type) decodeZoned(d *decoder, at unsafe.Pointer) {
 		z.offset = int(d.int(t))
 	}
 	t.decode(d, at)
-	if d.err != nil || t.kind != kindTime {
+	if d.err != nil || t.kind != KindTime {
 		return
 	}
 
