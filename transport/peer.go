@@ -40,8 +40,10 @@ type peer struct {
 		// fallback is the address from SetFallback.
 		fallback string
 		// foundAt is an address at which the peer has answered a dial for another node. It is kept until the
-		// peer is connected, or a dial of that address fails.
+		// peer is connected at configured, or another node answers there.
 		foundAt string
+		// prefersFallback is set if a dial of foundAt has failed after the last one of fallback.
+		prefersFallback bool
 		// search is the address from SetAddressHint.
 		search string
 		// alternate is a second address to dial, or empty. It is set when the peer changes its announced
@@ -138,21 +140,28 @@ func (p *peer) mayBeAtLocked(address string) bool {
 func (p *peer) setFoundAt(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.foundAt = address
+	p.mu.foundAt, p.mu.prefersFallback = address, false
 }
 
 // dialFailed alternates between the peer's two addresses, if it has two. isTaken means that another node
 // answered at address. If that is the configured address, the peer has moved: the alternate becomes its
-// announced address, or else where it was found, or its fallback. After any other failure it takes a reason to
-// try another address.
+// announced address, or else, in turn, where it was found and its fallback. After any other failure it takes a
+// reason to try another address.
 func (p *peer) dialFailed(address string, isTaken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if address == p.mu.foundAt {
+	if address == p.mu.foundAt && isTaken {
 		p.mu.foundAt = ""
+	} else if address == p.mu.foundAt || address == p.mu.fallback {
+		p.mu.prefersFallback = address == p.mu.foundAt
 	}
+
 	if isTaken && address == p.mu.configured {
-		for _, other := range []string{p.mu.announced, p.mu.foundAt, p.mu.fallback} {
+		candidates := []string{p.mu.announced, p.mu.foundAt, p.mu.fallback}
+		if p.mu.prefersFallback {
+			slices.Reverse(candidates[1:])
+		}
+		for _, other := range candidates {
 			if other != "" && other != address {
 				p.mu.alternate = other
 				break
@@ -190,7 +199,10 @@ func (p *peer) laneConnected(lane uint8, incarnation uint64) (complete bool) {
 	if !p.connectedLocked() || p.mu.isRemoved {
 		return false
 	}
-	p.mu.failures, p.mu.foundAt = nil, ""
+	p.mu.failures = nil
+	if !p.mu.useAlternate {
+		p.mu.foundAt = ""
+	}
 	p.notifier.up(p.id, incarnation)
 	return true
 }

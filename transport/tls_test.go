@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -222,6 +223,33 @@ func TestAddressAtWhichAPeerWasFoundOutlastsItsFallback(t *testing.T) {
 
 		private.Of(a.Transport).SetFallback(2, "")
 		a.SetPeer(2, c.address)
+		waitConnected(t, a, 2)
+	})
+}
+
+// The peer is down for a while where it was found, and never announces its address.
+func TestAddressAtWhichAPeerWasFoundOutlastsItsRestart(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		a, b, c := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2)), startNode(t, 3, ca.asNode(t, 3))
+		outdated := startNode(t, 4, newAuthority(t).asNode(t, 4)).address
+		a.SetPeer(2, outdated)
+		a.SetPeer(3, b.address)
+		time.Sleep(10 * time.Second) // many dials, on the virtual clock
+		a.SetPeer(3, c.address)
+		waitConnected(t, a, 3)
+
+		b.Close()
+		private.Of(a.Transport).SetFallback(2, outdated)
+		a.SetPeer(2, c.address)
+		time.Sleep(10 * time.Second)
+
+		network, _ := networks.Load(t)
+		listener, err := network.(*memnet.Network).Listen(b.address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		startNodeOn(t, 2, listener, ca.asNode(t, 2))
 		waitConnected(t, a, 2)
 	})
 }
