@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"log/slog"
+	"math"
 	"runtime"
 	"strings"
 	"sync"
@@ -298,6 +299,44 @@ func TestReservationsWaitUntilEarlierOnesAreMeasured(t *testing.T) {
 			t.Error("the command still waits, although only others have allocated meanwhile")
 		}
 	})
+}
+
+// A node far below its limit takes no measurement, and a command may reserve the whole limit.
+func TestEndedReservationsDoNotOverflow(t *testing.T) {
+	m, f := newMonitor()
+	f.live = 30
+	for range 3 {
+		m.Reserve(math.MaxInt64/2, 0)
+		m.Unreserve(math.MaxInt64 / 2)
+	}
+
+	if !m.Reserve(100*percent, 0) || m.Reserve(100*percent, 100*percent) {
+		t.Error("want exactly one reservation of the whole limit")
+	}
+}
+
+func TestSmallReservationsDoNotStarveALargeOne(t *testing.T) {
+	m, f := newMonitor()
+	f.live, f.meanwhile = 66, 8
+	isMeasuring := false
+	m.read = func() heap {
+		if isMeasuring {
+			isMeasuring = false
+			for i := 0; i < 8 && m.Reserve(percent, 0); i++ { // the commands of another group
+				m.Unreserve(percent)
+			}
+		}
+		return f.read()
+	}
+
+	for range 3 {
+		isMeasuring = true
+		m.measure()
+		if m.Reserve(20*percent, 0) {
+			return
+		}
+	}
+	t.Error("the large command still waits after three measurements")
 }
 
 func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
