@@ -99,20 +99,24 @@ func wantPedanticFinding[M statemachine.StateMachine[uint8, uint64]](t *testing.
 	t.Setenv("CONNECT_SEED", "1")
 	smtest.OneProcess(t)
 	apply, _ := statemachine.Methods(newMachine)
-	check := func() *recorder {
+	check := func(t *testing.T) *recorder {
 		r := &recorder{TB: t}
 		smtest.Check(r, newMachine, func(r *rand.Rand) (statemachine.Request, error) { return apply.With(uint8(r.IntN(9))) })
 		return r
 	}
 
-	r := check()
-	wantFailure(t, r)
-	if !strings.Contains(r.log, want) || strings.Contains(r.log, "Pedantic") != (want != "") {
-		t.Fatalf("log = %q, want the warning %q", r.log, want)
-	}
+	t.Run("default", func(t *testing.T) {
+		r := check(t)
+		wantFailure(t, r)
+		if !strings.Contains(r.log, want) || strings.Contains(r.log, "Pedantic") != (want != "") {
+			t.Errorf("log = %q, want the warning %q", r.log, want)
+		}
+	})
 	if want != "" {
-		smtest.Pedantic(t)
-		wantFailure(t, check(), want)
+		t.Run("pedantic", func(t *testing.T) {
+			smtest.Pedantic(t)
+			wantFailure(t, check(t), want)
+		})
 	}
 }
 
