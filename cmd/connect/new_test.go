@@ -99,6 +99,19 @@ func TestNewRejectsInvalidNames(t *testing.T) {
 	}
 }
 
+// A binary from a release archive requires a version that no module proxy has.
+func TestNewExplainsAMissingModule(t *testing.T) {
+	t.Setenv("GOPROXY", "off")
+	dir, release := t.TempDir(), dependency{version: "v0.999.0"}
+	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte(release.goMod("queue")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := tidyModule(t.Context(), dir, release); err == nil || !strings.Contains(err.Error(), "--source") {
+		t.Errorf("tidyModule() = %v, want an error that suggests --source", err)
+	}
+}
+
 // Users run connect cert and connect user in the service's directory, so Git must ignore the secrets that they create.
 func TestNewAddsSecretsToGitignore(t *testing.T) {
 	t.Setenv("PATH", "") // the files are written before go runs, which could need the network
