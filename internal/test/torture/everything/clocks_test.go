@@ -25,7 +25,7 @@ const shiftVariable = "LEDGER_CLOCK_SHIFT"
 func buildWithShiftedClock(t *testing.T, pkg string) string {
 	const file = "node/clock.go"
 	overlay := mutanttest.Of(t, "../../../..", []mutanttest.Edit{
-		{file, `"time"`, `"os"; "sync/atomic"; "time"`},
+		{file, `"time"`, `"os"; "time"`},
 		{file, "Wall: now.UnixNano()", "Wall: now.UnixNano() + shift.Load()"},
 		{file, "started := time.Now()", `started := time.Now()
 			var shift atomic.Int64
