@@ -2,6 +2,7 @@ package s3
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -58,6 +59,27 @@ func (c cluster) do(command string, want int) {
 	defer conn.Close()
 	if got, err := conn.Do(command, waittest.Timeout); got != fmt.Sprint(":", want) {
 		c.t.Fatalf("%s = %q, %v; want %d", command, got, err, want)
+	}
+}
+
+// valueBytes is the size of the values of storeLarge.
+const valueBytes = 1 << 19
+
+// storeLarge sets count keys from "large0" on. The values are random, so compression does not keep a
+// backup of them within one part.
+func (c cluster) storeLarge(count int) {
+	c.t.Helper()
+	conn, err := resptest.Dial(c.Nodes[0].Client)
+	must(c.t, err)
+	defer conn.Close()
+
+	random, value := rand.NewChaCha8([32]byte{}), make([]byte, valueBytes)
+	for i := range count {
+		_, _ = random.Read(value) // it never fails
+		must(c.t, conn.Send(waittest.Timeout, []string{"SET", fmt.Sprint("large", i), string(value)}))
+		if got, err := conn.ReadLine(); got != "+OK" {
+			c.t.Fatalf("SET = %q, %v", got, err)
+		}
 	}
 }
 
@@ -169,11 +191,9 @@ func (s *store) testGuide(t *testing.T) {
 
 // A backup --follow process is killed during a multipart upload. A standby process must take over without a gap in the log.
 func (s *store) testKilledFollower(t *testing.T) {
-	const dir, valueBytes = "s3://backups/killed", 1 << 19
+	const dir = "s3://backups/killed"
 	c := startCluster(t, "kv", 1, "")
-	for i := range partBytes/valueBytes + 4 {
-		c.do(fmt.Sprint("SETRANGE large", i, " ", valueBytes-1, " x"), valueBytes)
-	}
+	c.storeLarge(partBytes/valueBytes + 4)
 	first := c.follow(dir, "--keep=1d")
 	s.awaitCurrent(c, dir)
 	first.stop(t)

@@ -123,11 +123,8 @@ func (s *store) testVersioning(t *testing.T) {
 
 func TestConflictRestartsAMultipartUpload(t *testing.T) {
 	proctest.Long(t)
-	const valueBytes = 1 << 19
 	f, c := startFake(t), startCluster(t, "kv", 1, "")
-	for i := range partBytes/valueBytes + 1 {
-		c.do(fmt.Sprint("SETRANGE large", i, " ", valueBytes-1, " x"), valueBytes)
-	}
+	c.storeLarge(partBytes/valueBytes + 1)
 	f.failOnce("POST", "uploadId", 409, conflictCode)
 	c.expect(0, "must be restarted", "backup --output s3://backups/a")
 	c.expect(0, "intact", "backup verify s3://backups/a")
