@@ -156,7 +156,9 @@ func (p *peer) dialFailed(address string, isTaken bool) {
 		p.mu.prefersFallback = address == p.mu.foundAt
 	}
 
-	if isTaken && address == p.mu.configured {
+	// Once the turns have started, they continue even if the other node stops.
+	takesTurns := p.mu.alternate != "" && (p.mu.alternate == p.mu.foundAt || p.mu.alternate == p.mu.fallback)
+	if (isTaken || takesTurns) && address == p.mu.configured {
 		candidates := []string{p.mu.announced, p.mu.foundAt, p.mu.fallback}
 		if p.mu.prefersFallback {
 			slices.Reverse(candidates[1:])

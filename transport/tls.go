@@ -49,7 +49,7 @@ func (o *Options) tlsConfig() *tls.Config {
 	return c
 }
 
-// dial opens a connection to a node within dialTimeout. The name is resolved anew each time.
+// dial opens a connection to a node within dialTimeout. The name is resolved again each time.
 func (t *Transport) dial(ctx context.Context, address string, target uint64) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

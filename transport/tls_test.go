@@ -227,8 +227,26 @@ func TestAddressAtWhichAPeerWasFoundOutlastsItsFallback(t *testing.T) {
 	})
 }
 
-// The peer is down for a while where it was found, and never announces its address.
+// The peer is down for a while where it was found, and never announces its address. The node at its
+// configured address keeps running, or stops at some point in the sequence of dials.
 func TestAddressAtWhichAPeerWasFoundOutlastsItsRestart(t *testing.T) {
+	t.Run("the other node runs", func(t *testing.T) {
+		restartWhereFound(t, func(*testNode) {})
+	})
+	for i := range 8 {
+		delay := time.Duration(i) * 700 * time.Millisecond
+		t.Run("the other node stops after "+delay.String(), func(t *testing.T) {
+			restartWhereFound(t, func(other *testNode) {
+				time.Sleep(delay)
+				other.Close()
+				time.Sleep(10 * time.Second)
+			})
+		})
+	}
+}
+
+// restartWhereFound calls whileDown with the node that has the configured address of the stopped peer.
+func restartWhereFound(t *testing.T, whileDown func(other *testNode)) {
 	virtual(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		a, b, c := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2)), startNode(t, 3, ca.asNode(t, 3))
@@ -243,6 +261,7 @@ func TestAddressAtWhichAPeerWasFoundOutlastsItsRestart(t *testing.T) {
 		private.Of(a.Transport).SetFallback(2, outdated)
 		a.SetPeer(2, c.address)
 		time.Sleep(10 * time.Second)
+		whileDown(c)
 
 		network, _ := networks.Load(t)
 		listener, err := network.(*memnet.Network).Listen(b.address)
