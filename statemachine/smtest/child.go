@@ -28,7 +28,7 @@ const (
 // childRun is the input of a child process, which may kill itself.
 type childRun struct {
 	Test string
-	Call int // see subject.call
+	Call int // see durability.call
 
 	Seed       uint64
 	Number     int
@@ -55,14 +55,14 @@ func (l *childRun) parseOutput(output string) {
 }
 
 // serveDurable does the work of a child process and exits, if this is the call that the parent means.
-func (s *subject) serveDurable(file string) {
+func (s *subject) serveDurable(file string, call int) {
 	var l childRun
 	encoded, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(encoded, &l)
 	}
 	if err == nil {
-		if l.Test != s.t.Name() || l.Call != s.call {
+		if l.Test != s.t.Name() || l.Call != call {
 			return
 		}
 		c := s.newCheck(l.Seed)

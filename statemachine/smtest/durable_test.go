@@ -164,3 +164,25 @@ func TestCheckDurableTwice(t *testing.T) {
 		t.Errorf("two correct machines failed: %q", r.failures)
 	}
 }
+
+// A test that ranges over a Go map of cases can call Check before CheckDurable in only one process.
+func TestCheckDurableIgnoresTheOrderOfOtherChecks(t *testing.T) {
+	fulltest.Only(t)
+	t.Setenv("CONNECT_SEED", "1")
+	r := &recorder{TB: t}
+	if isParent := os.Getenv("CONNECT_DURABLE_CHILD") == ""; isParent {
+		smtest.OneProcess(r)
+		add := statemachine.Write("add", func(n *int, _ statemachine.Meta, by int) (int, error) {
+			*n += by
+			return *n, nil
+		})
+		smtest.Check(r, func() *int { return new(int) }, func(*rand.Rand) (statemachine.Request, error) {
+			return add.With(1)
+		})
+	}
+
+	smtest.CheckDurable(r, newFileMachine("none"), drawScores)
+	if len(r.failures) > 0 {
+		t.Errorf("a correct machine failed: %q", r.failures)
+	}
+}

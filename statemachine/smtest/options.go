@@ -49,7 +49,8 @@ type options struct {
 	invariants    []func(state any) error
 	declared      []*typed.Declaration
 	results       map[string]resultFunc // by effect name
-	calls         int                   // of Check, CheckMachine and Simulate so far
+	calls         int                   // of Check, CheckMachine, Simulate and CheckDurable so far
+	durableCalls  int                   // of CheckDurable alone
 }
 
 // configured holds the options of the running tests, by name.
