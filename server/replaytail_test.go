@@ -1,9 +1,11 @@
 package server_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -33,6 +35,32 @@ func TestReplayAppliesEntriesAfterTheCommitIndex(t *testing.T) {
 		d.must(server.ReplayLog(io.Discard, &warnings, service, crashed, 1, committed, "", nil))
 		if warnings.Len() > 0 {
 			d.Errorf("replay to the commit index: warnings = %q, want none", &warnings)
+		}
+	})
+}
+
+func TestReplayOfACorruptLogRequiresAnIndex(t *testing.T) {
+	onDirectory(t, func(d directory) {
+		service := racks[rack, putArgs]()
+		d.runs(service, putOne, touched, touched)
+		segments, err := filepath.Glob(filepath.Join(d.cfg.Node.Data, "wal", "*.wal"))
+		d.must(err)
+		for _, segment := range segments {
+			content, err := os.ReadFile(segment)
+			d.must(err)
+			d.must(os.WriteFile(segment, bytes.Replace(content, []byte("color"), []byte("Color"), 1), 0o600))
+		}
+
+		var out strings.Builder
+		err = server.ReplayLog(&out, io.Discard, service, d.cfg.Node.Data, 1, "0", "", nil)
+		if err == nil || out.Len() > 0 {
+			d.Fatalf("got the error %v and the output %q, want only an error", err, &out)
+		}
+
+		_, intact, _ := strings.Cut(err.Error(), "--to ")
+		d.must(server.ReplayLog(&out, io.Discard, service, d.cfg.Node.Data, 1, intact, "", nil))
+		if want := "index " + intact + ","; !strings.Contains(out.String(), want) {
+			d.Errorf("output = %q, want %q in it", &out, want)
 		}
 	})
 }

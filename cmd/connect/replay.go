@@ -25,7 +25,7 @@ resulting state, or the result of the read command READ, such as "holder 1A". Th
 modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
 
 After a crash, the log may not record whether its last entries were committed. They are applied, with a warning.
-Compacted indexes are unavailable, and the replay stops at the first corruption. Maps on disk need space for a copy in $TMPDIR.
+Compacted indexes are unavailable, and a corrupt log requires --to. Maps on disk need space for a copy in $TMPDIR.
 So do those of a restored directory that no node has opened, unless you set CONNECT_STATE_STORAGE=memory.
 
 The hash covers a snapshot, so equal states can have different hashes if your own Snapshot method varies, as gob does for maps.
