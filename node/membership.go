@@ -21,8 +21,7 @@ type Membership struct {
 	Joint bool `json:"joint"`
 	// Leaving lists the old voters that will be removed when joint consensus ends.
 	Leaving []Member `json:"leaving,omitempty"`
-	// Removed lists the IDs of the most recently removed members. It omits removals made by a leader whose release did
-	// not record them.
+	// Removed lists the IDs of the most recently removed members. Old data may lack some removals.
 	Removed []uint64 `json:"removed,omitempty"`
 	// NewDisks lists the members that are rejoining after losing their log. They are still listed under their previous
 	// role, but cannot be relied on to vote yet.

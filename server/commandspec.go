@@ -74,8 +74,8 @@ func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
 // RequiresUpgrade marks a command that was added after the service was first deployed. The command is rejected until every
 // node supports it, because an unknown command would stop the state machine on an old node.
 //
-// Nodes normally detect this by exchanging their command lists. The mark is needed for a rolling upgrade from an old
-// version of Connect that sends no such list.
+// Nodes detect any new command by exchanging their command lists. The mark also distinguishes it from an unmarked
+// command of the same name.
 func (s CommandSpec) RequiresUpgrade() CommandSpec {
 	s.spec.RequiresUpgrade = true
 	return s

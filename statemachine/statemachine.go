@@ -168,6 +168,7 @@ type Meta struct {
 // The methods cannot be added or removed once a snapshot exists.
 //
 // Apply needs a pointer receiver, and so does Restore, unless the machine is a map or has no fields.
+// [NewMachine] states an exception for Apply, as for any write.
 type Applier[C, R any] interface {
 	// Apply executes one committed command and returns its response. It must copy any part of command that it retains.
 	Apply(meta Meta, command C) (R, error)
