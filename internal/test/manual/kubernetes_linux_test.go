@@ -124,7 +124,7 @@ func (c *cluster) testReusedValues(t *testing.T) {
 		switch release.Version {
 		case "0.5", "0.6": // their values are incomplete
 			reuse(release)
-			c.run(t, "("+template+",podGuard=true 2>&1 || true) | grep -e --reset-then-reuse-values")
+			c.run(t, "("+template+" 2>&1 || true) | grep -e --reset-then-reuse-values")
 		case "0.7", "0.14":
 			reuse(release)
 			for podGuard, policies := range map[bool]int{false: 1, true: 3} {
