@@ -475,18 +475,19 @@ func TestSharingNeedsLittleMemory(t *testing.T) {
 // The decoder must not record every pointer, as it does for the offsets of release 0.14.
 func TestUnsharedPointersAreNotTracked(t *testing.T) {
 	const count = 200_000
-	state := new([count]*int64)
+	type element = [2]int64 // with the race detector, a smaller one also takes 16 bytes
+	state := new([count]*element)
 	for i := range state {
-		state[i] = new(int64)
+		state[i] = new(element)
 	}
-	encoded := writeExact(t, &[]*[count]*int64{state})
+	encoded := writeExact(t, &[]*[count]*element{state})
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	readAs[[]*[count]*int64](t, encoded)
+	readAs[[]*[count]*element](t, encoded)
 	runtime.ReadMemStats(&after)
-	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20*count {
-		t.Errorf("allocated %d bytes for a state of %d", allocated, 16*count)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 28*count {
+		t.Errorf("allocated %d bytes for a state of %d", allocated, 24*count)
 	}
 }
 
