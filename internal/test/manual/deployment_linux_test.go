@@ -298,14 +298,14 @@ func terminate(command *exec.Cmd, signal syscall.Signal) {
 	_ = command.Wait()
 }
 
-// await repeats a script on the workstation until it succeeds.
-func (d *deployment) await(script string) {
+// await repeats a script on the workstation until it succeeds, and returns the output of that run.
+func (d *deployment) await(script string) string {
 	d.Helper()
 	deadline := time.After(waittest.Max)
 	for poll := time.Tick(200 * time.Millisecond); ; {
 		out, err := d.shell(d.exports + "\n" + script).CombinedOutput()
 		if err == nil {
-			return
+			return string(out)
 		}
 		select {
 		case <-poll:

@@ -59,9 +59,9 @@ func (o *operator) failOverAndReturn() {
 // checkStandby requires that the standby is a learner in groups 1 and 20, and that there are no others.
 func (o *operator) checkStandby() {
 	o.Helper()
-	block := o.steps("backup.md", "A standby site", 2)[1]
-	o.await(block)
-	out := o.run(block)
+
+	// The members spread the leadership of the two groups, so any single run can meet an election.
+	out := o.await(o.steps("backup.md", "A standby site", 2)[1])
 	groups := submatches(regexp.MustCompile(`(?m)^(\d+) .* 1 2 3 +9 +ok$`), out)
 	if !slices.Equal(groups, []string{"1", "20"}) || !regexp.MustCompile(`(?m)^9 +learner .* ok$`).MatchString(out) {
 		o.Fatalf("want the standby as a learner of groups 1 and 20:\n%s", out)
