@@ -24,7 +24,7 @@ import (
 var pictures = flag.Duration("pictures", 0, "take the screenshots for docs/images/ after running the load for this long")
 
 // pictureBytesMax keeps the repository small.
-const pictureBytesMax = 160_000
+const pictureBytesMax = 150_000
 
 // TestPictures takes the documentation's screenshots from five nodes of example/kv with several groups and clients. The
 // cluster is first healthy, and then has one dead member and one that is catching up.
@@ -66,7 +66,7 @@ func TestPictures(t *testing.T) {
 	c.Kill(c.Nodes[4])
 	c.Start(c.Nodes[3])
 	b.awaitText("#changes", "the snapshot at")
-	b.picture("page-trouble.png", 1200, 860)
+	b.picture("page-trouble.png", 1200, 696)
 	b.dark(true)
 	b.picture("page-phone-trouble.png", 390, 844)
 }
