@@ -111,7 +111,7 @@ func TestImportsFollowTheAreas(t *testing.T) {
 
 // The engine's tests, including the simulation, compile without the typed state.
 func TestEngineIsTestedAlone(t *testing.T) {
-	list := exec.Command("go", "list", "-C", root, "-deps", "-test",
+	list := exec.Command("go", "list", "-C", root, "-buildvcs=false", "-deps", "-test",
 		"./internal/engine/...", "./wal", "./snap", "./transport")
 	list.Stderr = t.Output()
 	out, err := list.Output()
