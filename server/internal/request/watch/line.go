@@ -29,7 +29,7 @@ type line struct {
 	spare int
 
 	changedAt uint64 // the highest index at which a read observed a change
-	takenAt   uint64 // see noteTaken
+	takenAt   uint64 // the writes of the turns that have ended are applied by this index
 	// servedAt and overtakenAt are the times of the last grants in order, and out of order.
 	servedAt, overtakenAt time.Time
 	// postpones is set if turns have recently been granted, and all in order. The next job is then
@@ -54,13 +54,10 @@ func (l *line) record(r *read, available int, index uint64) {
 	l.countResult(available, 1)
 
 	r.lowest, r.highest = min(r.available, available), max(r.available, available)
-	if r.index < l.takenAt { // the previous result may have counted another job
-		r.lowest = 0
-	}
 	if r.lowest != r.highest {
 		l.changedAt = max(l.changedAt, index)
 	}
-	r.available = available
+	r.available, r.previousIndex = available, r.index
 }
 
 func (l *line) countResult(available, delta int) {
@@ -73,10 +70,21 @@ func (l *line) countResult(available, delta int) {
 // availability returns the lowest and the highest result that a read may have had since the round opened.
 // The reads of a round observe different states, so a later change must not count until all have observed it.
 func (r *read) availability() (lowest, highest int) {
-	if r.index <= r.notifier.round.index {
+	if !r.isAheadOfRound() {
 		return r.available, r.available
 	}
 	return r.lowest, r.highest
+}
+
+// isAheadOfRound reports whether the read has observed writes that followed the opening of the round.
+func (r *read) isAheadOfRound() bool { return r.index > r.notifier.round.index }
+
+// availableSince returns the index of the earliest result on which availability depends.
+func (r *read) availableSince() uint64 {
+	if r.isAheadOfRound() {
+		return min(r.previousIndex, r.notifier.round.index)
+	}
+	return r.notifier.round.index
 }
 
 // pruneTurns ends the turns of the waiters that have left, when the round with this index opens.
@@ -87,7 +95,7 @@ func (l *line) pruneTurns(index uint64, expiry time.Time) {
 	l.turns = slices.DeleteFunc(l.turns, func(w *watcher) bool {
 		switch {
 		case l.hasLeft(w):
-			l.noteTaken(index)
+			l.takenAt = max(l.takenAt, index)
 		case w.turn.grantedAt.Before(expiry):
 			w.turn = turn{}
 			l.waiters.MoveToBack(w.queued)
@@ -96,14 +104,6 @@ func (l *line) pruneTurns(index uint64, expiry time.Time) {
 		}
 		return true
 	})
-}
-
-// noteTaken records that a turn has ended by this index. Two postponed executions of a read may each
-// observe a job that an earlier waiter then takes, which must not count as one job that remains.
-func (l *line) noteTaken(index uint64) {
-	if l.postpones {
-		l.takenAt = index
-	}
 }
 
 // front returns the waiters whose reads must not be postponed: those that have a turn or need a
@@ -128,7 +128,7 @@ func (l *line) reviewTurns() {
 		}
 		if _, highest := w.read.availability(); highest <= 0 {
 			w.turn = turn{} // the waiter keeps its position
-			l.noteTaken(w.read.index)
+			l.takenAt = max(l.takenAt, w.read.index)
 		} else if w.read.available > 0 && w.turn.index < w.read.index {
 			w.serveLocked()
 		}
@@ -136,16 +136,20 @@ func (l *line) reviewTurns() {
 	})
 }
 
-// grantTurns grants turns in order, and reports whether it has stopped at the first waiter without
-// a turn, because its read is due.
-func (l *line) grantTurns() (isFrontDue bool) {
+// grantTurns grants turns in order, and reports whether it has stopped at a waiter that needs another
+// round.
+//
+// Two waiters for the same jobs get different results if a job is added or taken between their reads.
+// So a waiter overtakes only if neither can be the reason, and until then no later waiter does. Two
+// results in a row exclude an added job. A taken one is excluded once the current turns have ended.
+func (l *line) grantTurns() (needsRound bool) {
 	most := 0
 	for available := range l.results {
 		most = max(most, available)
 	}
 
 	l.spare = 0
-	isOvertaking := false
+	isOvertaking, haveStatesDiffered, hadTurns := false, false, len(l.turns) > 0
 	for e := l.waiters.Front(); e != nil; e = e.Next() {
 		w := e.Value.(*watcher)
 		if !w.isEvaluated || w.hasTurn() {
@@ -158,18 +162,22 @@ func (l *line) grantTurns() (isFrontDue bool) {
 			break
 		}
 
-		available := w.read.available
-		if isOvertaking {
-			available, _ = w.read.availability()
-		}
-		if len(l.turns) >= available {
+		haveStatesDiffered = haveStatesDiffered || w.read.isAheadOfRound()
+		if len(l.turns) >= w.read.available {
 			isOvertaking = true
 			continue
 		}
 
+		lowest, _ := w.read.availability()
+		mayBeAdded := len(l.turns) >= lowest
+		mayBeTaken := haveStatesDiffered && (hadTurns || l.takenAt > w.read.availableSince())
+		if isOvertaking && (mayBeAdded || mayBeTaken) {
+			return true
+		}
+
 		w.turn.grantedAt, l.turns = time.Now(), append(l.turns, w)
 		w.serveLocked()
-		l.spare = available - len(l.turns)
+		l.spare = w.read.available - len(l.turns)
 		if isOvertaking {
 			l.overtakenAt = w.turn.grantedAt
 		} else {

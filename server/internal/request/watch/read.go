@@ -35,6 +35,7 @@ type read struct {
 
 	// The last result, and the range of the last two, if the notifier grants turns. Guarded by hub.mu.
 	available, lowest, highest int
+	previousIndex              uint64 // of the result before the last
 
 	isDue bool // the read is in round.due or postponed; owned by notifier.run
 }

@@ -137,10 +137,9 @@ func (n *notifier) scheduleWaitersLocked() (front int) {
 func (n *notifier) grantTurnsLocked() {
 	n.activeLines = slices.DeleteFunc(n.activeLines, func(l *line) bool {
 		l.reviewTurns()
-		isFrontDue := l.grantTurns()
+		needsRound := l.grantTurns() || l.changedAt > n.round.index
 		l.answerUnserved()
 
-		needsRound := isFrontDue || l.changedAt > n.round.index
 		n.hasWaitersChanged = n.hasWaitersChanged || needsRound
 		l.isActive = needsRound || len(l.turns) > 0 || len(l.unserved) > 0
 		return !l.isActive
