@@ -27,9 +27,11 @@ type line struct {
 	results map[int]int
 	// spare is how many more turns the read of the latest grant would have allowed.
 	spare int
+	// stops counts how often grantTurns has stopped for a new job since the latest grant.
+	stops int
 
 	changedAt uint64 // the highest index at which a read observed a change
-	takenAt   uint64 // the writes of the turns that have ended are applied by this index
+	takenAt   uint64 // the index at which a turn was last seen to have ended, unless it expired
 	// servedAt and overtakenAt are the times of the last grants in order, and out of order.
 	servedAt, overtakenAt time.Time
 	// postpones is set if turns have recently been granted, and all in order. The next job is then
@@ -53,11 +55,14 @@ func (l *line) record(r *read, available int, index uint64) {
 	l.countResult(r.available, -1)
 	l.countResult(available, 1)
 
-	r.lowest, r.highest = min(r.available, available), max(r.available, available)
+	if isRepeated := r.notifier.round.isOpen && r.isAheadOfRound(); !isRepeated {
+		r.lowest, r.highest, r.previousIndex = r.available, r.available, r.index
+	}
+	r.lowest, r.highest = min(r.lowest, available), max(r.highest, available)
 	if r.lowest != r.highest {
 		l.changedAt = max(l.changedAt, index)
 	}
-	r.available, r.previousIndex = available, r.index
+	r.available = available
 }
 
 func (l *line) countResult(available, delta int) {
@@ -136,12 +141,17 @@ func (l *line) reviewTurns() {
 	})
 }
 
+// stopsMax limits line.stops. Ordinary calls may take each new job before its waiter gets a turn, which
+// must not block the waiters behind it.
+const stopsMax = 16
+
 // grantTurns grants turns in order, and reports whether it has stopped at a waiter that needs another
 // round.
 //
 // Two waiters for the same jobs get different results if a job is added or taken between their reads.
-// So a waiter overtakes only if neither can be the reason, and until then no later waiter does. Two
-// results in a row exclude an added job. A taken one is excluded once the current turns have ended.
+// So a waiter overtakes only if neither can be the reason, and until then no later waiter does. A job
+// was not added if the waiter's read had it when the round opened. None was taken if the blocked reads
+// are no newer than its results, or if no turn has existed since those.
 func (l *line) grantTurns() (needsRound bool) {
 	most := 0
 	for available := range l.results {
@@ -149,7 +159,8 @@ func (l *line) grantTurns() (needsRound bool) {
 	}
 
 	l.spare = 0
-	isOvertaking, haveStatesDiffered, hadTurns := false, false, len(l.turns) > 0
+	isOvertaking, hadTurns := false, len(l.turns) > 0
+	var blockedAt uint64 // the highest index of the reads that are overtaken
 	for e := l.waiters.Front(); e != nil; e = e.Next() {
 		w := e.Value.(*watcher)
 		if !w.isEvaluated || w.hasTurn() {
@@ -162,22 +173,25 @@ func (l *line) grantTurns() (needsRound bool) {
 			break
 		}
 
-		haveStatesDiffered = haveStatesDiffered || w.read.isAheadOfRound()
 		if len(l.turns) >= w.read.available {
-			isOvertaking = true
+			isOvertaking, blockedAt = true, max(blockedAt, w.read.index)
+			continue
+		}
+		if lowest, _ := w.read.availability(); isOvertaking && len(l.turns) >= lowest {
+			if l.stops++; l.stops <= stopsMax {
+				return true
+			}
 			continue
 		}
 
-		lowest, _ := w.read.availability()
-		mayBeAdded := len(l.turns) >= lowest
-		mayBeTaken := haveStatesDiffered && (hadTurns || l.takenAt > w.read.availableSince())
-		if isOvertaking && (mayBeAdded || mayBeTaken) {
+		since := w.read.availableSince()
+		if mayBeTaken := blockedAt > since && (hadTurns || l.takenAt > since); mayBeTaken {
 			return true
 		}
 
 		w.turn.grantedAt, l.turns = time.Now(), append(l.turns, w)
 		w.serveLocked()
-		l.spare = w.read.available - len(l.turns)
+		l.spare, l.stops = w.read.available-len(l.turns), 0
 		if isOvertaking {
 			l.overtakenAt = w.turn.grantedAt
 		} else {

@@ -34,8 +34,8 @@ func TestChangeAfterTheRoundOpenedNeedsAnotherRound(t *testing.T) {
 	l := &line{results: map[int]int{}}
 	n.activateLocked(l)
 
-	l.record(&read{}, 1, 11)
-	l.record(&read{}, 1, 10)
+	l.record(&read{notifier: n}, 1, 11)
+	l.record(&read{notifier: n}, 1, 10)
 	n.grantTurnsLocked()
 
 	if !n.hasWaitersChanged || !l.isActive {
@@ -67,7 +67,7 @@ func (l waitingLine) execute(w *watcher, available int, index uint64) {
 }
 
 func (l waitingLine) openRound(index uint64) {
-	l.notifier.round = round{index: index}
+	l.notifier.round = round{isOpen: true, index: index}
 	l.pruneTurns(index, time.Time{})
 }
 
@@ -174,5 +174,53 @@ func TestWaitersOvertakeDuringConstantChanges(t *testing.T) {
 			l.waiters.Remove(w.queued)
 			w.read, waiting = nil, waiting[1:]
 		}
+	}
+}
+
+// A read runs twice in one round if a new waiter joins it.
+func TestRepeatedReadDoesNotConfirmANewJob(t *testing.T) {
+	l := newWaitingLine()
+	first, second := l.join(0), l.join(0)
+
+	l.openRound(2)
+	l.execute(first, 0, 2)
+	l.execute(second, 1, 3)
+	l.execute(second, 1, 3)
+	if needsRound := l.closeRound(); second.hasTurn() || !needsRound {
+		t.Errorf("the second waiter has a turn: %v; round requested: %v", second.hasTurn(), needsRound)
+	}
+}
+
+// In each round, one of two earlier waiters sees a new job, which an ordinary call then takes.
+func TestJobsThatOrdinaryCallsTakeDoNotBlockTheLine(t *testing.T) {
+	l := newWaitingLine()
+	l.join(0)
+	earlier := []*watcher{l.join(0), l.join(0)}
+	last := l.join(1)
+
+	for i := 0; !last.hasTurn(); i++ {
+		if i == 100 {
+			t.Fatal("the last waiter gets no turn")
+		}
+		index := uint64(2 + 2*i)
+		l.openRound(index)
+		l.execute(earlier[i%2], 1, index+1)
+		l.execute(earlier[1-i%2], 0, index+1)
+		l.closeRound()
+	}
+}
+
+func TestTurnsDoNotDelayWaitersBehindAnUnchangedRead(t *testing.T) {
+	l := newWaitingLine()
+	l.join(0)
+	first := l.join(5)
+	l.openRound(1)
+	l.closeRound()
+
+	second := l.join(5)
+	l.openRound(2)
+	l.execute(second, 6, 3)
+	if l.closeRound(); !first.hasTurn() || !second.hasTurn() {
+		t.Errorf("turns: %v and %v, want both", first.hasTurn(), second.hasTurn())
 	}
 }

@@ -33,9 +33,10 @@ type read struct {
 	tag        uint64     // identifies the proxy's upstream watch, or 0
 	notifiedAt time.Time  // when a proxy last notified the watchers
 
-	// The last result, and the range of the last two, if the notifier grants turns. Guarded by hub.mu.
+	// The last result, and the range of the results from previousIndex on, if the notifier grants turns.
+	// Guarded by hub.mu.
 	available, lowest, highest int
-	previousIndex              uint64 // of the result before the last
+	previousIndex              uint64
 
 	isDue bool // the read is in round.due or postponed; owned by notifier.run
 }
