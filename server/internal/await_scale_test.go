@@ -28,7 +28,7 @@ type crowd struct {
 }
 
 // startCrowd starts a cluster without waiters. Unless hasKey is set, those of all queues compete.
-func startCrowd(t *testing.T, storage string, hasKey bool) *crowd {
+func startCrowd(t testing.TB, storage string, hasKey bool) *crowd {
 	c := &crowd{served: make(chan int, 10_000)}
 	c.take = statemachine.Write("take", func(s *queues, _ statemachine.Meta, a takeArgs) (int, error) {
 		if s.Jobs.At(a.Queue) == 0 {
@@ -171,6 +171,39 @@ func TestNoJobRemainsWhileAWaiterCanTakeIt(t *testing.T) {
 					t.Fatalf("%s: the waiters %v have taken jobs, want %v", storage, got, want)
 				}
 			}
+		})
+	}
+}
+
+// BenchmarkQueuesInOneLine passes jobs to the workers of four queues, which compete for turns with each
+// other and with a waiter whose queue stays empty. Each producer waits until a job has been taken.
+func BenchmarkQueuesInOneLine(b *testing.B) {
+	for _, producers := range []int{4, 64} {
+		b.Run(fmt.Sprint(producers, " producers"), func(b *testing.B) {
+			c := startCrowd(b, "memory", false)
+			c.join(b.Context(), 0, "empty")
+			for i := range 64 {
+				c.waiting.Go(func() {
+					for args := (takeArgs{Queue: fmt.Sprint(i % 4)}); ; c.served <- i {
+						if _, err := c.take.Await(b.Context(), c.Servers[i%3], args); err != nil {
+							return
+						}
+					}
+				})
+			}
+
+			var jobs atomic.Int64
+			var producing sync.WaitGroup
+			b.ResetTimer()
+			for i := range producers {
+				producing.Go(func() {
+					for jobs.Add(1) <= int64(b.N) {
+						c.put(fmt.Sprint(i % 4))
+						<-c.served
+					}
+				})
+			}
+			producing.Wait()
 		})
 	}
 }

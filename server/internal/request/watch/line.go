@@ -27,7 +27,7 @@ type line struct {
 	results map[int]int
 	// spare is how many more turns the read of the latest grant would have allowed.
 	spare int
-	// stops counts how often grantTurns has stopped for a new job since the latest grant.
+	// stops counts how often grantTurns has postponed an overtaking since a waiter last left with a turn.
 	stops int
 
 	changedAt uint64 // the highest index at which a read observed a change
@@ -72,25 +72,19 @@ func (l *line) countResult(available, delta int) {
 	}
 }
 
-// availability returns the lowest and the highest result that a read may have had since the round opened.
-// The reads of a round observe different states, so a later change must not count until all have observed it.
-func (r *read) availability() (lowest, highest int) {
+// availability returns the lowest and the highest result that a read may have had since the round opened,
+// and the index of the earliest result on which they depend. The reads of a round observe different
+// states, so a later change must not count until all have observed it.
+func (r *read) availability() (lowest, highest int, since uint64) {
+	opened := r.notifier.round.index
 	if !r.isAheadOfRound() {
-		return r.available, r.available
+		return r.available, r.available, opened
 	}
-	return r.lowest, r.highest
+	return r.lowest, r.highest, min(r.previousIndex, opened)
 }
 
 // isAheadOfRound reports whether the read has observed writes that followed the opening of the round.
 func (r *read) isAheadOfRound() bool { return r.index > r.notifier.round.index }
-
-// availableSince returns the index of the earliest result on which availability depends.
-func (r *read) availableSince() uint64 {
-	if r.isAheadOfRound() {
-		return min(r.previousIndex, r.notifier.round.index)
-	}
-	return r.notifier.round.index
-}
 
 // pruneTurns ends the turns of the waiters that have left, when the round with this index opens.
 //
@@ -100,7 +94,7 @@ func (l *line) pruneTurns(index uint64, expiry time.Time) {
 	l.turns = slices.DeleteFunc(l.turns, func(w *watcher) bool {
 		switch {
 		case l.hasLeft(w):
-			l.takenAt = max(l.takenAt, index)
+			l.takenAt, l.stops = max(l.takenAt, index), 0
 		case w.turn.grantedAt.Before(expiry):
 			w.turn = turn{}
 			l.waiters.MoveToBack(w.queued)
@@ -125,13 +119,14 @@ func (l *line) front() []*watcher {
 }
 
 // reviewTurns revokes the turns whose writes cannot proceed, and repeats the others after a change,
-// because their writes may have failed between two rounds.
-func (l *line) reviewTurns() {
+// because their writes may have failed between two rounds. It counts the turns of waiters that have left.
+func (l *line) reviewTurns() (left int) {
 	l.turns = slices.DeleteFunc(l.turns, func(w *watcher) bool {
 		if l.hasLeft(w) {
+			left++
 			return false
 		}
-		if _, highest := w.read.availability(); highest <= 0 {
+		if _, highest, _ := w.read.availability(); highest <= 0 {
 			w.turn = turn{} // the waiter keeps its position
 			l.takenAt = max(l.takenAt, w.read.index)
 		} else if w.read.available > 0 && w.turn.index < w.read.index {
@@ -139,20 +134,24 @@ func (l *line) reviewTurns() {
 		}
 		return !w.hasTurn()
 	})
+	return left
 }
 
-// stopsMax limits line.stops. Ordinary calls may take each new job before its waiter gets a turn, which
-// must not block the waiters behind it.
+// stopsMax limits line.stops. Ordinary calls may take each new job of a waiter, or its write may be slow.
+// Neither must block the waiters behind it.
 const stopsMax = 16
 
 // grantTurns grants turns in order, and reports whether it has stopped at a waiter that needs another
 // round.
 //
+// A waiter gets a turn if its result exceeds the number of earlier turns, which starts with those of the
+// waiters that have left. Later turns do not count, or a busy queue would starve the waiters it overtakes.
+//
 // Two waiters for the same jobs get different results if a job is added or taken between their reads.
 // So a waiter overtakes only if neither can be the reason, and until then no later waiter does. A job
 // was not added if the waiter's read had it when the round opened. None was taken if the blocked reads
 // are no newer than its results, or if no turn has existed since those.
-func (l *line) grantTurns() (needsRound bool) {
+func (l *line) grantTurns(earlier int) (needsRound bool) {
 	most := 0
 	for available := range l.results {
 		most = max(most, available)
@@ -163,35 +162,39 @@ func (l *line) grantTurns() (needsRound bool) {
 	var blockedAt uint64 // the highest index of the reads that are overtaken
 	for e := l.waiters.Front(); e != nil; e = e.Next() {
 		w := e.Value.(*watcher)
+		if w.hasTurn() {
+			earlier++
+		}
 		if !w.isEvaluated || w.hasTurn() {
 			continue
 		}
 		if w.read.isDue {
 			return !isOvertaking // no later waiter may overtake this one
 		}
-		if len(l.turns) >= most {
+		if earlier >= most {
 			break
 		}
 
-		if len(l.turns) >= w.read.available {
+		if earlier >= w.read.available {
 			isOvertaking, blockedAt = true, max(blockedAt, w.read.index)
 			continue
 		}
-		if lowest, _ := w.read.availability(); isOvertaking && len(l.turns) >= lowest {
-			if l.stops++; l.stops <= stopsMax {
-				return true
-			}
-			continue
-		}
 
-		since := w.read.availableSince()
-		if mayBeTaken := blockedAt > since && (hadTurns || l.takenAt > since); mayBeTaken {
+		lowest, _, since := w.read.availability()
+		mayBeAdded := isOvertaking && lowest <= earlier
+		mayBeTaken := blockedAt > since && (hadTurns || l.takenAt >= since)
+		if (mayBeAdded || mayBeTaken) && l.stops < stopsMax {
+			l.stops++
 			return true
+		}
+		if mayBeAdded {
+			continue
 		}
 
 		w.turn.grantedAt, l.turns = time.Now(), append(l.turns, w)
 		w.serveLocked()
-		l.spare, l.stops = w.read.available-len(l.turns), 0
+		earlier++
+		l.spare = w.read.available - earlier
 		if isOvertaking {
 			l.overtakenAt = w.turn.grantedAt
 		} else {

@@ -224,3 +224,73 @@ func TestTurnsDoNotDelayWaitersBehindAnUnchangedRead(t *testing.T) {
 		t.Errorf("turns: %v and %v, want both", first.hasTurn(), second.hasTurn())
 	}
 }
+
+// The first waiter keeps getting turns for jobs that ordinary calls then take.
+func TestRevokedTurnsDoNotBlockTheLine(t *testing.T) {
+	l := newWaitingLine()
+	first, last := l.join(0), l.join(1)
+
+	for i := 0; !last.hasTurn(); i++ {
+		if i == 100 {
+			t.Fatal("the last waiter gets no turn")
+		}
+		index := uint64(2 + 2*i)
+		l.openRound(index)
+		l.execute(first, []int{1, 0, 0}[i%3], index+1)
+		l.closeRound()
+	}
+}
+
+// A waiter keeps its turn, and a blocked read always observes a later index than that of its round.
+func TestSlowWriteDoesNotBlockTheLine(t *testing.T) {
+	l := newWaitingLine()
+	blocked := l.join(0)
+	l.join(1)
+	l.openRound(1)
+	l.closeRound()
+	last := l.join(100)
+
+	for i := 0; !last.hasTurn(); i++ {
+		if i == 100 {
+			t.Fatal("the last waiter gets no turn")
+		}
+		index := uint64(2 + 2*i)
+		l.openRound(index)
+		l.execute(blocked, 0, index+1)
+		l.closeRound()
+	}
+}
+
+// A write is answered before its index is published, so a round can open in between.
+func TestWaiterDoesNotOvertakeBecauseOfAnUnpublishedWrite(t *testing.T) {
+	l := newWaitingLine()
+	first, second, third := l.join(1), l.join(1), l.join(1)
+	l.openRound(1)
+	l.closeRound()
+	l.waiters.Remove(first.queued)
+	first.read = nil
+
+	l.openRound(1)
+	l.execute(second, 0, 2)
+	l.execute(third, 1, 3)
+	if needsRound := l.closeRound(); third.hasTurn() || !needsRound {
+		t.Errorf("the third waiter has a turn: %v; round requested: %v", third.hasTurn(), needsRound)
+	}
+}
+
+func TestTurnsOfLaterWaitersDoNotBlockAnEarlierOne(t *testing.T) {
+	l := newWaitingLine()
+	first, second := l.join(0), l.join(0)
+	busy := []*watcher{l.join(100), l.join(100)}
+	l.openRound(1)
+	if l.closeRound(); !busy[0].hasTurn() || !busy[1].hasTurn() {
+		t.Fatal("the waiters of the busy queue have not overtaken the others")
+	}
+
+	l.openRound(2)
+	l.execute(first, 1, 2)
+	l.execute(second, 1, 2)
+	if l.closeRound(); !first.hasTurn() || second.hasTurn() {
+		t.Errorf("turns: %v and %v, want only the first waiter's", first.hasTurn(), second.hasTurn())
+	}
+}

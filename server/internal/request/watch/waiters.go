@@ -136,8 +136,8 @@ func (n *notifier) scheduleWaitersLocked() (front int) {
 // earliest waiters do not wait for the reads of all others.
 func (n *notifier) grantTurnsLocked() {
 	n.activeLines = slices.DeleteFunc(n.activeLines, func(l *line) bool {
-		l.reviewTurns()
-		needsRound := l.grantTurns() || l.changedAt > n.round.index
+		left := l.reviewTurns()
+		needsRound := l.grantTurns(left) || l.changedAt > n.round.index
 		l.answerUnserved()
 
 		n.hasWaitersChanged = n.hasWaitersChanged || needsRound
